@@ -79,7 +79,7 @@ test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by na
 	@CARGO="$(CARGO)" scripts/test.sh "$$CRATE" "$$ONLY"
 
 openstack-cloud:
-	@[ -n "$$OS_CLOUD$$OS_AUTH_URL$(STAND_IN)" ] || { echo "No OpenStack cloud is configured. Set OS_CLOUD to an entry in clouds.yaml, or source an openrc file."; exit 1; }
+	@[ -n "$$OS_CLOUD$$OS_AUTH_URL$(FAKE)" ] || { echo "No OpenStack cloud is configured. Set OS_CLOUD to an entry in clouds.yaml, or source an openrc file."; exit 1; }
 
 test-openstack: openstack-cloud setup ## Test the OpenStack provider against the clouds.yaml entry named by OS_CLOUD
 	@[ -n "$$OS_CLOUD" ] || { echo "OS_CLOUD is not set. The tests read the cloud configuration from clouds.yaml."; exit 1; }
@@ -163,10 +163,10 @@ bench-beside: setup ## Compare with Terraform or OpenTofu, if installed, on the 
 	@moto=$$(scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto") && \
 		$(CARGO) run --release --locked -p anneal-tests --bin bench -- beside --moto "$$moto"
 
-bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; STAND_IN=yes uses a fake cloud)
+bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; FAKE=yes uses a fake cloud)
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
-		$(if $(STAND_IN),--stand-in) --json "$(CARGO_TARGET_DIR)/openstack.json"
+		$(if $(FAKE),--fake) --json "$(CARGO_TARGET_DIR)/openstack.json"
 
 chaos-build: setup
 	@$(CARGO) build --release --locked -p anneal --bin anneal --features failpoints

@@ -28,8 +28,8 @@ if [ "${OS_PASSWORD:-}" != secret ] || [ -z "${OS_AUTH_URL:-}" ]; then
   echo "Skipping the comparison with the fake OpenStack: it requires the openrc file of a test cloud."
   exit $status
 fi
-"$cargo" build "${all[@]}" -p anneal-openstack-stand-in --bin openstack-stand-in || exit
-coproc stand_in { exec "${CARGO_TARGET_DIR:-target}/debug/openstack-stand-in"; }
+"$cargo" build "${all[@]}" -p anneal-openstack-fake --bin openstack-fake || exit
+coproc stand_in { exec "${CARGO_TARGET_DIR:-target}/debug/openstack-fake"; }
 trap 'kill "$stand_in_PID" 2>/dev/null' EXIT
 read -r url <&"${stand_in[0]}"
 python3 tests/openstack/compare/compare.py "$url" || status=1

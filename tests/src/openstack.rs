@@ -10,7 +10,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use anneal_openstack_stand_in::{FakeOpenStack, Options};
+use anneal_openstack_fake::{FakeOpenStack, Options};
 use axum::http::{Method, Request, header::CONTENT_TYPE};
 use openstack_sdk::{
     AsyncOpenStack,

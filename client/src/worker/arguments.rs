@@ -109,18 +109,27 @@ impl SchemaProbe<'_> {
     }
 }
 
-macro_rules! answer {
-    ($($method:ident: $kind:ident, $visitor:ident => $value:expr;)*) => {
-        $(fn $method<V: Visitor<'de>>(self, $visitor: V) -> Result<V::Value, ProbeStop> {
-            self.record_or_supply(Kind::$kind, || $value)
+/// Defines `Deserializer` methods from closures over the probe and serde's callback.
+macro_rules! methods {
+    ($($method:ident($($name:tt: $type:ty),*) = |$probe:tt, $sink:tt| $body:expr;)*) => {
+        $(fn $method<V: Visitor<'de>>(self, $($name: $type,)* $sink: V) -> Result<V::Value, ProbeStop> {
+            let $probe = self;
+            $body
         })*
+    };
+}
+
+/// Defines `Deserializer` methods that record a kind or supply a placeholder value of that kind.
+macro_rules! placeholders {
+    ($($method:ident: $kind:ident, $sink:ident => $value:expr;)*) => {
+        methods! { $($method() = |probe, $sink| probe.record_or_supply(Kind::$kind, || $value);)* }
     };
 }
 
 impl<'de> Deserializer<'de> for SchemaProbe<'_> {
     type Error = ProbeStop;
 
-    answer! {
+    placeholders! {
         deserialize_any: Any, it => it.visit_unit();
         deserialize_ignored_any: Any, it => it.visit_unit();
         deserialize_bool: Boolean, it => it.visit_bool(true);
@@ -169,51 +178,17 @@ impl<'de> Deserializer<'de> for SchemaProbe<'_> {
         Err(ProbeStop::Done)
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ProbeStop> {
-        visitor.visit_some(self)
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, ProbeStop> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, ProbeStop> {
-        let first = variants.first().copied().unwrap_or_default();
-        self.record_or_supply(Kind::Any, || visitor.visit_enum(first.into_deserializer()))
-    }
-
-    fn deserialize_unit<V: Visitor<'de>>(self, _: V) -> Result<V::Value, ProbeStop> {
-        Err(ProbeStop::Done)
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        _: V,
-    ) -> Result<V::Value, ProbeStop> {
-        Err(ProbeStop::Done)
-    }
-
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, _: V) -> Result<V::Value, ProbeStop> {
-        self.record_or_supply(Kind::List, || Err(ProbeStop::Done))
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        length: usize,
-        visitor: V,
-    ) -> Result<V::Value, ProbeStop> {
-        self.deserialize_tuple(length, visitor)
+    methods! {
+        deserialize_option() = |probe, sink| sink.visit_some(probe);
+        deserialize_newtype_struct(_: &'static str) = |probe, sink| sink.visit_newtype_struct(probe);
+        deserialize_enum(_: &'static str, variants: &'static [&'static str]) = |probe, sink| {
+            let first = variants.first().copied().unwrap_or_default();
+            probe.record_or_supply(Kind::Any, || sink.visit_enum(first.into_deserializer()))
+        };
+        deserialize_unit() = |_, _| Err(ProbeStop::Done);
+        deserialize_unit_struct(_: &'static str) = |_, _| Err(ProbeStop::Done);
+        deserialize_tuple(_: usize) = |probe, _| probe.record_or_supply(Kind::List, || Err(ProbeStop::Done));
+        deserialize_tuple_struct(_: &'static str, length: usize) = |probe, sink| probe.deserialize_tuple(length, sink);
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A large stack consists of many small, long-lived allocations that are allocated and freed on
 //! different threads. With glibc's allocator, total CPU time is one eighth higher and peak memory
-//! varies between runs (see `docs/decisions/memory-from-jemalloc.md`).
+//! varies between runs (see `docs/contributing/decisions/memory-from-jemalloc.md`).
 
 use std::{convert::Infallible, time::Duration};
 

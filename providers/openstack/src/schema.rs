@@ -146,7 +146,7 @@ fn completed(property: &Property, value: Value) -> Value {
 fn schema(name: &str, found: &TypeEntry) -> TypeSchema {
     let mut schema = TypeSchema::new(
         name,
-        "Compatible with the Heat type of the same name. See docs/openstack.md for differences.",
+        "Compatible with the Heat type of the same name. See docs/guides/openstack.md for differences.",
     );
     schema.properties = properties(&found.properties);
     schema.attributes = found

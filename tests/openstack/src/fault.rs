@@ -21,7 +21,7 @@ enum FailureMode {
 /// A fault to inject into matching requests. Applies to every match unless limited with `times`.
 ///
 /// ```
-/// # use anneal_openstack_stand_in::Fault;
+/// # use anneal_openstack_fake::Fault;
 /// Fault::on("compute", "POST", "/servers$").refused(503).retry_after(1).times(2);
 /// Fault::on("network", "POST", "/ports$").fail_after(504);
 /// Fault::on("volume", "*", ".").delayed(std::time::Duration::from_millis(50));

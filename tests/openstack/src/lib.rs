@@ -7,7 +7,7 @@
 //!
 //! ```no_run
 //! # async fn test() {
-//! use anneal_openstack_stand_in::{FakeOpenStack, Fault};
+//! use anneal_openstack_fake::{FakeOpenStack, Fault};
 //! let cloud = FakeOpenStack::start().await;
 //! cloud.fault(Fault::on("compute", "POST", "/servers$").fail_after(504).times(1));
 //! // … a client configured with `cloud.env()` creates a server …

@@ -3,13 +3,13 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use anneal_openstack_stand_in::{FakeOpenStack, Options};
+use anneal_openstack_fake::{FakeOpenStack, Options};
 use clap::Parser;
 
 /// Serve a small fake of the OpenStack APIs. The users are `demo` and `admin`, each with a project
 /// of the same name and the password `secret`.
 #[derive(Debug, Parser)]
-#[command(name = "openstack-stand-in")]
+#[command(name = "openstack-fake")]
 struct Arguments {
     /// The address to listen on. Port 0 selects a free port.
     #[arg(long, default_value = "127.0.0.1:0")]

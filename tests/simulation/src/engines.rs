@@ -1,7 +1,7 @@
 //! Simulated engines, which read their assignments from the rows, execute them step by step against
 //! the simulated world, and submit reports.
 //!
-//! The engines follow the protocol in `docs/architecture.md`, with faults injected at random. They
+//! The engines follow the protocol in `docs/concepts/convergence.md`, with faults injected at random. They
 //! must depend only on the state machine's rows, not on its logic.
 
 pub mod calls;

@@ -1,6 +1,6 @@
 //! Chaos harness: runs real members under client load and injects faults chosen from a seed. At the
 //! end, checkers verify that no object was lost, duplicated, leaked or changed out of order. See
-//! `docs/testing.md`.
+//! `docs/contributing/testing.md`.
 
 mod archive;
 mod auxiliary;

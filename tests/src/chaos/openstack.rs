@@ -7,7 +7,7 @@
 use std::{net::IpAddr, process, time::Instant};
 
 use anneal_client::{Client, Error, Read, RequestId, StackName, Submission};
-use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_openstack_fake::FakeOpenStack;
 use serde_json::{Map, Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_openstack_fake::FakeOpenStack;
 use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
 use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};

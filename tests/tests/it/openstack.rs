@@ -14,7 +14,7 @@ use std::{
 };
 
 use anneal_client::{Client, Read, StackName};
-use anneal_openstack_stand_in::{FakeOpenStack, Fault};
+use anneal_openstack_fake::{FakeOpenStack, Fault};
 use anneal_tests::{
     Anneal, Cluster, SeededRng, TEST_TIMEOUT, eventually, openstack, openstack::OpenStack,
 };

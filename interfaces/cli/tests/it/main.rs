@@ -10,6 +10,7 @@ mod first_run;
 mod follow;
 mod input_files;
 mod labels;
+mod manual;
 mod preview_values;
 mod program;
 mod providers;

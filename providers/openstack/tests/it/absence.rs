@@ -1,6 +1,6 @@
 //! Tests that an object is reported absent only if its own service confirms the absence.
 
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use anneal_provider::{FailureClass, FailureEffect};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 //! because the credentials for a real cloud may lack that role.
 
 use crate::support::{Cloud, format_differences, found};
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use anneal_provider::{FailureEffect, Observed};
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Volumes, interfaces and links survive operations that were not meant to remove them.
 
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use anneal_provider::{Applied, FailureEffect, HandoverStep, Provider};
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_openstack::OpenStackProvider;
-use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_openstack_fake::FakeOpenStack;
 use anneal_provider::{
     Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep, IdScope,
     IdScopeRequest, ImportRequest, ObjectState, Observed, PlanRequest, PlannedAction, Prior,

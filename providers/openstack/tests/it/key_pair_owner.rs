@@ -1,7 +1,7 @@
 //! Tests that a key pair stays with the user who created it, regardless of which user runs the next
 //! operation.
 
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use serde_json::json;
 
 use crate::engine::{Engine, KEY_PAIR, PUBLIC_KEY};

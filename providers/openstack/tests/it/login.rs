@@ -1,6 +1,6 @@
 //! Tests that rejected credentials are not sent to Keystone repeatedly.
 
-use anneal_openstack_stand_in::{FakeOpenStack, Fault};
+use anneal_openstack_fake::{FakeOpenStack, Fault};
 use anneal_provider::FailureClass;
 use futures_util::future::join_all;
 use serde_json::json;

@@ -2,7 +2,7 @@
 //! can only be injected into the fake cloud.
 
 use crate::support::{Cloud, done, found, values};
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use anneal_provider::{FailureEffect, LookUpRequest, Observed, Provider};
 use serde_json::{Value, json};
 

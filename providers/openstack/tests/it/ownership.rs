@@ -1,7 +1,7 @@
 //! Tests that an instance adopts and deletes only its own objects, even if a listing or an ID is
 //! misleading.
 
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use anneal_provider::Applied;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Tests of how declared security group rules interact with the cloud operator's default rules.
 
 use crate::support::{Cloud, config_of, done};
-use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_openstack_fake::FakeOpenStack;
 use anneal_provider::ObjectState;
 use http::{Method, Request, header::CONTENT_TYPE};
 use openstack_sdk::{

@@ -2,7 +2,7 @@
 //! groups.
 
 use crate::support::{Cloud, Fixtures, done, found, prior, values};
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use anneal_provider::{Applied, ApplyRequest, ObjectState, Observed, Prior, Provider};
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! A minimal authenticated HTTP client for the tests.
 
-use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_openstack_fake::FakeOpenStack;
 use reqwest::Method;
 use serde_json::{Value, json};
 

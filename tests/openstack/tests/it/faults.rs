@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_openstack_stand_in::{FakeOpenStack, Fault};
+use anneal_openstack_fake::{FakeOpenStack, Fault};
 use reqwest::Method;
 use serde_json::{Value, json};
 

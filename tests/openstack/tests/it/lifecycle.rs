@@ -1,6 +1,6 @@
 //! Tests that object lifecycles and dependencies behave as in a real cloud.
 
-use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_openstack_fake::FakeOpenStack;
 use serde_json::{Value, json};
 
 use crate::client::Client;

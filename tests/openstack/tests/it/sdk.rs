@@ -1,6 +1,6 @@
 //! Tests that the SDK used by the OpenStack provider can authenticate and discover every service.
 
-use anneal_openstack_stand_in::FakeOpenStack;
+use anneal_openstack_fake::FakeOpenStack;
 use openstack_sdk::{
     AsyncOpenStack,
     api::{AsyncClient as _, RestClient as _},

@@ -39,7 +39,7 @@ pub struct Flags {
     /// Use the fake OpenStack from the test suite instead of the cloud configured in the
     /// environment
     #[arg(long)]
-    stand_in: bool,
+    fake: bool,
     /// Concurrency levels for the direct API calls (the floor). Each level is tried, and the best
     /// run is reported
     #[arg(long, value_delimiter = ',', default_value = "8,16,32", value_parser = at_least_one())]
@@ -76,7 +76,7 @@ struct OpenStackReport {
 pub fn run(flags: &Flags) -> Result<(), String> {
     let runtime = Handle::current();
     let cloud = runtime.block_on(async {
-        match flags.stand_in {
+        match flags.fake {
             true => OpenStack::fake().await,
             false => OpenStack::from_environment().await,
         }

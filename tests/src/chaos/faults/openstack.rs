@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_openstack_stand_in::{FakeOpenStack, Fault, JournalEntry};
+use anneal_openstack_fake::{FakeOpenStack, Fault, JournalEntry};
 use tokio::time::sleep;
 
 use super::{

@@ -14,8 +14,8 @@ use super::workspace::{self, Crate};
 
 const WORD_LISTS: &str = include_str!("wording.txt");
 
-/// Files from earlier releases, which must stay unchanged.
-const EXCLUDED_DIRECTORY: &str = "tests/released";
+/// Files from earlier releases and the sentences that they stored, which must stay unchanged.
+const EXCLUDED_PATHS: [&str; 2] = ["tests/released", "statemachine/src/message/stored"];
 
 const PRONOUN_OPENERS: Limit = Limit {
     symptom: "pronoun openers",
@@ -54,6 +54,7 @@ struct Vocabulary {
     opener: Regex,
     vague: Regex,
     house: Regex,
+    released: Regex,
 }
 
 impl Vocabulary {
@@ -74,6 +75,7 @@ impl Vocabulary {
             opener: compile("[openers]", "^", r"\b"),
             vague: compile("[vague]", "^", "$"),
             house: compile("[house]", r"\b", r"\b"),
+            released: compile("[released]", r"\b", r"\b"),
         }
     }
 }
@@ -159,7 +161,8 @@ impl Measurements {
             let vague = words.iter().filter(|word| vocabulary.vague.is_match(word));
             self.vague.add(words.len(), vague.count(), describe_line);
 
-            let house = vocabulary.house.find_iter(&split_identifiers(line)).count();
+            let renamable = split_identifiers(&vocabulary.released.replace_all(line, "_"));
+            let house = vocabulary.house.find_iter(&renamable).count();
             self.house.add(1, house, describe_line);
         }
     }
@@ -219,7 +222,8 @@ fn wording_is_standard_technical_english() {
     let crates = workspace::crates();
     let mut groups = BTreeMap::<_, Measurements>::new();
     for path in workspace::files(Path::new(""), &["rs", "proto", "md"]) {
-        if !path.starts_with(EXCLUDED_DIRECTORY) {
+        let name = path.to_string_lossy();
+        if !EXCLUDED_PATHS.iter().any(|prefix| name.starts_with(prefix)) {
             let group = groups.entry(group_of(&path, &crates)).or_default();
             group.add_file(&vocabulary, &path, &workspace::read(&path));
         }
@@ -233,7 +237,9 @@ fn wording_is_standard_technical_english() {
 
 /// Measures a file with placeholder word lists, so that the examples do not count as violations.
 fn measure(path: &str, lines: &[&str]) -> Measurements {
-    let vocabulary = Vocabulary::parse("[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n");
+    let vocabulary = Vocabulary::parse(
+        "[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n[released]\nBAZ_QUX\n",
+    );
     let mut measurements = Measurements::default();
     measurements.add_file(&vocabulary, Path::new(path), &lines.join("\n"));
     measurements

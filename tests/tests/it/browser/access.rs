@@ -62,7 +62,9 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
     browser.press("Sign in").await;
     browser.wait_for_texts("main a", &["blue/\nshop"]).await;
     fixture.visit("stacks/default/other").await;
-    browser.wait_for_text("Ask an administrator for a token").await;
+    browser
+        .wait_for_text("Ask an administrator for a token")
+        .await;
     fixture.visit("stacks/blue/shop/change").await;
     browser.wait_for_text("requires the operator role").await;
     browser.press("Graph").await;

@@ -108,7 +108,9 @@ async fn failed_stack_can_be_compared_rolled_back_and_deleted() {
     assert_eq!(fixture.read("page").as_deref(), Some("one"));
 
     browser.press("Delete…").await;
-    browser.wait_for_texts("dialog :disabled", &["Delete stack"]).await;
+    browser
+        .wait_for_texts("dialog :disabled", &["Delete stack"])
+        .await;
     browser.fill("Type site to confirm", "site").await;
     browser.press("Delete stack").await;
     browser.wait_for_text("This stack was deleted").await;

@@ -37,7 +37,9 @@ async fn cluster_page_shows_load_alarms_and_lost_quorum() {
         .wait_for_text_in(MEMBERS, "learner\tunreachable")
         .await;
     fixture.cluster.members[1].kill();
-    browser.wait_for_text("No leader: changes are unavailable").await;
+    browser
+        .wait_for_text("No leader: changes are unavailable")
+        .await;
     fixture.visit("stacks").await;
     browser
         .wait_for_text_in("#live", fixture.cluster.members[1].address())

@@ -37,9 +37,7 @@ async fn waiting_resource_links_to_blocker_and_resumes_after_fix() {
     browser.wait_for_text("Blocks 24 other resources").await;
     assert_eq!(browser.run(HAS_HIDDEN_EDGE).await, false);
     browser.press("Retry").await;
-    browser
-        .wait_for_text("Retrying all failed resources")
-        .await;
+    browser.wait_for_text("Retrying all failed resources").await;
 
     fixture.select("r14").await;
     browser.wait_for_text("waiting for r13").await;
@@ -113,9 +111,7 @@ async fn drift_found_by_another_client_is_shown_beside_declared_value() {
     browser.wait_for_texts(".rows .what", &["page"]).await;
     browser.press("page").await;
     browser.wait_for_texts(".differs td", &["one", other]).await;
-    browser
-        .wait_for_text_in(".sides", "(before drift)")
-        .await;
+    browser.wait_for_text_in(".sides", "(before drift)").await;
     browser
         .wait_for_text("when the drift was first detected")
         .await;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anneal_openstack::OpenStackProvider;
-use anneal_openstack_stand_in::{FakeOpenStack, Fault};
+use anneal_openstack_fake::{FakeOpenStack, Fault};
 use anneal_provider::{
     ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ConstraintCheck, Failure, Found,
     ObjectState, Observed, Prior, Provider, ReadRequest, Values,

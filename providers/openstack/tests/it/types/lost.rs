@@ -1,7 +1,7 @@
 //! Tests that objects of the less common types are found again and not duplicated after a lost
 //! response. These run only against the fake cloud.
 
-use anneal_openstack_stand_in::Fault;
+use anneal_openstack_fake::Fault;
 use anneal_provider::{FailureEffect, Observed};
 use serde_json::{Value, json};
 

@@ -1,0 +1,171 @@
+//! Generates the reference pages for commands, exit codes, configuration, metrics and error codes.
+
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use anneal_proto::codes::ALL_ERROR_REASONS;
+use anneal_statemachine::message::Message;
+use anneal_template::ProblemCode;
+use anneal_test_support::{Daemon, isolated_command};
+
+use super::{BINARY, assert_reference_page, stdout_of, table};
+
+/// Returns the indented lines that follow `heading` in a help text.
+fn help_section<'a>(help: &'a str, heading: &str) -> impl Iterator<Item = &'a str> {
+    let lines = help.lines().skip_while(move |line| *line != heading);
+    lines.skip(1).take_while(|line| line.starts_with(' '))
+}
+
+/// Splits a help text before each heading and each option.
+fn help_entries(help: &str) -> Vec<String> {
+    let mut entries = vec![String::new()];
+    for line in help.lines().map(str::trim_end) {
+        let is_option = line.starts_with("  -") || line.starts_with("      --");
+        if is_option || !(line.is_empty() || line.starts_with(' ')) {
+            entries.push(String::new());
+        }
+        *entries.last_mut().unwrap() += &format!("{line}\n");
+    }
+    entries
+}
+
+/// Appends the help of a command and of its subcommands, leaving out the global options.
+fn append_command(page: &mut String, path: &[&str], global_entries: &[String]) {
+    let help = stdout_of(&[path, &["--help"]].concat());
+    let mut entries = help_entries(&help);
+    let is_global = |entry: &String| global_entries.iter().any(|it| it.trim() == entry.trim());
+    entries.retain(|entry| path.is_empty() || entry.trim() == "Options:" || !is_global(entry));
+    let text = entries.concat();
+    let text = text.trim_end().trim_end_matches("Options:").trim_end();
+    let name = [&["anneal"], path].concat().join(" ");
+    let level = "#".repeat(path.len().max(1) + 1);
+    *page += &format!("\n{level} {name}\n\n```text\n{text}\n```\n");
+
+    for line in help_section(&help, "Commands:").filter(|line| !line.starts_with("   ")) {
+        let subcommand = line.split_whitespace().next().unwrap();
+        if subcommand != "help" {
+            append_command(page, &[path, &[subcommand]].concat(), global_entries);
+        }
+    }
+}
+
+#[test]
+fn command_reference_is_current() {
+    let mut page = "# Commands\n\nThe options of `anneal` are global: every subcommand accepts \
+                    them.\n"
+        .to_owned();
+    append_command(&mut page, &[], &help_entries(&stdout_of(&["--help"])));
+    assert!(page.contains("### anneal stack create\n"), "{page}");
+    assert_reference_page("cli.md", &page);
+}
+
+#[test]
+fn exit_code_reference_is_current() {
+    let help = stdout_of(&["--help"]);
+    let rows = help_section(&help, "Exit codes:").map(|line| {
+        let (code, meaning) = line.trim().split_once("  ").unwrap();
+        [code.to_owned(), meaning.to_owned()]
+    });
+    let page = format!(
+        "# Exit codes\n\nExit codes are stable across releases. For the cause of a failure, pass \
+         `-o json` and read the\n[error code](error-codes.md).\n\n{}",
+        table(["Code", "Meaning"], rows)
+    );
+    assert_reference_page("exit-codes.md", &page);
+}
+
+#[test]
+fn configuration_reference_is_current() {
+    let page = format!(
+        "# Configuration\n\n\
+         Every option of `anneal serve` can be set by a flag, an environment variable, or a key in \
+         the TOML\nfile given with `--config`. Flags override variables, and variables override the \
+         file.\n\n`anneal config example` prints the following file, which lists every key with its \
+         default.\n\n```toml\n{}```\n",
+        stdout_of(&["config", "example"])
+    );
+    assert_reference_page("configuration.md", &page);
+}
+
+/// Starts a member, applies a stack so that every metric has a sample, and returns `/metrics`.
+fn scrape_metrics() -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let anneal = |arguments: &[&str]| {
+        let mut command = isolated_command(BINARY);
+        command.current_dir(&directory).args(arguments);
+        command
+    };
+    let serve = anneal(&["serve", "--data-dir", "data", "--listen", "127.0.0.1:0"]);
+    let mut member = Daemon::spawn(&serve, &directory.path().join("log"));
+    let address = member.wait_until_serving();
+
+    let template = "heat_template_version: 2021-04-16\nresources: { a: { type: OS::Heat::None } }";
+    std::fs::write(directory.path().join("stack.yaml"), template).unwrap();
+    let up = anneal(&["--endpoints", &address, "up", "stack.yaml"]).output();
+    assert!(up.as_ref().unwrap().status.success(), "{up:?}");
+
+    let mut connection = TcpStream::connect(&address).unwrap();
+    write!(
+        connection,
+        "GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n"
+    )
+    .unwrap();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).unwrap();
+    response
+}
+
+#[test]
+fn metrics_reference_is_current() {
+    let metrics = scrape_metrics();
+    let metadata = |prefix: &str| -> BTreeMap<&str, &str> {
+        let lines = metrics.lines().filter_map(|line| line.strip_prefix(prefix));
+        lines.filter_map(|line| line.split_once(' ')).collect()
+    };
+    let descriptions = metadata("# HELP ");
+    assert!(descriptions.len() > 10, "{metrics}");
+    let rows = metadata("# TYPE ").into_iter().map(|(name, kind)| {
+        let suffix = if kind == "counter" { "_total" } else { "" };
+        [
+            format!("`{name}{suffix}`"),
+            kind.to_owned(),
+            descriptions[name].to_owned(),
+        ]
+    });
+    let page = format!(
+        "# Metrics\n\nEach member serves these metrics at `/metrics`. See \
+         [monitoring](../guides/monitoring.md) for the\nsetup.\n\n{}",
+        table(["Name", "Type", "Description"], rows)
+    );
+    assert_reference_page("metrics.md", &page);
+}
+
+#[test]
+fn error_code_reference_is_current() {
+    let row = |code: &str, description: &str| [format!("`{code}`"), description.to_owned()];
+    let errors = ALL_ERROR_REASONS.iter().map(|(code, text)| row(code, text));
+    let problems = ProblemCode::ALL.iter();
+    let problems = problems.map(|code| row(code.as_str(), code.description()));
+    let messages = Message::ALL.iter().map(|info| {
+        let [code, description] = row(info.code, info.description.trim());
+        let arguments: Vec<_> = info.arguments.iter().map(|it| format!("`{it}`")).collect();
+        [code, arguments.join(", "), description]
+    });
+    let page = format!(
+        "# Error codes\n\n\
+         The wording of a message can change in any release. Programs should match on these codes, \
+         which are\nstable.\n\n\
+         ## Request errors\n\n\
+         A failed request carries its code in the `reason` field of the gRPC `ErrorDetail`.\n\n{}\n\
+         ## Template problems\n\n\
+         Each error or warning about a template has a `code` and named `arguments`.\n\n{}\n\
+         ## Events and wait reasons\n\n\
+         Events have a `code` and named `arguments`. Stacks, resources and explanations list the \
+         same pair\nin `reason_details`.\n\n{}",
+        table(["Code", "Meaning"], errors),
+        table(["Code", "Meaning"], problems),
+        table(["Code", "Arguments", "Meaning"], messages),
+    );
+    assert_reference_page("error-codes.md", &page);
+}
