@@ -238,7 +238,7 @@ fn wording_is_standard_technical_english() {
 /// Measures a file with placeholder word lists, so that the examples do not count as violations.
 fn measure(path: &str, lines: &[&str]) -> Measurements {
     let vocabulary = Vocabulary::parse(
-        "[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n[released]\nBAZ_QUX\n",
+        "[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n[released]\nold_baz_qux\n",
     );
     let mut measurements = Measurements::default();
     measurements.add_file(&vocabulary, Path::new(path), &lines.join("\n"));
@@ -273,7 +273,7 @@ fn house_words_are_counted_inside_identifiers() {
     let lines = [
         "fn is_baz_qux(_: BazQux) {} // baz-qux",
         "BAZ_QUX",
-        "bazqux baz quxx",
+        "bazqux baz quxx old_baz_qux",
     ];
     let house = measure("a.rs", &lines).house;
     assert_eq!((house.occurrences, house.sample), (4, 3));
