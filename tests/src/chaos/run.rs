@@ -1,10 +1,11 @@
 //! A single chaos run: starts a cluster and a cloud, applies load and faults, and checks the
 //! result.
 
+mod settings;
+
 use std::{
     any::Any,
     panic::{AssertUnwindSafe, catch_unwind},
-    path::PathBuf,
     process::ExitStatus,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
@@ -14,6 +15,7 @@ use anneal_client::Client;
 use rustix::process::Signal;
 use tokio::{task::JoinHandle, time::sleep};
 
+pub use self::settings::Settings;
 use super::{
     archive::Archiver,
     auxiliary::AuxiliaryClients,
@@ -21,15 +23,12 @@ use super::{
     content::CloudConfig,
     evidence::Evidence,
     failure::Failure,
-    faults::{
-        FaultKind, GROWN_VOTERS, InjectedFault, PlannedFault, Requirement, all, check_failpoints,
-        grown_first, plan, rolling,
-    },
+    faults::{GROWN_VOTERS, InjectedFault, check_failpoints},
     large::LARGE,
     leaks::children_using,
     load::{Load, StackHistories, StackHistory},
     member_lookup::MemberInfo,
-    openstack::{OpenStackTarget, ServerSpec},
+    openstack::OpenStackTarget,
     pacer::Pacer,
     recovery::{Loss, LossKind, most_advanced, watch},
     report::Report,
@@ -41,187 +40,6 @@ use crate::{
     cluster::ALL_VOTE,
     failpoints,
 };
-
-/// The configuration of a run.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// The seed for all random choices.
-    pub seed: u64,
-    /// How long faults are injected.
-    pub duration: Duration,
-    /// Number of voters.
-    pub members: usize,
-    /// Number of learners.
-    pub learners: usize,
-    /// Number of stacks, each with its own client.
-    pub stacks: usize,
-    /// Writes that each client may send per step of a fault (injection, hold, recovery). `None`: the
-    /// load is continuous, with a timed calm period before each fault. Faults that wait for the load to
-    /// reach a failpoint or a disk need continuous load.
-    pub writes_per_step: Option<u32>,
-    /// Engine lease in milliseconds. The members' other timeouts are derived from the lease.
-    pub lease_ms: u64,
-    /// Whether to run the members on an isolated network and inject partitions. Requires root.
-    pub partitions: bool,
-    /// Whether to crash members at failpoints. Requires a binary built with failpoints.
-    pub failpoints: bool,
-    /// Whether to inject disk faults. Requires root and failpoints.
-    pub disks: bool,
-    /// Path to the released binary. If set, members start on that build and are upgraded to the
-    /// current build.
-    pub released: Option<PathBuf>,
-    /// The image and flavor to use in the OpenStack cloud configured in the environment. If `None`,
-    /// the run starts a fake cloud.
-    pub openstack: Option<ServerSpec>,
-    /// Names of the faults to inject. If empty, all applicable faults are injected.
-    pub only: Vec<String>,
-    /// Whether the cloud ignores idempotency keys and fencing tokens. The checkers must then report
-    /// violations.
-    pub careless: bool,
-    /// Path to the binary of the simulated cloud.
-    pub cloud: PathBuf,
-    /// Path to the binary of the simulated cloud's Terraform provider.
-    pub provider: PathBuf,
-    /// Directory in which to save the journal, history and member logs, if any.
-    pub keep: Option<PathBuf>,
-    /// Whether to log progress to standard error.
-    pub verbose: bool,
-}
-
-impl Settings {
-    /// Returns the command-line flags for every member.
-    pub(super) fn flags(&self) -> Vec<String> {
-        let ms = |part: u64| format!("{}ms", self.lease_ms / part);
-        [
-            ("--engine-heartbeat", ms(6)),
-            ("--engine-lease", ms(1)),
-            ("--engine-margin", format!("{}ms", self.margin_ms())),
-            ("--raft-heartbeat", ms(10)),
-            ("--raft-election-min", ms(2)),
-            ("--log-checkpoint-entries", CHECKPOINT_ENTRIES.to_string()),
-            ("--log-keep-entries", KEEP_ENTRIES.to_string()),
-            (
-                "--raft-election-max",
-                format!("{}ms", self.election_max_ms()),
-            ),
-        ]
-        .into_iter()
-        .flat_map(|(flag, value)| [flag.to_owned(), value])
-        .collect()
-    }
-
-    /// Returns the kinds of fault that this run injects.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if a requested fault does not exist or its requirements are not met.
-    pub fn kinds(&self) -> Result<Vec<FaultKind>, String> {
-        let kinds = all();
-        let possible: Vec<_> = kinds
-            .iter()
-            .filter(|kind| kind.needs().iter().all(|need| self.has(*need)))
-            .cloned()
-            .collect();
-        for name in &self.only {
-            match kinds.iter().find(|kind| kind.name() == name) {
-                None => return Err(format!("unknown fault {name}")),
-                Some(kind) if !possible.contains(kind) => {
-                    return Err(format!("fault {name} requires {:?}", kind.needs()));
-                }
-                Some(_) => {}
-            }
-        }
-        // Upgrade faults are always included, because they are the purpose of a run with two
-        // builds.
-        let asked = |kind: &FaultKind| {
-            kind.needs().contains(&Requirement::Released)
-                || self.only.iter().any(|name| kind.name() == name)
-        };
-        Ok(possible
-            .into_iter()
-            .filter(|kind| self.only.is_empty() || asked(kind))
-            .collect())
-    }
-
-    fn has(&self, need: Requirement) -> bool {
-        match need {
-            Requirement::Network => self.partitions,
-            Requirement::Voters(least) => self.members >= least,
-            Requirement::Learner => self.learners > 0,
-            Requirement::Failpoints => self.failpoints,
-            Requirement::Disks => self.disks,
-            Requirement::Released => self.released.is_some(),
-            Requirement::CurrentLevel => self.released.is_none(),
-            Requirement::FakeOpenStack => self.openstack.is_none(),
-        }
-    }
-
-    /// Returns the released build, and the current build with automatic feature level raises
-    /// disabled.
-    pub(super) fn builds(&self) -> Result<(Build, Build), Failure> {
-        let binary = self.released.clone();
-        let released = Build {
-            binary: binary.ok_or("no released build is configured")?,
-            flags: Vec::new(),
-        };
-        let mut current = Build::current();
-        current.flags = ["--raise-level-after", "never"].map(str::to_owned).into();
-        Ok((released, current))
-    }
-
-    /// Returns the fault schedule.
-    fn schedule(&self) -> Result<Vec<PlannedFault>, String> {
-        let kinds = self.kinds()?;
-        if self.members < GROWN_VOTERS && self.learners > 0 {
-            return Err(format!(
-                "learners require a cluster that starts with at least {GROWN_VOTERS} voters"
-            ));
-        }
-        let all = self.members + self.learners;
-        Ok(match self.released {
-            Some(_) => rolling(self.seed, self.duration, all, &kinds),
-            None if self.members < GROWN_VOTERS => {
-                grown_first(plan(self.seed, self.duration, &kinds))
-            }
-            None => plan(self.seed, self.duration, &kinds),
-        })
-    }
-
-    /// Returns the time allowed for a step that the product should finish within `limit`. Runs with
-    /// bounded load must pass on a machine of any speed, so they only guard against hangs.
-    pub(super) fn time_limit(&self, limit: Duration) -> Duration {
-        match self.writes_per_step {
-            Some(_) => HANG_GUARD,
-            None => limit,
-        }
-    }
-
-    fn margin_ms(&self) -> u64 {
-        self.lease_ms / 4
-    }
-
-    fn election_max_ms(&self) -> u64 {
-        self.lease_ms
-    }
-
-    /// Returns the time limit for committing the next assignment after the loss of a leader.
-    pub(super) fn leader_bound_ms(&self) -> u64 {
-        self.election_max_ms() + SLACK_MS
-    }
-
-    /// Returns the time limit for probing and reassigning the actions of a lost engine. `led` is
-    /// whether the lost member was the leader.
-    pub(super) fn engine_bound_ms(&self, led: bool) -> u64 {
-        let election_ms = if led { self.election_max_ms() } else { 0 };
-        self.lease_ms + self.margin_ms() + SLACK_MS + election_ms
-    }
-
-    /// Returns the time after which a silent engine's lease has expired and its work has been
-    /// reassigned.
-    pub(super) fn lease_expiry_wait(&self) -> Duration {
-        Duration::from_millis(self.lease_ms * 2)
-    }
-}
 
 /// Small enough that members write a checkpoint and purge the log every few seconds.
 const CHECKPOINT_ENTRIES: u64 = 300;

@@ -30,10 +30,10 @@ pub fn events_without_calls<'a>(
         }
         match call.effect {
             Some(CallEffect::Created { .. }) => {
-                drop(created.entry(resource_key).or_default().insert(call.token))
+                created.entry(resource_key).or_default().insert(call.token);
             }
             Some(CallEffect::Updated { .. }) => {
-                drop(updated.entry(resource_key).or_default().insert(call.token))
+                updated.entry(resource_key).or_default().insert(call.token);
             }
             Some(CallEffect::Replayed { .. }) => {
                 created

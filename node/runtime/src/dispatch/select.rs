@@ -4,6 +4,8 @@
 //! record of pending proposals, so the state machine validates every item. The cost of a selection
 //! is proportional to the work selected, not to the total amount of ready work.
 
+mod followers;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
 use std::time::Instant;
@@ -12,8 +14,7 @@ use anneal_provider::{Registry, TypeSchema};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{AssignItem, AssignWork};
 use anneal_statemachine::id::{EngineRef, StackId, Text};
-use anneal_statemachine::row::Action;
-use anneal_statemachine::view::{Chunk, Work, WorkView};
+use anneal_statemachine::view::{Work, WorkView};
 
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
@@ -501,56 +502,6 @@ impl Selector {
             selected_at: ctx.now,
         }
     }
-
-    /// Returns the steps that follow `first` in the same chunk, in execution order. Provider calls
-    /// in a chunk run sequentially, so they are only chunked if they form a chain. Inline actions
-    /// benefit from chunking in any graph shape.
-    fn followers(
-        &mut self,
-        ctx: &SelectionContext<'_>,
-        first: &WorkView,
-        candidate: &Candidate,
-        limit: usize,
-    ) -> Vec<WorkView> {
-        let mut followers = Vec::new();
-        if !first.chunkable {
-            return followers;
-        }
-        let parallelism = ctx.machine.stack(first.stack);
-        if parallelism.is_some_and(|stack| stack.row.options.parallelism.is_some()) {
-            return followers;
-        }
-        let mut chunk = Chunk::default();
-        add_to_chunk(&mut chunk, first.work);
-        let mut taken_of = BTreeMap::from([(first.type_name.clone(), 1)]);
-        let mut tips = vec![first.work];
-        let calls = self.loads.free(&candidate.engine, LoadKind::Call) > 0;
-        let may_call = calls || self.load_kind(&first.type_name) == LoadKind::Call;
-        while let Some(tip) = tips.pop() {
-            for next in next_steps(ctx.machine, &chunk, tip) {
-                let inline = self.load_kind(&next.type_name) == LoadKind::Inline;
-                if followers.len() + 1 >= limit {
-                    return followers;
-                }
-                let taken = chunk_has(&chunk, next.work) || self.pending.contains(&next.work);
-                if taken || !candidate.fits(&next) || !(inline || may_call) {
-                    continue;
-                }
-                let taken = taken_of.entry(next.type_name.clone()).or_insert(0_usize);
-                if *taken >= self.rates.allowance(&next.type_name) {
-                    continue;
-                }
-                *taken += 1;
-                add_to_chunk(&mut chunk, next.work);
-                tips.push(next.work);
-                followers.push(next);
-                if !inline {
-                    break;
-                }
-            }
-        }
-        followers
-    }
 }
 
 /// A batch under construction.
@@ -581,41 +532,6 @@ fn is_small(ctx: &SelectionContext<'_>, stack: StackId) -> bool {
         let left = counts.waiting + counts.ready + counts.in_flight + counts.unwanted;
         left <= MAX_BATCH_ITEMS as u64 && view.row.queue.is_empty()
     })
-}
-
-fn add_to_chunk(chunk: &mut Chunk, work: Work) {
-    match work {
-        Work::Apply(resource) => chunk.add_create(resource),
-        Work::Delete(instance) => chunk.add_delete(instance),
-        Work::Probe(_) => {}
-    }
-}
-
-fn chunk_has(chunk: &Chunk, work: Work) -> bool {
-    match work {
-        Work::Apply(resource) => chunk.has_create(resource),
-        Work::Delete(instance) => chunk.has_delete(instance),
-        Work::Probe(_) => false,
-    }
-}
-
-fn next_steps(machine: &StateMachine, chunk: &Chunk, tip: Work) -> Vec<WorkView> {
-    match tip {
-        Work::Apply(resource) => {
-            if machine
-                .required_by(resource)
-                .nth(MAX_CHUNK_FAN_OUT)
-                .is_some()
-            {
-                return Vec::new();
-            }
-            let mut found = machine.creates_after(chunk, resource);
-            found.retain(|view| view.action == Action::Create);
-            found
-        }
-        Work::Delete(instance) => machine.deletes_after(chunk, instance),
-        Work::Probe(_) => Vec::new(),
-    }
 }
 
 #[cfg(test)]

@@ -4,10 +4,12 @@
 //! This module reads storage. The `preflight` module checks whether the action may start, and the
 //! `call` module performs the call.
 
+mod evaluation;
+
 use std::path::Path;
 use std::sync::Arc;
 
-use anneal_definition::{EvaluateError, Evaluator, body::external_id};
+use anneal_definition::{Evaluator, body::external_id};
 use anneal_provider::{
     ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ImportRequest, LookUpRequest,
     PartialProperties, Prior, Progress, Provider, ReadRequest, ReceivedSignals, Registry, Seals,
@@ -15,10 +17,9 @@ use anneal_provider::{
 };
 use anneal_resource::{
     config::{self, ResolvedConfig},
-    parameters::read_parameters,
     refer::read_request,
-    secrets::{Secrets, masked, texts_at, texts_of},
-    values::{ChunkValues, ResolvedValues, StoredValue, UnreadableValue, canonical},
+    secrets::{Secrets, masked},
+    values::{ChunkValues, ResolvedValues},
 };
 use anneal_statemachine::command::{ActionResult, ExistingObject, ProbeResult, ReportedObject};
 use anneal_statemachine::digest::fingerprint;
@@ -221,131 +222,6 @@ impl ProviderRequest {
             self.secrets = used.secrets;
         }
         self.partial_properties = None;
-    }
-
-    /// Loads the available values that the definition references.
-    fn values(
-        &self,
-        rows: &Rows<'_>,
-        progress: &ChunkProgress,
-    ) -> std::io::Result<Result<ResolvedValues, UnreadableValue>> {
-        let sources = &self.snapshot.sources;
-        let mut failed = None;
-        let values = ResolvedValues::collect(
-            self.snapshot.assignment.stack.to_string(),
-            &self.definition.references,
-            &progress.produced,
-            |reference| {
-                let (_, source) = sources
-                    .iter()
-                    .find(|(candidate, _)| candidate == reference)?;
-                let stored = rows.attribute((*source)?, reference.attribute.as_ref());
-                Some(
-                    stored
-                        .unwrap_or_else(|error| {
-                            failed = Some(error);
-                            None
-                        })
-                        .map(StoredValue::from),
-                )
-            },
-        );
-        match failed {
-            Some(error) => Err(error),
-            None => Ok(values),
-        }
-    }
-
-    fn evaluate(
-        &mut self,
-        rows: &Rows<'_>,
-        progress: &ChunkProgress,
-    ) -> std::io::Result<Option<ActionResult>> {
-        let values = match self.values(rows, progress)? {
-            Ok(values) => values,
-            Err(unreadable) => return Ok(Some(outcome::permanent_failure(unreadable.to_string()))),
-        };
-        let evaluated = match self.evaluator.evaluate(&self.definition.body, &values) {
-            Ok(evaluated) => evaluated,
-            Err(error @ (EvaluateError::NotKnown(_) | EvaluateError::StackIdNotKnown)) => {
-                return Ok(Some(outcome::declined(error.to_string())));
-            }
-            Err(error) => return Ok(Some(outcome::permanent_failure(error.to_string()))),
-        };
-        let properties = serde_json::Value::Object(evaluated.properties);
-        let bytes = canonical(&properties);
-        if bytes.len() > MAX_PROPERTIES_BYTES {
-            return Ok(Some(outcome::permanent_failure(format!(
-                "the evaluated properties are {} MiB, which exceeds the limit of {} MiB",
-                bytes.len() >> 20,
-                MAX_PROPERTIES_BYTES >> 20
-            ))));
-        }
-        let secrets = self.secrets(rows, &values, &properties, &evaluated.sensitive)?;
-        self.used = Some(ActionInputs {
-            properties: Some(bytes),
-            inputs: values.inputs().to_vec(),
-            secrets,
-        });
-        if let serde_json::Value::Object(properties) = properties {
-            self.properties = properties;
-        }
-        Ok(None)
-    }
-
-    /// Collects the secrets in the stored properties. Probes and deletes pass these properties to
-    /// the provider, so its messages must be redacted.
-    fn collect_prior_secrets(
-        &mut self,
-        rows: &Rows<'_>,
-        progress: &ChunkProgress,
-    ) -> std::io::Result<()> {
-        let Some(applied) = &self.prior_state.properties else {
-            return Ok(());
-        };
-        let Ok(values) = self.values(rows, progress)? else {
-            return Ok(());
-        };
-        if let Ok(evaluated) = self
-            .evaluator
-            .evaluate_partial(&self.definition.body, &values)
-        {
-            let applied = serde_json::Value::Object(applied.clone());
-            let secrets = self.secrets(rows, &values, &applied, &evaluated.sensitive)?;
-            self.used = Some(ActionInputs {
-                secrets,
-                ..ActionInputs::default()
-            });
-        }
-        Ok(())
-    }
-
-    /// Returns the secrets to redact: the values of sensitive properties, and the sensitive
-    /// attributes and hidden parameters from which they may be derived.
-    fn secrets(
-        &self,
-        rows: &Rows<'_>,
-        values: &ResolvedValues,
-        properties: &serde_json::Value,
-        sensitive: &[String],
-    ) -> std::io::Result<Secrets> {
-        if sensitive.is_empty() {
-            return Ok(Secrets::default());
-        }
-        let mut texts = texts_at(properties, sensitive);
-        let mut add = |secret: &serde_json::Value| texts.extend(texts_of(secret));
-        values.sensitive().for_each(&mut add);
-        if let Some(parameters) = self.snapshot.parameters {
-            let stored = rows.blob(parameters)?.unwrap_or_default();
-            // Unreadable parameters cannot have been used in a definition.
-            let parameters = read_parameters(&stored).unwrap_or_default();
-            let hidden = parameters.values().filter(|parameter| parameter.hidden);
-            hidden.for_each(|parameter| add(&parameter.value));
-        }
-        Ok(Secrets {
-            texts,
-            at: sensitive.to_vec(),
-        })
     }
 
     /// Prepares a probe. The target of the lost action is known if its inputs can be reconstructed,

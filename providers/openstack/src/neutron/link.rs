@@ -4,6 +4,8 @@
 //! A link is identified by its ends, so a lost create can be found without an ownership tag. A
 //! gateway or floating IP that is already linked to a different object is never reassigned.
 
+mod gateway;
+
 use std::collections::BTreeSet;
 
 use anneal_provider::{
@@ -12,6 +14,7 @@ use anneal_provider::{
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
+use self::gateway::RouterGateway;
 use super::table::one_of;
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
@@ -216,131 +219,6 @@ impl ResourceType for RouterInterface {
             .find(|port| is_on_subnet(port, &subnet))
             .and_then(port_id);
         Ok(attached.map(|port| format!("{router}:{port}:{subnet}")))
-    }
-
-    fn observed_value(&self, _object: &Value, _property: &str) -> Option<Value> {
-        None
-    }
-
-    fn is_import_alias(&self, given: &str, id: &str) -> bool {
-        names_only(given, id)
-    }
-
-    async fn import_id(
-        &self,
-        call: &Call<'_>,
-        given: &str,
-        properties: &Values,
-    ) -> Result<Option<String>, Failure> {
-        link_id(self, call, given, properties).await
-    }
-
-    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
-        Ok(Leftovers::Identified(
-            self.find(call, Some(properties)).await?,
-        ))
-    }
-}
-
-const GATEWAY: TypeDescriptor = link(
-    "OS::Neutron::RouterGateway",
-    ROUTERS,
-    &[
-        Field::id_of("router_id", "router_id", Named::Router),
-        Field::id_of("network", "network_id", Named::Network),
-    ],
-);
-
-/// A router's external gateway. The physical ID is `ROUTER:NETWORK`.
-struct RouterGateway;
-
-impl RouterGateway {
-    async fn put(call: &Call<'_>, router: &str, gateway: Value) -> Result<Value, Failure> {
-        let body = json!({ "router": { "external_gateway_info": gateway } });
-        let mut response = call
-            .send(ServiceRequest::put(
-                Service::Network,
-                ROUTERS.object_path(router),
-                &body,
-            ))
-            .await?;
-        Ok(response["router"].take())
-    }
-}
-
-#[async_trait]
-impl ResourceType for RouterGateway {
-    fn descriptor(&self) -> &TypeDescriptor {
-        &GATEWAY
-    }
-
-    fn complete_schema(&self, schema: &mut TypeSchema) {
-        schema.may_share_name = true;
-        comes_after(
-            schema,
-            &[
-                ("OS::Neutron::RouterInterface", "router_id", "router"),
-                ("OS::Neutron::Subnet", "network", "network"),
-            ],
-        );
-    }
-
-    async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let router = id_of(call, properties, "router_id", Named::Router).await?;
-        let network = id_of(call, properties, "network", Named::Network).await?;
-        let before = call
-            .cloud
-            .read(&ROUTERS, &router)
-            .await?
-            .unwrap_or_default();
-        let existing = before["external_gateway_info"]["network_id"].as_str();
-        let made = match existing.map(str::to_owned) {
-            Some(existing) if existing == network => before,
-            Some(other) => {
-                return Err(already_linked(format!(
-                    "router {router} already has a gateway to network {other}, which this \
-                     resource does not manage"
-                )));
-            }
-            None => Self::put(call, &router, json!({ "network_id": network })).await?,
-        };
-        Ok(with_id(made, format!("{router}:{network}")))
-    }
-
-    async fn delete(
-        &self,
-        call: &Call<'_>,
-        id: &str,
-        _record: Option<&ObjectRecord>,
-    ) -> Result<(), Failure> {
-        if self.read(call, id).await?.is_some() {
-            let (router, _) = id.split_once(':').unwrap_or((id, ""));
-            Self::put(call, router, json!({})).await?;
-        }
-        Ok(())
-    }
-
-    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
-        let (router, network) = id.split_once(':').unwrap_or((id, ""));
-        let found = call.cloud.read(&ROUTERS, router).await?;
-        let found = found.filter(|found| found["external_gateway_info"]["network_id"] == network);
-        Ok(found.map(|mut found| {
-            found["router_id"] = router.into();
-            found["network_id"] = network.into();
-            with_id(found, id.to_owned())
-        }))
-    }
-
-    async fn find(
-        &self,
-        call: &Call<'_>,
-        properties: Option<&Values>,
-    ) -> Result<Option<String>, Failure> {
-        let properties = require_link_properties(properties)?;
-        let router = id_of(call, properties, "router_id", Named::Router).await?;
-        let network = id_of(call, properties, "network", Named::Network).await?;
-        let id = format!("{router}:{network}");
-        Ok(self.read(call, &id).await?.map(|_| id))
     }
 
     fn observed_value(&self, _object: &Value, _property: &str) -> Option<Value> {

@@ -3,6 +3,7 @@
 mod depends_on;
 mod properties;
 mod spec;
+mod type_resolution;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,16 +20,14 @@ use anneal_definition::{
 use crate::compile::condition::{Conditions, EvaluatedConditions, holds};
 use crate::compile::fold::{Folder, Neighbour, Scope, Uses};
 use crate::compile::nested::{
-    CompositeKind, Deployed, InspectionTarget, TemplateCache, edges_bytes, include_cycle,
+    CompositeKind, Deployed, InspectionTarget, TemplateCache, edges_bytes,
 };
-use crate::compile::provider::{ConfiguredProvider, Providers, provider_of};
-use crate::environment::{Environment, is_template_file};
+use crate::compile::provider::{ConfiguredProvider, Providers};
+use crate::environment::Environment;
 use crate::field_path::{FieldPath, Step};
-use crate::files;
 use crate::implicit::ImplicitRules;
 use crate::literal::{Reporter, write_json};
-use crate::tree::{Entry, NodeKind, NodeRef};
-use anneal_definition::ProblemCode;
+use crate::tree::{Entry, NodeKind};
 
 pub(crate) use spec::ResourceSpec;
 
@@ -277,118 +276,6 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         outline
     }
 
-    /// Resolves a resource's type through the registry, the catalog and the supplied templates.
-    pub(crate) fn resolve_type(
-        &mut self,
-        resource: &str,
-        type_name: &str,
-        node: NodeRef<'_>,
-        scope: Scope<'_>,
-    ) -> ResourceKind<'a> {
-        let registry = &self.context.environment.registry;
-        if let (true, Some(known)) = (registry.is_empty(), self.types.get(type_name)) {
-            return defined(known.clone());
-        }
-        let own = resource.strip_prefix(scope.level.path).unwrap_or(resource);
-        let path = || format!("resources.{own}.type");
-        let mut report = |message: String| {
-            let position = node.position();
-            self.collector.error(self.source, position, path(), message);
-            ResourceKind::Invalid
-        };
-        let chain = scope.level.include_chain;
-        let is_enclosing = |name: &str| {
-            let path = files::resolve_path(scope.level.folder, name);
-            chain.is_some_and(|chain| chain.includes(&path) || chain.includes(name))
-        };
-        let resolved = match registry.resolve_excluding(resource, type_name, is_enclosing) {
-            Ok(resolved) => resolved,
-            Err(message) => return report(message),
-        };
-        if let Some(schema) = self.context.catalog.resource_type(&resolved) {
-            let found: ResolvedType<'a> = match self.types.get(&resolved) {
-                Some(known) => known.clone(),
-                None => (Arc::from(resolved.as_str()), Some(schema)),
-            };
-            self.types.insert(resolved, found.clone());
-            return defined(found);
-        }
-        if let Some(nest) = CompositeKind::named(&resolved) {
-            return ResourceKind::Composite(nest);
-        }
-        if resolved == INSTANCE_GROUP {
-            return report(format!(
-                "{resolved} requires AWS::AutoScaling::LaunchConfiguration, which is not \
-                 supported; use OS::Heat::AutoScalingGroup, which defines its members inline"
-            ));
-        }
-        if is_template_file(&resolved) {
-            let defaults = &self.context.environment.defaults;
-            return match self
-                .templates
-                .load(&resolved, defaults, scope, self.collector)
-            {
-                Ok(Some(loaded)) => {
-                    let facade = self.context.catalog.resource_type(type_name);
-                    match facade.and_then(|facade| loaded.check_facade(type_name, facade)) {
-                        Some(message) => {
-                            let (source, position) = (self.source, node.position());
-                            self.collector.error(source, position, path(), message);
-                            ResourceKind::Invalid
-                        }
-                        None => ResourceKind::Composite(CompositeKind::Template(loaded)),
-                    }
-                }
-                Ok(None) => ResourceKind::Invalid,
-                Err(message) => {
-                    self.collector
-                        .error(self.source, node.position(), path(), message);
-                    ResourceKind::Invalid
-                }
-            };
-        }
-        // Inside a template, an alias to that template is ignored so that it can wrap the real type.
-        if let Ok(target) = registry.resolve(resource, type_name)
-            && let Some((target, _)) = files::find(scope.files, scope.level.folder, &target)
-            && let Some(cycle) = include_cycle(chain, target, scope.files)
-        {
-            let message = format!(
-                "include cycle {cycle}: the resource registry maps {type_name:?} to an enclosing \
-                 template; use another type here"
-            );
-            self.collector
-                .error(self.source, node.position(), path(), message);
-            return ResourceKind::Invalid;
-        }
-        let message = if resolved == type_name {
-            format!("unknown resource type {type_name:?}")
-        } else {
-            format!(
-                "unknown resource type {resolved:?}, to which the environment maps {type_name:?}"
-            )
-        };
-        if provider_of(&resolved).is_some() && self.context.providers.has_problem() {
-            // The type may belong to a provider whose error has already been reported.
-            return ResourceKind::Invalid;
-        }
-        let hosted = self.context.catalog.plugin_type_names();
-        let message = message + &undeclared_provider_hint(&resolved, &hosted);
-        let message = ProblemCode::UnknownResourceType
-            .message(message)
-            .with("name", &resolved);
-        let known = self.context.catalog.type_names().chain(registry.names());
-        let known = known.chain(hosted.iter().map(String::as_str));
-        self.collector.unknown_word(
-            self.source,
-            node.position(),
-            path(),
-            message,
-            &resolved,
-            known,
-        );
-        ResourceKind::Invalid
-    }
-
     /// Compiles a resource. Returns `None` after reporting an error.
     pub(crate) fn compile(
         &mut self,
@@ -572,19 +459,6 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let provider = provider.ok().flatten()?;
         uses.parameters.extend(provider.parameters.iter().cloned());
         Some(provider)
-    }
-}
-
-/// Returns a hint for a type name that resembles a Terraform type whose provider is not declared.
-/// Otherwise returns an empty string.
-fn undeclared_provider_hint(type_name: &str, hosted: &[String]) -> String {
-    let provider = provider_of(type_name);
-    let begins = |known: &String| provider_of(known) == provider;
-    match provider {
-        Some(name) if !hosted.iter().any(begins) => format!(
-            ": declare the Terraform provider first, for example `providers: {{ {name}: {{ source: hashicorp/{name} }} }}`"
-        ),
-        _ => String::new(),
     }
 }
 

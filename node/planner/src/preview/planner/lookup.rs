@@ -1,0 +1,137 @@
+//! Looks up the instances, definitions, schemas and provider configurations that planning needs.
+
+use anneal_provider::{TypeSchema, Values};
+use anneal_resource::config;
+use anneal_resource::config::ResolvedConfig;
+use anneal_statemachine::command::Definition;
+use anneal_statemachine::id::InstanceId;
+use anneal_statemachine::row::{InstanceRow, ObservedState};
+use bytes::Bytes;
+
+use super::Planner;
+use crate::preview::resource::ResourceInstances;
+use crate::submit::{StackReader as _, SubmitError};
+
+impl<'a> Planner<'a> {
+    /// Returns the name under which the resource is currently stored, which differs if the change
+    /// renames it.
+    pub(in crate::preview) fn stored_name<'n>(&'n self, name: &'n str) -> &'n str {
+        self.old_names.get(name).map_or(name, |before| before)
+    }
+
+    pub(in crate::preview) fn instances(&self, name: &str) -> ResourceInstances {
+        let name = self.stored_name(name);
+        let Some(current_stack) = &self.base else {
+            return ResourceInstances::default();
+        };
+        let found = self.replica.read(|state| {
+            let id = state.resource_named(current_stack.id, name)?;
+            let current = state.resource(id)?.current.and_then(|current| {
+                let (type_name, _) = state.definition(current.row.definition)?;
+                Some((current.id, current.row.clone(), type_name.clone()))
+            });
+            let healthy = |row: &InstanceRow| {
+                row.observed == ObservedState::Present { healthy: true }
+                    && !row.delete_begun
+                    && !row.tainted
+            };
+            let deposed = state
+                .deposed(id)
+                .map(|it| it.row)
+                .filter(|row| healthy(row));
+            Some(ResourceInstances {
+                current,
+                deposed: deposed.cloned().collect(),
+            })
+        });
+        found.unwrap_or_default()
+    }
+
+    /// Returns the stored definition of a resource that the difference does not set.
+    pub(super) fn desired_definition(&self, name: &str) -> Result<Option<Definition>, SubmitError> {
+        let Some(current_stack) = &self.base else {
+            return Ok(None);
+        };
+        let desired = self.replica.desired(current_stack.id, name);
+        let Some((desired, digest)) = desired.and_then(|it| it.definition.map(|d| (it, d))) else {
+            return Ok(None);
+        };
+        let row = self.replica.definition(digest)?;
+        Ok(Some(Definition {
+            digest,
+            type_name: row.type_name,
+            body: row.body,
+            references: row.references.into(),
+            depends_on: desired.depends_on.into(),
+            policy: desired.policy.map(|policy| *policy).unwrap_or_default(),
+            traits: desired.traits,
+        }))
+    }
+
+    pub(in crate::preview) fn applied_body(&self, row: &InstanceRow) -> Result<Bytes, SubmitError> {
+        Ok(self.replica.definition(row.definition)?.body)
+    }
+
+    /// Returns the properties last applied to the instance, if they are stored.
+    pub(in crate::preview) fn applied_properties(
+        &self,
+        id: InstanceId,
+    ) -> Result<Option<Values>, SubmitError> {
+        let rows = self.replica.rows();
+        let bytes = rows.newest().properties(id).map_err(SubmitError::storage)?;
+        Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+    }
+
+    pub(in crate::preview) fn private(&self, id: InstanceId) -> Result<Bytes, SubmitError> {
+        let rows = self.replica.rows();
+        let private = rows.newest().private(id).map_err(SubmitError::storage)?;
+        Ok(private.unwrap_or_default())
+    }
+
+    pub(in crate::preview) fn schema(&self, type_name: &str) -> Option<&TypeSchema> {
+        self.registry.schema(type_name)
+    }
+
+    /// Returns whether the provider configurations of the two bodies target different locations,
+    /// such as different regions.
+    pub(in crate::preview) fn changes_location(
+        &self,
+        type_name: &str,
+        applied_body: &[u8],
+        desired_body: &[u8],
+    ) -> bool {
+        let registry = self.registry;
+        let schema = registry.schema(type_name);
+        let (before, after) = (
+            config::public_config(schema, applied_body),
+            config::public_config(schema, desired_body),
+        );
+        let provider = registry.provider(type_name);
+        before != after && provider.is_some_and(|it| !it.is_same_place(&before, &after))
+    }
+
+    /// Returns the provider configuration for `definition`, such as the endpoint and credentials.
+    pub(in crate::preview) fn provider_config(&self, definition: &Definition) -> ResolvedConfig {
+        let schema = self.schema(&definition.type_name);
+        let raw_config = config::declared_config(schema, &definition.body);
+        let configured =
+            raw_config.and_then(|raw_config| ResolvedConfig::resolve(raw_config, &self.parameters));
+        configured.unwrap_or_default()
+    }
+
+    /// Returns the provider configuration for `body`, using the parameters from before the change.
+    /// Returns `None` if those lack the required secrets.
+    pub(in crate::preview) fn previous_provider_config(
+        &self,
+        type_name: &str,
+        body: &[u8],
+    ) -> Result<Option<ResolvedConfig>, SubmitError> {
+        let parameters = self
+            .base
+            .as_ref()
+            .and_then(|current_stack| current_stack.parameters);
+        let rows = self.replica.rows();
+        ResolvedConfig::read(&rows.newest(), self.schema(type_name), body, parameters)
+            .map_err(SubmitError::storage)
+    }
+}

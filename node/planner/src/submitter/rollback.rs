@@ -1,0 +1,170 @@
+//! Handles requests to roll back or restore a stack to an earlier revision.
+
+use anneal_definition::Moved;
+use anneal_statemachine::command::{Difference, StackAction};
+use anneal_statemachine::id::{RequestId, Revision};
+use anneal_statemachine::outcome::Rejection;
+use anneal_store::replica::Replica;
+
+use super::propose::ChangeKind;
+use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
+use crate::submit::error::SubmitError;
+use crate::submit::prepare::Compiler;
+use crate::submit::reader::{CurrentStack, StackReader};
+use crate::submit::receive::is_by_cluster;
+use crate::submit::renamed::detect_renames;
+use crate::submit::rollback::{reject_failed_values, rollback_difference};
+
+impl Submitter {
+    /// Rolls back to revision `to`, or by default to the last settled revision. Must be called on
+    /// the leader.
+    ///
+    /// # Errors
+    /// See [`SubmitError`].
+    pub async fn rollback(
+        &self,
+        context: &ChangeContext,
+        to: Option<Revision>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.rollback_as(context, to, None).await
+    }
+
+    /// Restores the revision that `snapshot` refers to. Must be called on the leader.
+    ///
+    /// # Errors
+    /// Returns an error if the snapshot does not exist. See also [`SubmitError`].
+    pub async fn restore(
+        &self,
+        context: &ChangeContext,
+        snapshot: RequestId,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        let current = self.stack(context)?;
+        let revision = self.replica.read(|state| {
+            let mut snapshots = state.stack(current.id)?.row.snapshots.iter();
+            let known = snapshots.find(|known| known.id == snapshot)?;
+            Some(known.revision)
+        });
+        let revision = revision.ok_or_else(|| SubmitError::Argument(NO_SNAPSHOT.to_owned()))?;
+        self.rollback_as(context, Some(revision), Some(StackAction::Restore))
+            .await
+    }
+
+    async fn rollback_as(
+        &self,
+        context: &ChangeContext,
+        to: Option<Revision>,
+        action: Option<StackAction>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        if let Some(answer) = self.replayed_result(context.request) {
+            return answer;
+        }
+        for _ in 0..MAX_ATTEMPTS {
+            self.wait_for_pending_change(&context.namespace, &context.name)
+                .await?;
+            let current = self.stack(context)?;
+            if current.has_pending_changes {
+                continue;
+            }
+            let to = to.unwrap_or(current.settled_revision);
+            if to > current.revision {
+                return Err(Rejection::RevisionNotFound(to).into());
+            }
+            let to = self.last_expansion_of(&current, to)?;
+            let base = current.revision;
+            let failed = None;
+            let change_kind = ChangeKind::Rollback { base, to, failed };
+            let result = match to == current.revision && !current.deleting {
+                true => {
+                    let difference = Difference {
+                        action,
+                        ..Difference::default()
+                    };
+                    self.propose(context, change_kind, difference).await
+                }
+                false => {
+                    self.propose_rollback(context, current, to, change_kind, action)
+                        .await
+                }
+            };
+            match result {
+                Err(error) if context.base.is_none() && error.is_conflict() => {}
+                other => return other,
+            }
+        }
+        Err(SubmitError::TooBusy(MAX_ATTEMPTS))
+    }
+
+    /// Returns the last of the automatic expansions that directly follow revision `to`, or `to` if
+    /// there are none.
+    fn last_expansion_of(
+        &self,
+        current: &CurrentStack,
+        mut to: Revision,
+    ) -> Result<Revision, SubmitError> {
+        while to > Revision(0) && to < current.revision {
+            let next = Revision(to.0 + 1);
+            let row = self.replica.revision(current.id, next)?;
+            let is_automatic = row.is_some_and(|row| {
+                row.rollback_to.is_none() && row.author.as_deref().is_some_and(is_by_cluster)
+            });
+            if !is_automatic {
+                break;
+            }
+            to = next;
+        }
+        Ok(to)
+    }
+
+    /// Computes and proposes the rollback to revision `to`.
+    pub(super) async fn propose_rollback(
+        &self,
+        context: &ChangeContext,
+        current: CurrentStack,
+        to: Revision,
+        change_kind: ChangeKind,
+        action: Option<StackAction>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let has_failed = matches!(
+            change_kind,
+            ChangeKind::Rollback {
+                failed: Some(_),
+                ..
+            }
+        );
+        let is_automatic = has_failed && self.last_expansion_of(&current, to)? == current.revision;
+        let job = move |compiler: &Compiler, replica: &Replica| {
+            let frontend = &*compiler.frontend;
+            let mut difference = rollback_difference(frontend, replica, &current, to)?;
+            difference.action = action;
+            // True if the cluster itself created every revision since the target.
+            difference.automatic = is_automatic;
+            if has_failed {
+                reject_failed_values(frontend, replica, &current, &mut difference)?;
+            }
+            let set = difference.set.iter_mut();
+            for definition in set.filter_map(|set| set.definition.as_mut()) {
+                crate::submit::suspend::set_suspended(
+                    &compiler.registry,
+                    definition,
+                    current.options.suspended,
+                );
+            }
+            detect_renames(
+                frontend,
+                &compiler.registry,
+                replica,
+                &current,
+                &Moved::new(),
+                &mut difference,
+            )?;
+            Ok(difference)
+        };
+        let difference = match has_failed {
+            true => self.run_job(job).await?,
+            false => self.run_job_in_namespace(&context.namespace, job).await?,
+        };
+        self.propose(context, change_kind, difference).await
+    }
+}
