@@ -18,8 +18,8 @@ const FILES: [&str; 11] = [
     "worker.proto",
 ];
 
-/// Messages with a map or a list of messages, for which prost derives neither `Eq` nor `Hash`.
-/// Released clients rely on both traits.
+/// Messages that need `Eq` and `Hash` added explicitly, because released clients rely on both
+/// traits. Prost does not derive them for a message that contains a map or a list of messages.
 const HASHABLE: [&str; 6] = [
     "CodedMessage",
     "Deposed",

@@ -20,7 +20,8 @@ impl Client {
     /// Returns the identity and roles that the cluster associates with this client.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the client is not authenticated.
+    ///
+    /// Returns [`Error::Refused`] if the client is not authenticated.
     pub async fn who_am_i(&self) -> Result<v1::WhoAmIReply, Error> {
         self.read(|connection| async move {
             access_stub(connection).who_am_i(v1::WhoAmIRequest {}).await
@@ -28,11 +29,12 @@ impl Client {
         .await
     }
 
-    /// Returns a single-use code that signs a browser in with this client's identity, and the
-    /// member that accepts the code.
+    /// Requests a single-use code that signs a browser in with this client's identity. The reply
+    /// also names the member that accepts the code.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the client is not authenticated.
+    ///
+    /// Returns [`Error::Refused`] if the client is not authenticated.
     pub async fn sign_in(&self) -> Result<v1::SignInReply, Error> {
         self.read(|connection| async move {
             access_stub(connection).sign_in(v1::SignInRequest {}).await
@@ -44,7 +46,8 @@ impl Client {
     /// revoked.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the grants exceed the namespaces that the caller administers.
+    ///
+    /// Returns [`Error::Refused`] if the grants exceed the namespaces that the caller administers.
     pub async fn create_token(
         &self,
         request_id: &RequestId,
@@ -75,7 +78,8 @@ impl Client {
     /// Revokes the access token with the given id.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the token does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the token does not exist.
     pub async fn revoke_token(
         &self,
         request_id: &RequestId,
@@ -96,7 +100,8 @@ impl Client {
     /// in by this method.
     ///
     /// # Errors
-    /// [`Error::Refused`] unless the caller is an administrator of all namespaces.
+    ///
+    /// Returns [`Error::Refused`] unless the caller is an administrator of all namespaces.
     pub async fn revoke_certificate(
         &self,
         request_id: &RequestId,
@@ -117,7 +122,8 @@ impl Client {
     /// Lists the access tokens and revoked certificates that are visible to the caller.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if no member can serve the request.
+    ///
+    /// Returns [`Error::Unavailable`] if no member can serve the request.
     pub async fn access(&self, local: bool) -> Result<v1::ListAccessReply, Error> {
         self.read(|connection| async move {
             access_stub(connection)

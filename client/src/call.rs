@@ -42,10 +42,11 @@ const MAX_REDIRECTS_PER_ROUND: u32 = 3;
 pub(crate) enum ResponseTimeout<'a> {
     /// The response is expected immediately, so the attempt timeout applies.
     Bounded,
-    /// The response may take arbitrarily long. The attempt timeout applies only to a health check
-    /// that precedes the request.
+    /// The response may take arbitrarily long, so the attempt timeout applies only to a health
+    /// check sent before the request.
     Unbounded,
-    /// Like `Unbounded`, for a submission that must not be resent if it may have crashed a member.
+    /// Like `Unbounded`, but the guard stops the retries if the submission may have crashed a
+    /// member.
     Guarded(&'a CrashGuard),
 }
 
@@ -94,9 +95,9 @@ impl Caller {
     /// Retries `send` across all endpoints until a member returns a final response or the deadline
     /// passes.
     ///
-    /// An unbounded request is never interrupted; the deadline limits only the search for a member
-    /// that accepts it. Time spent waiting on such a member extends the deadline, so a member that
-    /// fails in the middle of a large change does not use up the time for failover.
+    /// An unbounded request is never interrupted: the deadline limits only the search for a member
+    /// that accepts it. Time spent waiting for that member does not count towards the deadline, so
+    /// the client can still fail over if the member dies during a large change.
     pub(crate) async fn call<T, Ask, Answer>(
         &self,
         response_timeout: ResponseTimeout<'_>,
@@ -135,7 +136,7 @@ impl Caller {
                         leader,
                         is_timeout,
                     }) => {
-                        tracing::debug!(endpoint = %address, %reason, "endpoint failed, trying the next one");
+                        tracing::debug!(endpoint = %address, why = %reason, "endpoint failed, trying the next one");
                         maybe_applied |= attempt_maybe_applied;
                         if matches!(response_timeout, ResponseTimeout::Guarded(guard) if guard.has_tripped())
                         {
@@ -205,8 +206,8 @@ impl Caller {
         response.map_err(|status| classify_status(&status))
     }
 
-    /// Returns the timeout for the next attempt: the time until `deadline`, capped if the client
-    /// has other endpoints to try.
+    /// Returns the timeout for the next attempt. This is the time left until `deadline`, but is
+    /// capped if there are other endpoints to try.
     fn attempt_timeout(&self, round: u32, deadline: Instant) -> Duration {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if self.addresses.len() == 1 {
@@ -259,8 +260,8 @@ impl Caller {
     }
 }
 
-/// Checks that the endpoint is a responsive member of a cluster. Fails or hangs if the member is
-/// down, frozen or has not joined yet.
+/// Checks that the endpoint is a responsive cluster member. The check fails or hangs if the member
+/// is down, is frozen or has not joined a cluster yet.
 async fn check_health(channel: Connection) -> Result<v1::ClusterStatus, Status> {
     let request = v1::MembersRequest { local: true };
     let status = ClusterClient::new(channel).status(request).await?;

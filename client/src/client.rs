@@ -42,7 +42,8 @@ impl Client {
     /// Creates a client with default settings. Connections are established on first use.
     ///
     /// # Errors
-    /// Fails if `endpoints` is not a comma-separated list of `HOST:PORT`.
+    ///
+    /// Returns an error if `endpoints` is not a comma-separated list of `HOST:PORT`.
     pub fn connect(endpoints: &str) -> Result<Self, EndpointError> {
         Self::builder(endpoints)?.build()
     }
@@ -50,7 +51,8 @@ impl Client {
     /// Returns a builder for a client with custom settings.
     ///
     /// # Errors
-    /// Fails if `endpoints` is not a comma-separated list of `HOST:PORT`.
+    ///
+    /// Returns an error if `endpoints` is not a comma-separated list of `HOST:PORT`.
     pub fn builder(endpoints: &str) -> Result<ClientBuilder, EndpointError> {
         Ok(ClientBuilder {
             endpoints: parse_endpoints(endpoints)?,
@@ -127,7 +129,8 @@ impl ClientBuilder {
     /// loopback address.
     ///
     /// # Errors
-    /// Fails if `token` is malformed.
+    ///
+    /// Returns an error if `token` is malformed.
     pub fn token(mut self, token: &str) -> Result<Self, TokenError> {
         self.headers.set_token(token)?;
         Ok(self)
@@ -151,7 +154,8 @@ impl ClientBuilder {
     /// Builds the client. Connections are established on first use.
     ///
     /// # Errors
-    /// Fails if the TLS settings are invalid for an endpoint.
+    ///
+    /// Returns an error if the TLS settings are invalid for an endpoint.
     pub fn build(self) -> Result<Client, EndpointError> {
         let caller = Caller::new(self.endpoints, self.tls, self.headers, self.call_deadline)?;
         Ok(Client {

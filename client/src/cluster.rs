@@ -21,7 +21,9 @@ impl Backup {
     /// Returns the next chunk, or `None` at the end of the backup.
     ///
     /// # Errors
-    /// Fails if the stream breaks. A backup cannot be resumed and must be requested again.
+    ///
+    /// Returns an error if the stream breaks. A backup cannot be resumed and must be requested
+    /// again.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, Error> {
         let chunk = self
             .0
@@ -54,7 +56,8 @@ impl Client {
     /// Lists the cluster's members and their replication progress.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if no member can serve the request.
+    ///
+    /// Returns [`Error::Unavailable`] if no member can serve the request.
     pub async fn members(&self, local: bool) -> Result<v1::MembersReply, Error> {
         self.read(|channel| async move {
             cluster_stub(channel)
@@ -67,7 +70,8 @@ impl Client {
     /// Returns the cluster's status as seen by the responding member.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if no member can serve the request.
+    ///
+    /// Returns [`Error::Unavailable`] if no member can serve the request.
     pub async fn cluster_status(&self, local: bool) -> Result<v1::ClusterStatus, Error> {
         self.read(|channel| async move {
             cluster_stub(channel)
@@ -81,21 +85,24 @@ impl Client {
         /// Promotes a learner to voter once it has caught up with the log.
         ///
         /// # Errors
-        /// Fails if the member does not exist or does not catch up.
+        ///
+        /// Returns an error if the member does not exist or does not catch up.
         promote, promote
     }
     member_verb! {
         /// Demotes a voter to learner.
         ///
         /// # Errors
-        /// Fails if the member does not exist or the cluster would lose its quorum.
+        ///
+        /// Returns an error if the member does not exist or the cluster would lose its quorum.
         demote, demote
     }
     member_verb! {
         /// Removes a member from the cluster permanently.
         ///
         /// # Errors
-        /// Fails if the member does not exist or the cluster would lose its quorum.
+        ///
+        /// Returns an error if the member does not exist or the cluster would lose its quorum.
         remove_member, remove
     }
     member_verb! {
@@ -103,7 +110,9 @@ impl Client {
         /// and the address is empty.
         ///
         /// # Errors
-        /// Fails if the member does not exist, is not a voter, or does not become leader in time.
+        ///
+        /// Returns an error if the member does not exist, is not a voter, or does not become leader
+        /// in time.
         transfer_leader, transfer_leader
     }
 
@@ -112,21 +121,24 @@ impl Client {
         /// across restarts.
         ///
         /// # Errors
-        /// [`Error::NotFound`] if the member does not exist.
+        ///
+        /// Returns [`Error::NotFound`] if the member does not exist.
         drain_member, drain
     }
     member_verb! {
         /// Returns a drained member's engine to service.
         ///
         /// # Errors
-        /// [`Error::NotFound`] if the member does not exist.
+        ///
+        /// Returns [`Error::NotFound`] if the member does not exist.
         undrain_member, undrain
     }
 
     /// Clears an alarm on the given member, or on all members if `member` is 0.
     ///
     /// # Errors
-    /// Fails if the cluster is unavailable or the caller lacks permission.
+    ///
+    /// Returns an error if the cluster is unavailable or the caller lacks permission.
     pub async fn clear_alarm(&self, name: &str, member: u64) -> Result<bool, Error> {
         let request = v1::ClearAlarmRequest {
             name: name.to_owned(),
@@ -175,7 +187,8 @@ impl Client {
     /// Raises the cluster's feature level to the highest level that all members support.
     ///
     /// # Errors
-    /// Fails if a member is too old or unreachable.
+    ///
+    /// Returns an error if a member is too old or unreachable.
     pub async fn upgrade(&self) -> Result<v1::UpgradeReply, Error> {
         self.read_unbounded(|channel| async move {
             cluster_stub(channel).upgrade(v1::UpgradeRequest {}).await
@@ -187,7 +200,8 @@ impl Client {
     /// Lists the engines and their leases.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if no member can serve the request.
+    ///
+    /// Returns [`Error::Unavailable`] if no member can serve the request.
     pub async fn engines(&self, local: bool) -> Result<Vec<v1::Engine>, Error> {
         let reply = self
             .read(|channel| async move {
@@ -202,7 +216,8 @@ impl Client {
     /// Declares a host permanently lost, so that its resources are recreated on other hosts.
     ///
     /// # Errors
-    /// Fails if the host is unknown or still has a live engine.
+    ///
+    /// Returns an error if the host is unknown or still has a live engine.
     pub async fn forget_host(
         &self,
         request_id: &RequestId,
@@ -223,7 +238,8 @@ impl Client {
     /// administrator.
     ///
     /// # Errors
-    /// Fails if the cluster is unavailable or the caller lacks permission.
+    ///
+    /// Returns an error if the cluster is unavailable or the caller lacks permission.
     pub async fn backup(&self) -> Result<Backup, Error> {
         let request = v1::MembersRequest { local: false };
         self.read_unbounded(|channel| async move {
@@ -237,7 +253,8 @@ impl Client {
     /// called.
     ///
     /// # Errors
-    /// Fails if the cluster is unavailable or the caller lacks permission.
+    ///
+    /// Returns an error if the cluster is unavailable or the caller lacks permission.
     pub async fn pause_cluster(&self, request_id: &RequestId) -> Result<v1::ChangeReply, Error> {
         self.set_paused(request_id, true).await
     }
@@ -245,7 +262,8 @@ impl Client {
     /// Resumes convergence after [`Client::pause_cluster`].
     ///
     /// # Errors
-    /// Fails if the cluster is unavailable or the caller lacks permission.
+    ///
+    /// Returns an error if the cluster is unavailable or the caller lacks permission.
     pub async fn resume_cluster(&self, request_id: &RequestId) -> Result<v1::ChangeReply, Error> {
         self.set_paused(request_id, false).await
     }
@@ -273,7 +291,8 @@ impl Client {
     /// Returns the schemas of all resource types, or only of the type named by `only`.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the named type does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the named type does not exist.
     pub async fn provider_types(&self, only: Option<&str>) -> Result<Vec<v1::ProviderType>, Error> {
         let request = v1::ProvidersRequest {
             r#type: only.unwrap_or_default().to_owned(),

@@ -24,15 +24,15 @@ use crate::{
     submission::{Text, chunks},
 };
 
-/// Metadata by which a forwarding member reports that its connection to the leader broke after the
-/// leader had received the whole request.
+/// gRPC metadata key that a forwarding member sets if it lost its connection to the leader after
+/// the leader had received the whole request.
 const LEADER_LOST: &str = "anneal-leader-lost";
-/// The base revision that turns a submission into an inquiry about its request id.
+/// Sentinel base revision that marks a submission as an [`inquiry`].
 const INQUIRY_BASE: u64 = u64::MAX;
 /// Number of members that may stop responding during one submission before the client gives up.
 const MAX_SILENT_LOSSES: u32 = 2;
 
-/// The member that compiles a submission.
+/// Identifies which member compiles a submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CompiledBy {
     /// The leader; other members forward the submission.
@@ -41,7 +41,8 @@ pub(crate) enum CompiledBy {
     Receiver,
 }
 
-/// Tracks the attempts to send a submission, and trips if an attempt may have crashed a member.
+/// Watches the attempts to send a submission. If an attempt may have crashed a member, the guard
+/// trips, which stops further retries.
 #[derive(Debug)]
 pub(crate) struct CrashGuard {
     compiled_by: CompiledBy,
@@ -111,7 +112,7 @@ impl CrashGuard {
     }
 }
 
-/// Describes the attempt after which the submission is not sent again.
+/// Builds the failure record that tells the user why the submission was not resent.
 pub(crate) fn last_attempt(endpoint: &str, reason: &str) -> Attempt {
     Attempt {
         endpoint: endpoint.to_owned(),
@@ -123,8 +124,8 @@ pub(crate) fn last_attempt(endpoint: &str, reason: &str) -> Attempt {
     }
 }
 
-/// Builds an inquiry about the submission with this header. A member replays the stored response if
-/// the request was committed, and rejects the inquiry otherwise.
+/// Builds an empty submission that asks whether the request in `header` was committed. If it was,
+/// the member replays the stored response. Otherwise the member rejects the inquiry.
 pub(crate) fn inquiry(
     header: &v1::SubmitHeader,
 ) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
@@ -140,7 +141,8 @@ pub(crate) fn inquiry(
     chunks(header, vec![(Kind::Template, Text::new("inquiry", ""))])
 }
 
-/// Whether the rejection of an inquiry proves that the lost leader had compiled the submission.
+/// Returns whether the rejection of an inquiry shows that the previous leader had finished
+/// compiling the submission before it was lost.
 pub(crate) fn had_compiled(rejection: &Error) -> bool {
     let refusal = rejection.refusal();
     refusal.is_some_and(|refusal| refusal.reason == "stage_incomplete")

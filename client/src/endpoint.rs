@@ -45,8 +45,9 @@ pub enum EndpointError {
 /// items and duplicates.
 ///
 /// # Errors
-/// [`EndpointError::Malformed`] for the first invalid item, or [`EndpointError::Empty`] if the list
-/// has no items.
+///
+/// Returns [`EndpointError::Malformed`] for the first invalid item, or [`EndpointError::Empty`] if
+/// the list has no items.
 pub fn parse_endpoints(text: &str) -> Result<Vec<String>, EndpointError> {
     let mut endpoints: Vec<String> = Vec::new();
     for item in text.split(',').map(str::trim).filter(|i| !i.is_empty()) {
@@ -113,8 +114,9 @@ impl Interceptor for Headers {
 /// Creates a channel that connects on first use and reconnects as needed.
 ///
 /// # Errors
-/// Fails if the TLS settings are invalid, or if a token would be sent over the network in
-/// plaintext.
+///
+/// Returns an error if the TLS settings are invalid, or if a token would be sent over the network
+/// in plaintext.
 pub(crate) fn connect_lazy(
     address: &str,
     tls: Option<&ClientTlsConfig>,

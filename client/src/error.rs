@@ -50,8 +50,11 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// Returns the stable reason that the member gave, such as `no_leader`, or `None` if no member
-    /// responded. The reason is the bracketed suffix of `why`, because this struct cannot gain a field.
+    /// Returns the member's stable reason code, such as `no_leader`, or `None` if no member
+    /// responded.
+    ///
+    /// The code is parsed from the bracketed suffix of `why`, because adding a field to this struct
+    /// would be a breaking change.
     pub fn reason(&self) -> Option<&str> {
         let (_, reason) = self.why.strip_suffix(']')?.rsplit_once(" [")?;
         let is_code = |byte: u8| byte.is_ascii_lowercase() || byte == b'_';
@@ -132,7 +135,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns the member's rejection, if the error was caused by one.
+    /// Returns the member's rejection, or `None` if this error is not a rejection.
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Self::NotFound(refusal)

@@ -54,8 +54,8 @@ impl Client {
         Watch::new(self.clone(), StackName::within(namespace, ""), from, false)
     }
 
-    /// Follows a stack until it reaches `goal` or fails. `index` is the log index from the reply to
-    /// the change; earlier states of the stack are ignored.
+    /// Follows a stack until it reaches `goal` or fails. Pass the log index of the change, taken
+    /// from its reply, as `index`. Earlier states of the stack are ignored.
     pub fn follow(&self, stack: &StackName, goal: Goal, index: u64) -> Follow {
         Follow::new(self.clone(), stack.clone(), goal, index)
     }

@@ -18,7 +18,7 @@ use crate::{
 pub enum Goal {
     /// The given revision, or a newer revision, has converged.
     Converged {
-        /// The revision from the reply to the change.
+        /// The revision that the change created, as returned in its reply.
         revision: u64,
     },
     /// The stack has been deleted.
@@ -30,8 +30,9 @@ pub enum Goal {
 /// The final outcome of following a stack.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Ended {
-    /// The goal was reached. A converged stack is complete, as from [`Client::show_stack`];
-    /// otherwise outputs may be missing. For a deletion, this is the last snapshot received.
+    /// The goal was reached. After convergence, this holds the full stack, as returned by
+    /// [`Client::show_stack`]. For other goals, outputs may be missing. After a deletion, this
+    /// holds the last snapshot received.
     Reached(Box<v1::Stack>),
     /// The stack cannot make further progress. Its `reason` field explains why.
     Failed(Box<v1::Stack>),
@@ -61,7 +62,8 @@ impl Client {
     /// Submits a change and waits until the stack converges or fails.
     ///
     /// # Errors
-    /// The errors of [`Client::submit`] and [`Watch::next`]. Once the change is committed,
+    ///
+    /// Returns any error from [`Client::submit`] or [`Watch::next`]. Once the change is committed,
     /// [`Error::Unavailable`] is retried instead of returned.
     pub async fn converge(&self, submission: &Submission) -> Result<Ended, Error> {
         let reply = self.submit(submission).await?;
@@ -80,7 +82,8 @@ pub struct Follow {
     goal: Goal,
     index: u64,
     last_snapshot: Option<Box<v1::Stack>>,
-    /// Outcome to return on the next call, after the snapshot that determined it.
+    /// Outcome determined by the snapshot that was just returned. The next call returns this
+    /// outcome.
     pending: Option<Ended>,
     ended: Option<Ended>,
 }
@@ -102,7 +105,8 @@ impl Follow {
     /// Returns the next progress update. This method is cancel-safe.
     ///
     /// # Errors
-    /// The errors of [`Watch::next`].
+    ///
+    /// Returns any error from [`Watch::next`].
     pub async fn next(&mut self) -> Result<Step, Error> {
         if let Some(ended) = &self.ended {
             return Ok(Step::Ended(ended.clone()));
@@ -138,7 +142,8 @@ impl Follow {
     /// is unavailable.
     ///
     /// # Errors
-    /// The errors of [`Watch::next`], except [`Error::Unavailable`].
+    ///
+    /// Returns any error from [`Watch::next`], except [`Error::Unavailable`].
     pub async fn to_end(&mut self, within: Option<Duration>) -> Result<Ended, Error> {
         let deadline = within.map(|within| Instant::now() + within);
         loop {
@@ -175,8 +180,8 @@ impl Follow {
     }
 }
 
-/// Returns the outcome for `goal`, or `None` if the stack is still in progress. The snapshot must
-/// not be older than the change.
+/// Returns the outcome for `goal`, or `None` if the stack is still in progress. `stack` must be a
+/// snapshot taken at or after the change.
 fn evaluate_goal(goal: Goal, stack: &v1::Stack) -> Option<Ended> {
     let running = stack.counts.as_ref().map_or(0, |counts| counts.in_flight);
     match (goal, stack.status.as_str()) {

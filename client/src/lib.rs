@@ -72,6 +72,6 @@ pub use submission::{Submission, SubmitOptions, Text, chunks};
 pub use token::{NewToken, TokenError};
 pub use watch::{Cursor, From, Watch, WatchItem};
 
-/// The name of [`SubmitOptions`] in earlier releases.
+/// Alias for [`SubmitOptions`], kept for compatibility with earlier releases.
 #[doc(hidden)]
 pub use SubmitOptions as More;

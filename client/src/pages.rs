@@ -7,8 +7,8 @@ use crate::error::Error;
 type Fetch<T> =
     dyn Fn(String) -> Pin<Box<dyn Future<Output = Result<(Vec<T>, String), Error>> + Send>> + Send;
 
-/// A paginated listing. Pages are fetched on demand, so changes between fetches may or may not be
-/// reflected.
+/// A paginated listing. Pages are fetched on demand, so the listing may miss changes that happen
+/// between two fetches.
 pub struct Pages<T> {
     fetch: Box<Fetch<T>>,
     /// Token of the next page, or `None` after the last page.
@@ -29,7 +29,8 @@ impl<T> Pages<T> {
     /// Fetches the next page. Returns `None` after the last page.
     ///
     /// # Errors
-    /// Fails if the request fails. Calling this method again retries the same page.
+    ///
+    /// Returns an error if the request fails. Calling this method again retries the same page.
     pub async fn next(&mut self) -> Result<Option<Vec<T>>, Error> {
         let Some(token) = self.next.clone() else {
             return Ok(None);

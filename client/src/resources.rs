@@ -62,7 +62,8 @@ impl Client {
     /// Returns the full details of a resource.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack or resource does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn show_resource(
         &self,
         resource: &ResourceName,
@@ -84,7 +85,9 @@ impl Client {
     /// healthy.
     ///
     /// # Errors
-    /// Fails if the resource does not exist, has no process, or does not become healthy again.
+    ///
+    /// Returns an error if the resource does not exist, has no process, or does not become healthy
+    /// again.
     pub async fn restart_resource(&self, resource: &ResourceName) -> Result<(), Error> {
         let request = v1::ResourceRef {
             stack: Some(resource.stack.reference(Read::default())),
@@ -101,7 +104,8 @@ impl Client {
     /// Clears a resource's failure and retries its action immediately.
     ///
     /// # Errors
-    /// Fails if the resource does not exist or has no failed action to retry.
+    ///
+    /// Returns an error if the resource does not exist or has no failed action to retry.
     pub async fn retry_resource(
         &self,
         request_id: &RequestId,
@@ -120,11 +124,12 @@ impl Client {
         .await
     }
 
-    /// Marks a resource as unhealthy, so that its object is replaced, or as healthy again.
+    /// Marks a resource as unhealthy so that its object is replaced, or removes that mark.
     ///
     /// # Errors
-    /// Fails if the resource does not exist, is protected, has no object, or has an action in
-    /// flight.
+    ///
+    /// Returns an error if the resource does not exist, is protected, has no object, or has an
+    /// action in flight.
     pub async fn mark_resource(
         &self,
         request_id: &RequestId,
@@ -151,7 +156,8 @@ impl Client {
     /// Imports an existing object into a resource.
     ///
     /// # Errors
-    /// Fails if the resource does not exist or already has an object.
+    ///
+    /// Returns an error if the resource does not exist or already has an object.
     pub async fn import_resource(
         &self,
         request_id: &RequestId,
@@ -170,7 +176,8 @@ impl Client {
     /// side effects.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack or resource does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn preview_import(
         &self,
         resource: &ResourceName,
@@ -190,7 +197,8 @@ impl Client {
     /// an incomplete last line is held back until the next call.
     ///
     /// # Errors
-    /// Fails if the resource does not exist or has no retained output.
+    ///
+    /// Returns an error if the resource does not exist or has no retained output.
     pub async fn resource_logs(
         &self,
         resource: &ResourceName,
@@ -212,12 +220,13 @@ impl Client {
         .await
     }
 
-    /// Resolves an instance that is on hold because its provider cannot read it, by declaring its
-    /// object absent or present under a physical id. An `instance` of 0 selects the current
-    /// instance.
+    /// Resolves an instance that is on hold because its provider cannot read it. The caller
+    /// declares either that the object is absent, or that it exists with a given physical id. An
+    /// `instance` of 0 selects the current instance.
     ///
     /// # Errors
-    /// Fails if the resource does not exist or the instance is not on hold.
+    ///
+    /// Returns an error if the resource does not exist or the instance is not on hold.
     pub async fn resolve_resource(
         &self,
         request_id: &RequestId,

@@ -18,7 +18,8 @@ impl Client {
     /// signal with the same `id`. If `id` is empty, the next sequence number is used.
     ///
     /// # Errors
-    /// Fails if the resource does not exist or does not accept signals.
+    ///
+    /// Returns an error if the resource does not exist or does not accept signals.
     pub async fn signal_resource(
         &self,
         request_id: &RequestId,
@@ -45,7 +46,8 @@ impl Client {
     /// Returns a resource's metadata, including the signals that it has received.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack or resource does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn resource_metadata(
         &self,
         resource: &ResourceName,
@@ -66,7 +68,8 @@ impl Client {
     /// Clears a hook, such as `pre-update`, so that the waiting resource can proceed.
     ///
     /// # Errors
-    /// Fails if the resource does not exist or is not waiting at this hook.
+    ///
+    /// Returns an error if the resource does not exist or is not waiting at this hook.
     pub async fn clear_hook(
         &self,
         request_id: &RequestId,

@@ -28,7 +28,9 @@ impl Preview {
     /// Returns the planned change for the next resource in name order, or `None` at the end.
     ///
     /// # Errors
-    /// Fails if the stream breaks. A preview cannot be resumed and must be requested again.
+    ///
+    /// Returns an error if the stream breaks. A preview cannot be resumed and must be requested
+    /// again.
     pub async fn next(&mut self) -> Result<Option<v1::PreviewResource>, Error> {
         use v1::preview_item::Item;
         loop {
@@ -58,7 +60,9 @@ impl Client {
     /// Starts deleting a stack. Returns once the request is committed.
     ///
     /// # Errors
-    /// Fails if the stack does not exist, is protected, or is no longer at `base_revision`.
+    ///
+    /// Returns an error if the stack does not exist, is protected, or is no longer at
+    /// `base_revision`.
     pub async fn delete_stack(
         &self,
         request_id: &RequestId,
@@ -82,7 +86,8 @@ impl Client {
     /// Pauses a stack. Running actions finish, but no new actions start.
     ///
     /// # Errors
-    /// Fails if the stack does not exist or is being deleted.
+    ///
+    /// Returns an error if the stack does not exist or is being deleted.
     pub async fn pause(
         &self,
         request_id: &RequestId,
@@ -99,7 +104,8 @@ impl Client {
     /// Resumes a paused or suspended stack.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
     pub async fn resume(
         &self,
         request_id: &RequestId,
@@ -117,7 +123,8 @@ impl Client {
     /// apply.
     ///
     /// # Errors
-    /// Fails if the stack does not exist or is being deleted.
+    ///
+    /// Returns an error if the stack does not exist or is being deleted.
     pub async fn suspend(
         &self,
         request_id: &RequestId,
@@ -139,7 +146,9 @@ impl Client {
     /// Removes a stack from the cluster without deleting the objects that it created.
     ///
     /// # Errors
-    /// Fails if the stack does not exist, is protected, or is no longer at `base_revision`.
+    ///
+    /// Returns an error if the stack does not exist, is protected, or is no longer at
+    /// `base_revision`.
     pub async fn abandon_stack(
         &self,
         request_id: &RequestId,
@@ -163,7 +172,8 @@ impl Client {
     /// Exports a stack as JSON in Heat's export format. The call deadline does not apply.
     ///
     /// # Errors
-    /// Fails if the stack does not exist or changes during the export.
+    ///
+    /// Returns an error if the stack does not exist or changes during the export.
     pub async fn export_stack(&self, stack: &StackName, read: Read) -> Result<Vec<u8>, Error> {
         let reference = stack.reference(read);
         self.read_unbounded(|channel| {
@@ -184,7 +194,8 @@ impl Client {
     /// snapshot's id.
     ///
     /// # Errors
-    /// Fails if the stack does not exist or has too many snapshots.
+    ///
+    /// Returns an error if the stack does not exist or has too many snapshots.
     pub async fn take_snapshot(
         &self,
         request_id: &RequestId,
@@ -202,7 +213,8 @@ impl Client {
     /// Lists a stack's snapshots, oldest first.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
     pub async fn snapshots(
         &self,
         stack: &StackName,
@@ -221,7 +233,8 @@ impl Client {
     /// Rolls a stack back to the revision saved in a snapshot. The call deadline does not apply.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack or snapshot does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack or snapshot does not exist.
     pub async fn restore_snapshot(
         &self,
         request_id: &RequestId,
@@ -244,7 +257,8 @@ impl Client {
     /// Deletes a snapshot.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack or snapshot does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack or snapshot does not exist.
     pub async fn delete_snapshot(
         &self,
         request_id: &RequestId,
@@ -259,11 +273,12 @@ impl Client {
         .await
     }
 
-    /// Cancels the change in progress by pausing the stack or, with `rollback`, by returning to the
-    /// last settled revision.
+    /// Cancels the change in progress by pausing the stack. With `rollback`, returns to the last
+    /// settled revision instead.
     ///
     /// # Errors
-    /// Fails if the stack does not exist or has no revision to roll back to.
+    ///
+    /// Returns an error if the stack does not exist or has no revision to roll back to.
     pub async fn cancel(
         &self,
         request_id: &RequestId,
@@ -289,8 +304,9 @@ impl Client {
     /// deadline does not apply, because the diff may be large.
     ///
     /// # Errors
-    /// Fails if the stack does not exist, the revision is no longer retained, or the stack is no
-    /// longer at `base_revision`.
+    ///
+    /// Returns an error if the stack does not exist, the revision is no longer retained, or the
+    /// stack is no longer at `base_revision`.
     pub async fn rollback(
         &self,
         request_id: &RequestId,
@@ -321,8 +337,9 @@ impl Client {
     /// Checks every resource of a stack for drift now. The call deadline does not apply.
     ///
     /// # Errors
-    /// Fails if the stack does not exist or the cluster is unavailable. Resources that cannot be
-    /// read are listed in the reply instead.
+    ///
+    /// Returns an error if the stack does not exist or the cluster is unavailable. Resources that
+    /// cannot be read are listed in the reply instead.
     pub async fn check(
         &self,
         request_id: &RequestId,
@@ -344,7 +361,8 @@ impl Client {
     /// Returns a stack, including its outputs.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
     pub async fn show_stack(&self, stack: &StackName, read: Read) -> Result<v1::Stack, Error> {
         let reference = stack.reference(read);
         self.read(|channel| {
@@ -389,7 +407,8 @@ impl Client {
     /// Returns a stack's stored template in normalized form. The call deadline does not apply.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
     pub async fn stack_template(&self, stack: &StackName, read: Read) -> Result<String, Error> {
         let reference = stack.reference(read);
         let bytes = self
@@ -419,7 +438,8 @@ impl Client {
     /// Returns the named outputs of a stack, or all outputs if `names` is empty.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack or a named output does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack or a named output does not exist.
     pub async fn outputs(
         &self,
         stack: &StackName,
@@ -442,7 +462,8 @@ impl Client {
     /// Returns a stack's dependency graph. The call deadline does not apply.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
     pub async fn graph(&self, stack: &StackName, read: Read) -> Result<Vec<v1::GraphNode>, Error> {
         let reference = stack.reference(read);
         self.read_unbounded(|channel| {
@@ -462,7 +483,8 @@ impl Client {
     /// Explains why a stack, or a single resource, is blocked.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the stack or resource does not exist.
+    ///
+    /// Returns [`Error::NotFound`] if the stack or resource does not exist.
     pub async fn explain(
         &self,
         stack: &StackName,

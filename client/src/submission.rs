@@ -36,7 +36,8 @@ impl Text {
 pub struct SubmitOptions {
     /// Existing objects to import, as pairs of resource name and physical id.
     pub imports: Vec<(String, String)>,
-    /// Let new resources adopt objects left behind by a lost cluster. Missing objects are created.
+    /// Whether new resources adopt the objects that a lost cluster left behind. Objects that do not
+    /// exist are created as usual.
     pub adopt: bool,
     /// Replaces the stack's tags. `None` keeps the current tags.
     pub tags: Option<Vec<String>>,
@@ -45,7 +46,7 @@ pub struct SubmitOptions {
     pub keep_absent: bool,
     /// With `keep_absent`, the parameters to reset to their defaults.
     pub clear_parameters: Vec<String>,
-    /// Treat the document as an exported stack, whose objects the new stack adopts.
+    /// Whether the document is a stack export. If so, the new stack adopts the exported objects.
     pub is_export: bool,
 }
 
@@ -126,8 +127,8 @@ impl Submission {
             tags: options.tags.clone().map(|tags| v1::Tags { tags }),
             keep_absent: options.keep_absent,
             clear_parameters: options.clear_parameters.clone(),
-            // The member sets this field for callers that authenticate with another service's
-            // token.
+            // The member fills in this field if the caller authenticates with a token from another
+            // service.
             delegated: String::new(),
             in_full: false,
             // Without an explicit timeout, the stack has no timeout.

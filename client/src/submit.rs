@@ -1,4 +1,5 @@
-//! The calls that send a template to be compiled: submit, preview and validate.
+//! Client methods that send a template to the cluster for compilation: submit, preview and
+//! validate.
 
 use anneal_proto::v1;
 
@@ -14,17 +15,21 @@ impl Client {
     /// not apply.
     ///
     /// # Errors
-    /// See [`Error`]. The error for an invalid template lists every problem.
+    ///
+    /// Returns an [`Error`] if the submission is rejected or the cluster is unavailable. The error
+    /// for an invalid template lists every problem.
     pub async fn submit(&self, submission: &Submission) -> Result<v1::SubmitReply, Error> {
         self.submit_with(submission, &SubmitOptions::default())
             .await
     }
 
-    /// Like [`Client::submit`], with additional options. The options are separate from
-    /// [`Submission`] because a new field would break programs that construct that struct.
+    /// Like [`Client::submit`], with additional options. The options are passed separately because
+    /// adding fields to [`Submission`] would be a breaking change.
     ///
     /// # Errors
-    /// As for [`Client::submit`], or if a resource to import already has another object.
+    ///
+    /// Returns the same errors as [`Client::submit`]. Also returns an error if a resource to import
+    /// already has another object.
     pub async fn submit_with(
         &self,
         submission: &Submission,
@@ -55,8 +60,8 @@ impl Client {
                 .await
             {
                 Ok(committed) => return Ok(committed.into_inner()),
-                // Resend only once: the staged parts stay in the log, so they prove nothing about a
-                // second attempt.
+                // Resend only once. The parts staged by the first attempt stay in the log, so they
+                // cannot show whether a second attempt finished compiling.
                 Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
                     may_resend = false
                 }
@@ -68,7 +73,8 @@ impl Client {
     /// Returns the planned changes for a submission, without applying them.
     ///
     /// # Errors
-    /// As for [`Client::submit`], except that the outcome is never unknown.
+    ///
+    /// Returns the same errors as [`Client::submit`], except for [`Error::OutcomeUnknown`].
     pub async fn preview(&self, submission: &Submission) -> Result<Preview, Error> {
         self.preview_with(submission, &SubmitOptions::default())
             .await
@@ -77,7 +83,8 @@ impl Client {
     /// Like [`Client::preview`], with additional options.
     ///
     /// # Errors
-    /// As for [`Client::preview`].
+    ///
+    /// Returns the same errors as [`Client::preview`].
     pub async fn preview_with(
         &self,
         submission: &Submission,
@@ -104,8 +111,9 @@ impl Client {
     /// Compiles a submission against the cluster's providers, and returns all problems.
     ///
     /// # Errors
-    /// If no member is reachable, or a limit is exceeded. Problems in the template are part of the
-    /// successful response.
+    ///
+    /// Returns an error if no member is reachable, or a limit is exceeded. Problems in the template
+    /// are part of the successful response.
     pub async fn validate(&self, submission: &Submission) -> Result<Vec<v1::Problem>, Error> {
         let guard = &CrashGuard::new(CompiledBy::Receiver);
         let send = |channel| async move {

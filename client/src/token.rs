@@ -28,7 +28,7 @@ pub struct NewToken {
 }
 
 impl NewToken {
-    /// The name of [`Self::generate`] in earlier releases.
+    /// Alias for [`Self::generate`], kept for compatibility with earlier releases.
     #[doc(hidden)]
     pub fn draw() -> Self {
         Self::generate()

@@ -15,8 +15,8 @@ use crate::{
     name::StackName,
 };
 
-/// Idle time after which a member is considered frozen or partitioned. Members send a progress
-/// message at least every two seconds, and this timeout allows for three intervals.
+/// How long a stream may be silent before the member is considered frozen or partitioned. This is
+/// three times the longest interval between a member's progress messages (two seconds).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A position in the event history. All events up to and including this position have been
@@ -106,7 +106,9 @@ impl Watch {
     /// deleted with the stack.
     ///
     /// # Errors
-    /// Fails if the stack does not exist, or no member responds within the call deadline.
+    ///
+    /// Returns an error if the stack does not exist, or no member responds within the call
+    /// deadline.
     pub async fn begin(&mut self) -> Result<(), Error> {
         if self.stream.is_none() && !self.finished {
             self.stream = Some(self.open().await?);
@@ -213,7 +215,7 @@ impl Watch {
             }
             Reply::Progress(index) => {
                 let position = Cursor::through(index);
-                // This member lags behind the member that served the stream before.
+                // After a failover, the new member may lag behind the previous member.
                 if self.is_delivered(position) {
                     return None;
                 }

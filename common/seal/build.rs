@@ -42,7 +42,8 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
 }
 
-/// Returns whether the environment variable is set or the default compiler can be started.
+/// Returns whether a compiler is available: either `variable` is set, or `default_command` can be
+/// started.
 fn has_compiler(variable: &str, default_command: &str) -> bool {
     let mut version = Command::new(default_command);
     version

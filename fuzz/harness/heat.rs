@@ -1,4 +1,5 @@
-//! Harness for the requests of Heat's API, in front of a fake member that accepts every template.
+//! Fuzz harness that sends requests to the Heat API, backed by a fake member that accepts every
+//! template.
 
 use std::{
     collections::VecDeque,
@@ -61,13 +62,13 @@ async fn member(request: Request<tonic::body::Body>) -> Result<Response<Frames>,
     Ok(Response::new(Frames(frames.into())))
 }
 
-/// Returns Heat's API in front of the fake member.
+/// Returns the Heat API router, backed by the fake member.
 pub(crate) fn router() -> Router {
     anneal_heat::router(tower::service_fn(member), "cluster")
 }
 
-/// Sends the request in `input`: a line `METHOD PATH`, then the body. Returns whether the request
-/// succeeded.
+/// Sends the request encoded in `input`, which is a `METHOD PATH` line followed by the body.
+/// Returns whether the request succeeded.
 pub(crate) fn request(input: &[u8]) -> bool {
     static ROUTER: LazyLock<Router> = LazyLock::new(router);
     let mut parts = input.splitn(2, |byte| *byte == b'\n');
@@ -78,7 +79,7 @@ pub(crate) fn request(input: &[u8]) -> bool {
         return false;
     };
     let Ok(response) = RUNTIME.block_on(ROUTER.clone().oneshot(request));
-    // A panic on a blocking thread becomes this status.
+    // A panic on a blocking thread surfaces as a 500 response.
     assert_ne!(response.status(), StatusCode::INTERNAL_SERVER_ERROR);
     response.status().is_success()
 }

@@ -13,7 +13,7 @@ const SEPARATOR: &str = "\n===\n";
 /// File names given to the documents of an input. The template can include any of these files.
 const NAMES: [&str; 4] = ["main.yaml", "environment.yaml", "a.yaml", "lib/b.yaml"];
 
-/// Returns limits at which an input that exhausts the budget still takes well under a second.
+/// Returns limits low enough that even an input that reaches them finishes in well under a second.
 fn limits() -> Limits {
     Limits {
         resources: 500,

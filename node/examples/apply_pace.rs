@@ -1,9 +1,11 @@
 //! Measures how long log entries take to apply, by command kind.
 //!
 //! Runs the real state machine on a single thread, without Raft, network or disk. A stack is
-//! created, fully updated and deleted, using the same batch sizes as a leader. The last line
-//! reports the time spent on the state digest, which members use to compare their states, as a
-//! share of the total time for applying entries, encoding rows and hashing.
+//! created, fully updated and deleted, using the same batch sizes as a leader.
+//!
+//! The last line of output shows the cost of the state digest, which members use to compare their
+//! states. The cost is given as a share of the total time spent applying entries, encoding rows and
+//! hashing.
 //!
 //! `cargo run --release -p anneal-node --example apply_pace -- --resources 1000000 --edges 3`
 

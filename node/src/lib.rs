@@ -1,8 +1,8 @@
 //! A cluster member: consensus, storage, dispatcher, executor and services.
 //!
-//! [`member`] connects the store, the planner, the runtime and the API, each of which is a crate of
-//! its own, and controls their startup and shutdown. It knows nothing of how they do their work. The
-//! other modules re-export those crates, so that a program which embeds a member needs only this one.
+//! The store, planner, runtime and API are separate crates. [`member`] wires them together and
+//! controls their startup and shutdown, without depending on their internals. The other modules
+//! re-export those crates, so a program that embeds a member only needs to depend on `anneal-node`.
 
 pub mod member;
 

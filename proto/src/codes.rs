@@ -1,4 +1,4 @@
-//! Stable codes that clients match on in place of message texts.
+//! Stable codes that clients can match on instead of parsing messages.
 //!
 //! The complete tables of message and problem codes belong to the crates that produce them. The
 //! member's tests check the constants here against those tables.
@@ -132,7 +132,7 @@ impl v1::Event {
         argument(&self.arguments, name)
     }
 
-    /// Returns the event's code, arguments and text as one message.
+    /// Combines the event's code, arguments and text into a [`v1::CodedMessage`].
     pub fn message(&self) -> v1::CodedMessage {
         v1::CodedMessage {
             code: self.code.clone(),

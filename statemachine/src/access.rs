@@ -87,14 +87,16 @@ pub struct Revocation {
     pub revoked_by: Option<Text>,
 }
 
-/// Starts the fingerprint of a revocation that covers all earlier certificates. The cutoff time
-/// follows in big-endian order, so the latest cutoff sorts last. No real digest starts like this.
+/// Fingerprint prefix that marks a cutoff: a revocation of all certificates issued up to a given
+/// time. The time follows in big-endian order, so the latest cutoff sorts last. No real digest has
+/// this prefix.
 const CUTOFF_PREFIX: [u8; 24] = [0; 24];
 /// How long a cutoff is stored, in milliseconds: 50 years, longer than any certificate is valid.
 const CUTOFF_LIFETIME_MS: u64 = 50 * 365 * 24 * 60 * 60 * 1000;
 
 impl Revocation {
-    /// Revokes every certificate whose validity starts at or before `cutoff_ms` (since 1970).
+    /// Creates a revocation of every certificate whose validity starts at or before `cutoff_ms`, in
+    /// milliseconds since the Unix epoch.
     pub fn all_until(cutoff_ms: u64, name: Text, by: Option<Text>) -> Revocation {
         Revocation {
             fingerprint: cutoff_fingerprint(cutoff_ms),
@@ -106,7 +108,7 @@ impl Revocation {
     }
 }
 
-/// The key under which a cutoff is stored among the revoked certificates.
+/// Returns the synthetic fingerprint under which a cutoff is stored among the revoked certificates.
 pub(crate) fn cutoff_fingerprint(cutoff_ms: u64) -> Digest {
     let mut bytes = [0; 32];
     let (prefix, time) = bytes.split_at_mut(CUTOFF_PREFIX.len());

@@ -31,8 +31,9 @@ use bytes::Bytes;
 /// The leader's time when it proposed a command. This is the state machine's only source of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// State time in milliseconds: the last stamp in the log plus the monotonic time elapsed since
-    /// the leader was elected. State time never jumps, so all deadlines use this clock.
+    /// The state machine's clock, in milliseconds: the last stamp in the log plus the monotonic
+    /// time elapsed since the leader was elected. This "state time" never jumps, so all deadlines
+    /// use it.
     pub state_ms: u64,
     /// Wall time in milliseconds since the Unix epoch. Used for display and to determine the age of
     /// requests.
@@ -50,7 +51,8 @@ pub struct Command {
 /// The operation that a command performs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandKind {
-    /// Registers an engine. The index of the log entry becomes the engine's incarnation.
+    /// Registers an engine. The index of the log entry becomes the engine's incarnation number,
+    /// which identifies this registration.
     RegisterEngine(RegisterEngine),
     /// Expires an engine's lease. Instances with an action in flight on the engine become
     /// `Unknown`.
@@ -312,8 +314,8 @@ pub struct Settings {
     /// Maximum number of queued items (resource changes or failure resets) processed per log entry,
     /// at least 1. Items with dependency edges count extra.
     pub items_per_entry: u32,
-    /// Maximum number of dependents notified of a settled or unsettled dependency per log entry, at
-    /// least 1.
+    /// Maximum number of dependents per log entry that are notified when a dependency becomes
+    /// settled or unsettled. Must be at least 1.
     pub notifications_per_entry: u32,
 }
 
@@ -341,9 +343,9 @@ impl Default for Settings {
             quota_attempts: 10,
             permanent_attempts: 1,
             conflict_attempts: 3,
-            // Each limit amounts to tens of milliseconds of work, even on a busy machine, so an
-            // entry does not delay heartbeats or other requests. The limits are counts because
-            // replicas would not agree on elapsed time.
+            // Each limit corresponds to tens of milliseconds of work, even on a busy machine, so
+            // that applying an entry does not delay heartbeats or other requests. The limits are
+            // counts, not durations, because replicas would disagree on elapsed time.
             items_per_entry: 500,
             notifications_per_entry: 2_500,
         }

@@ -56,7 +56,8 @@ enum SchemaProbe<'a> {
     Placeholder,
 }
 
-/// Ends a probe. Most probes stop on purpose once they have recorded their result.
+/// The error that ends a probe. This is usually not a failure: most probes stop deliberately once
+/// they have recorded their result.
 #[derive(Debug)]
 enum ProbeStop {
     Done,
@@ -109,7 +110,7 @@ impl SchemaProbe<'_> {
     }
 }
 
-/// Defines `Deserializer` methods from closures over the probe and serde's callback.
+/// Defines `Deserializer` methods, each from a closure that receives the probe and serde's sink.
 macro_rules! methods {
     ($($method:ident($($name:tt: $type:ty),*) = |$probe:tt, $sink:tt| $body:expr;)*) => {
         $(fn $method<V: Visitor<'de>>(self, $($name: $type,)* $sink: V) -> Result<V::Value, ProbeStop> {
@@ -159,11 +160,11 @@ impl<'de> Deserializer<'de> for SchemaProbe<'_> {
         self,
         _: &'static str,
         fields: &'static [&'static str],
-        visitor: V,
+        sink: V,
     ) -> Result<V::Value, ProbeStop> {
         match self {
             Self::Fields(supplied) => {
-                return visitor.visit_map(MapDeserializer::new(supplied.iter().copied()));
+                return sink.visit_map(MapDeserializer::new(supplied.iter().copied()));
             }
             Self::FieldNames(schema) => {
                 let property = |name: &&str| Property {

@@ -27,8 +27,8 @@ use super::{
 
 /// Maximum number of calls whose results are cached for deduplication.
 const MAX_CACHED_CALLS: usize = 10_000;
-/// Provisional lease duration. The first message of a new lease may arrive just after the first
-/// call.
+/// Lease duration assumed when a call arrives without a valid lease. The message that grants a new
+/// lease may arrive just after the first call.
 const PROVISIONAL_LEASE: Duration = Duration::from_secs(2);
 /// Name of the attribute that holds a step's entire result. The result's fields become the other
 /// attributes.
@@ -57,7 +57,7 @@ struct CachedCall {
 }
 
 impl CachedCall {
-    /// Returns whether the call has failed, in which case a repeated request runs the step again.
+    /// Returns whether the call has failed. A failed call runs again if the request is repeated.
     fn has_failed(&self) -> bool {
         matches!(*self.result.borrow(), Some(Answer::Failure(_)))
     }
@@ -172,14 +172,16 @@ impl CallExecutor {
                 ..failure
             });
         }
-        // If the step has a `read` function, report an unknown effect so that the object is probed.
+        // If the step has a `read` function, report the effect as unknown, so that the cluster
+        // reads the object to find out.
         match step.read {
             Some(_) => failure(failed, Effect::Unknown),
             None => failure(failed, Effect::None),
         }
     }
 
-    /// Reads the current state of an object. `previous` is the lost call, if this worker ran it.
+    /// Reads the current state of an object. If the read follows a call whose result the cluster
+    /// never received, and this worker ran that call, `previous` holds it.
     async fn read(
         self: Arc<Self>,
         call: proto::Call,
@@ -187,7 +189,7 @@ impl CallExecutor {
         previous: Option<CachedCall>,
     ) -> Answer {
         if let Some(previous) = previous {
-            // The cluster lost track of the call, but this worker still has its result.
+            // The cluster never received the result of the call, but this worker still has it.
             let result = previous.wait().await;
             if !matches!(result, Answer::Failure(_)) {
                 return result;
@@ -227,7 +229,8 @@ impl CallExecutor {
         if call.lost() == Action::Update
             && let Some(property) = arguments.as_object().and_then(|all| all.keys().next())
         {
-            // Report a difference, so that the lost update is repeated.
+            // The outcome of the last update is unknown, so report a difference to make the cluster
+            // repeat it.
             found.differences.push(proto::Difference {
                 property: property.clone(),
                 ..proto::Difference::default()

@@ -41,8 +41,8 @@ impl Context {
         }
     }
 
-    /// Returns the idempotency key, which is the same for all attempts at an effect. Pass the key
-    /// to external services that deduplicate requests.
+    /// Returns the idempotency key, which stays the same when an operation is retried. Pass it to
+    /// external services that deduplicate requests.
     pub fn key(&self) -> &str {
         &self.inner.call.key
     }
@@ -85,13 +85,14 @@ impl Context {
     /// Records a partial result. If the step fails afterwards, `undo` is called with this value.
     ///
     /// # Errors
-    /// Fails if the value cannot be serialized as JSON.
+    ///
+    /// Returns an error if the value cannot be serialized as JSON.
     pub fn record_partial(&self, result: &impl Serialize) -> Result<(), Failed> {
         *self.partial_result() = Some(serde_json::to_value(result)?);
         Ok(())
     }
 
-    /// The name of [`Self::record_partial`] in earlier releases.
+    /// Alias for [`Self::record_partial`], kept for compatibility with earlier releases.
     #[doc(hidden)]
     pub fn made(&self, result: &impl Serialize) -> Result<(), Failed> {
         self.record_partial(result)

@@ -112,7 +112,9 @@ impl Worker {
     /// runs in the background and reconnects to another member if its connection fails.
     ///
     /// # Errors
-    /// Fails if no member responds, or if the cluster rejects the worker or any of its types.
+    ///
+    /// Returns an error if no member responds, or if the cluster rejects the worker or any of its
+    /// types.
     pub async fn serve(mut self, client: &Client) -> Result<Serving, Error> {
         let schemas = self.steps.values().map(|step| step.schema.clone());
         self.hello.types = schemas.collect();
@@ -156,7 +158,7 @@ impl Serving {
     pub async fn refused(&mut self) -> Error {
         match (&mut self.running).await {
             Ok(Err(error)) => error,
-            // A rejection is the only expected reason for the task to end by itself.
+            // The task is expected to stop on its own only when the cluster rejects the worker.
             Ok(Ok(())) | Err(_) => Error::Unavailable(Vec::new()),
         }
     }

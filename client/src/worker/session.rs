@@ -67,8 +67,9 @@ impl Session {
         }
     }
 
-    /// Serves calls until the worker shuts down or is rejected. An unavailable cluster is an error
-    /// only before the first successful registration.
+    /// Serves calls until the worker shuts down or is rejected. Once the worker has registered, it
+    /// keeps reconnecting while the cluster is unavailable. Before that, an unavailable cluster is
+    /// an error.
     pub(super) async fn run(mut self, is_registered: watch::Sender<bool>) -> Result<(), Error> {
         loop {
             match self.open().await {
@@ -187,7 +188,7 @@ impl Session {
     }
 }
 
-/// The unanswered calls of a stream, by call id.
+/// The calls received on a stream that are still awaiting a response, keyed by call id.
 #[derive(Clone, Default)]
 struct InFlightCalls(Arc<Mutex<HashMap<u64, Context>>>);
 

@@ -87,11 +87,11 @@ where
         self
     }
 
-    /// Sets the function that reads the object's current state, or returns `None` if the object
-    /// does not exist.
+    /// Sets the function that reads the object's current state. The function must return `None` if
+    /// the object does not exist.
     ///
-    /// The function is called periodically to detect drift, and after a call whose outcome is
-    /// unknown. After a lost create, no previous result is available.
+    /// The function is called periodically to detect drift, and after any call whose outcome is
+    /// unknown. If that call was a create, the function receives no previous result.
     #[must_use]
     pub fn read<F, R>(mut self, read: F) -> Self
     where
@@ -171,13 +171,13 @@ where
         self
     }
 
-    /// The name of [`Self::concurrency`] in earlier releases.
+    /// Alias for [`Self::concurrency`], kept for compatibility with earlier releases.
     #[doc(hidden)]
     pub fn at_a_time(self, limit: u32) -> Self {
         self.concurrency(limit)
     }
 
-    /// The name of [`Self::hold_when_lost`] in earlier releases.
+    /// Alias for [`Self::hold_when_lost`], kept for compatibility with earlier releases.
     #[doc(hidden)]
     pub fn ask_when_lost(self) -> Self {
         self.hold_when_lost()

@@ -1,4 +1,4 @@
-//! Tests which requests the next member receives after a member was lost with a submission.
+//! Tests what the client sends to the next member when a member fails during a submission.
 
 use anneal_client::{Client, Error, StackName, Submission, v1};
 use prost::Message as _;
@@ -14,8 +14,9 @@ fn rejection(reason: &str) -> Status {
     Status::with_details(Code::Aborted, reason, detail.encode_to_vec().into())
 }
 
-/// Submits to a member whose connection breaks. Returns the result and the names of the documents
-/// that the next member received. That member responds with `errors` first.
+/// Submits to a member whose connection breaks, so that the client fails over to a second member,
+/// whose first responses are `errors`. Returns the result and the names of the documents that the
+/// second member received.
 async fn after_crash(errors: Vec<Status>) -> (Result<v1::SubmitReply, Error>, Vec<String>) {
     let member = |errors: Vec<Status>| {
         FakeMember::start(Script {

@@ -17,9 +17,9 @@ const SEALED_MARKER: u8 = 0;
 const ID_BYTES: usize = 4;
 pub(crate) const HEADER_BYTES: usize = 1 + ID_BYTES + NONCE_LEN;
 pub(crate) const KEY_BYTES: usize = 32;
-/// Length of the random nonce prefix, which is followed by a 32-bit counter and regenerated after
-/// 2^32 messages. A repeated prefix would break confidentiality; the probability of a collision
-/// among a million prefixes is 1 in 3 * 10^7.
+/// Length of the random prefix of a nonce. The rest of the nonce is a 32-bit counter, so a new
+/// prefix is generated every 2^32 messages. Reusing a prefix would break confidentiality, but the
+/// chance of a collision among a million prefixes is only 1 in 3 * 10^7.
 const NONCE_PREFIX_BYTES: usize = NONCE_LEN - 4;
 
 /// Returns whether `stored` is encrypted, as opposed to a plaintext protobuf message.

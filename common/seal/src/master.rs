@@ -22,7 +22,8 @@ impl Master {
     /// Derives a master key from `secret`, ignoring surrounding whitespace.
     ///
     /// # Errors
-    /// Fails if the secret is empty or too short.
+    ///
+    /// Returns an error if the secret is empty or too short.
     pub fn from_secret(secret: &str) -> Result<Self, KeyError> {
         match secret.trim() {
             "" => Err(KeyError::Empty),
@@ -34,14 +35,15 @@ impl Master {
         }
     }
 
-    /// Parses a list of master keys, one per line. The first key encrypts, and all keys can
-    /// decrypt.
+    /// Parses a list of master keys, one per line. The first key is used for encryption, and any
+    /// key may be used for decryption.
     ///
     /// To rotate keys, the operator lists the old key below the new key until every member has
     /// loaded the new key.
     ///
     /// # Errors
-    /// Fails if the list is empty or a key is too short.
+    ///
+    /// Returns an error if the list is empty or a key is too short.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, KeyError> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let keys: Vec<_> = lines.map(Self::from_secret).collect::<Result<_, _>>()?;

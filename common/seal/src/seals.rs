@@ -41,11 +41,13 @@ struct KeyRing {
 }
 
 impl Seals {
-    /// Loads the key file at `path`, creating the file if needed. Any key in `masters` may unwrap
-    /// the existing data keys, which are then wrapped with the first key.
+    /// Loads the key file at `path`, creating it if needed. The existing data keys may be wrapped
+    /// with any key in `masters`, and are rewrapped with the first.
     ///
     /// # Errors
-    /// Fails if no master key can unwrap the data keys, or the file cannot be read or written.
+    ///
+    /// Returns an error if no master key can unwrap the data keys, or the file cannot be read or
+    /// written.
     pub fn open(path: &Path, masters: &[Master]) -> Result<Self, KeyError> {
         let Some(first) = masters.first() else {
             return match KeyFile::read(path)? {
@@ -67,8 +69,8 @@ impl Seals {
                 (keys, master_changed)
             }
         };
-        // Copy the keys from sibling files. Their writers may be gone, in which case those files
-        // would never be rewrapped with a new master key.
+        // Copy the keys from the other key files in the directory. The processes that wrote those
+        // files may be gone, and would then never rewrap them with a new master key.
         for file in sibling_key_files(path) {
             let sibling_keys = masters
                 .iter()
@@ -84,7 +86,9 @@ impl Seals {
     /// Loads a read-only copy of a key file. `from` names the file's origin in error messages.
     ///
     /// # Errors
-    /// Fails if `file` is not a valid key file, or no master key can unwrap its data keys.
+    ///
+    /// Returns an error if `file` is not a valid key file, or no master key can unwrap its data
+    /// keys.
     pub fn of_copy(file: &[u8], from: &Path, masters: &[Master]) -> Result<Self, KeyError> {
         let name = || from.display().to_string();
         let file = KeyFile::parse(file).ok_or_else(|| KeyError::Damaged(name()))?;
@@ -151,7 +155,9 @@ impl Seals {
     /// the master key changed.
     ///
     /// # Errors
-    /// Fails if the key file cannot be written, in which case the old keys remain in use.
+    ///
+    /// Returns an error if the key file cannot be written, in which case the old keys remain in
+    /// use.
     pub fn renew(&self, master: &Master) -> Result<bool, KeyError> {
         let Some(shared) = &self.shared else {
             return Ok(false);
@@ -189,8 +195,9 @@ impl Seals {
     /// Decrypts stored bytes. Unencrypted input is returned unchanged.
     ///
     /// # Errors
-    /// Fails if the data key is unknown, or the data is corrupt or was encrypted for a different
-    /// context.
+    ///
+    /// Returns an error if the data key is unknown, or the data is corrupt or was encrypted for a
+    /// different context.
     pub fn unseal(&self, context: &[u8], mut stored: Vec<u8>) -> Result<Vec<u8>, KeyError> {
         if !is_sealed(&stored) {
             return Ok(stored);
@@ -208,8 +215,8 @@ impl Seals {
         key.ok_or(KeyError::Unreadable("the data key is missing"))
     }
 
-    /// Derives a key for another process that only needs to encrypt. Returns `None` if encryption
-    /// is disabled.
+    /// Derives a key for use by another process that only needs to encrypt data. Returns `None` if
+    /// encryption is disabled.
     pub fn write_key(&self) -> Option<WriteKey> {
         let shared = self.shared.as_ref()?;
         let current = Arc::clone(&shared.read().current);
@@ -219,14 +226,15 @@ impl Seals {
     /// Decrypts data that was encrypted with a [`WriteKey`].
     ///
     /// # Errors
-    /// Fails if the data key is unknown, or the data is corrupt or was encrypted for a different
-    /// context.
+    ///
+    /// Returns an error if the data key is unknown, or the data is corrupt or was encrypted for a
+    /// different context.
     pub fn unseal_written(&self, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, KeyError> {
         WriteKey::unseal(context, sealed, |sealed| self.data_key_for(sealed))
     }
 
-    /// Exports all data keys in plaintext for a recipient of the encrypted data. Send the keys only
-    /// over a secure channel.
+    /// Exports all data keys in plaintext, so that a recipient of the encrypted data can decrypt
+    /// it. Send the keys only over a secure channel.
     pub fn give(&self) -> Vec<(u32, Vec<u8>)> {
         let Some(shared) = &self.shared else {
             return Vec::new();
@@ -240,7 +248,8 @@ impl Seals {
     /// because its keys are not persisted.
     ///
     /// # Errors
-    /// Fails if a key has the wrong length.
+    ///
+    /// Returns an error if a key has the wrong length.
     pub fn given(keys: &[(u32, Vec<u8>)]) -> Result<Self, KeyError> {
         let mut all = HashMap::new();
         for (id, bytes) in keys {
@@ -272,11 +281,10 @@ impl SharedKeyRing {
         self.keys.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Searches the sibling key files for a data key.
+    /// Searches the other key files in the directory for a data key.
     ///
-    /// Several processes may share a directory. Each process writes its own key file, so that no
-    /// process overwrites another's keys, and can decrypt the data of all processes with the same
-    /// master key.
+    /// Several processes may share a directory. Each writes its own key file to avoid overwriting
+    /// the others' keys, but can decrypt the data of any process that uses the same master key.
     fn find_in_sibling_files(&self, id: u32) -> Option<Arc<DataKey>> {
         let master = self.read().master.clone();
         let mut files = sibling_key_files(&self.path).into_iter();
@@ -287,7 +295,8 @@ impl SharedKeyRing {
     }
 }
 
-/// Reads the other key files in the directory, whose names match `path` up to the first dash.
+/// Reads the other key files in the directory. A key file is recognized by its name, which has the
+/// same prefix as `path` up to the first dash.
 fn sibling_key_files(path: &Path) -> Vec<KeyFile> {
     let own = path.file_name().and_then(|name| name.to_str());
     let kind = own.and_then(|name| name.split_once('-'));

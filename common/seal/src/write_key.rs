@@ -12,8 +12,8 @@ use crate::{
 const SALT_BYTES: usize = 16;
 const TAG_BYTES: usize = 16;
 
-/// A key that lets another process encrypt its output. Derived from the current data key, which
-/// cannot be recovered from it.
+/// A key that lets another process encrypt its output. It is derived from the current data key, but
+/// does not reveal that key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteKey {
     data_key: u32,

@@ -66,8 +66,9 @@ const MAX_LISTED_PROBLEMS: usize = 100;
 
 /// Returns the number of errors omitted from a rejection.
 ///
-/// Members report the total only as an "(and N more)" suffix of the message. If the problem list is
-/// not full, such a suffix may come from the template's own text and is ignored.
+/// Members report this number only as an "(and N more)" suffix of the message. The suffix is
+/// trusted only if the problem list is full, because it could otherwise be text from the template
+/// itself.
 fn unlisted(error: &Error) -> usize {
     if let Some(last) = error.problems().last().filter(|last| !last.code.is_empty()) {
         return usize::try_from(last.omitted).unwrap_or(usize::MAX);
@@ -110,8 +111,8 @@ fn unavailable(attempts: &[Attempt]) -> Failure {
     )
 }
 
-/// Returns the failure for when no endpoints are configured and no local state or default member is
-/// found.
+/// Builds the "no cluster found" failure, used when there are no endpoints, no local state and no
+/// member at the default address.
 pub(crate) fn no_cluster(attempts: &[Attempt]) -> Failure {
     Failure::with_hint(
         format!(

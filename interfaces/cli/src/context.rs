@@ -24,12 +24,13 @@ use crate::token;
 /// default `--listen` address of `anneal serve`.
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:7400";
 
-/// Notice printed when the embedded cluster is created. A user who also runs a member might
-/// otherwise assume that the member manages the stack.
+/// Notice printed when the embedded cluster is created. Without it, a user who also runs `anneal
+/// serve` might assume that the running member manages the stack.
 const LOCAL_STATE_NOTICE: &str = "Using local state in ./.anneal. Drift is repaired only while a command is running. To use a \
  running cluster instead, pass --endpoints HOST:PORT.";
 
-/// Time to wait for the default member before treating the member as absent or printing a notice.
+/// How long to wait for the member at the default endpoint before treating it as absent or printing
+/// a notice.
 const DEFAULT_MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Default interval between progress lines. CI systems may kill a job that prints no output for too
@@ -156,7 +157,8 @@ impl CliContext {
             ));
         }
         let is_new = !Embedded::exists();
-        // Requests alone can be served by an embedded member that another process is running.
+        // If no actions need to run, the command can use an embedded member that another process is
+        // already running.
         if purpose == Purpose::RequestOnly && !is_new {
             return self.open(purpose).await;
         }
@@ -240,7 +242,7 @@ impl CliContext {
     fn client_builder(&self, endpoints: &str) -> Outcome<ClientBuilder> {
         let builder = Client::builder(endpoints).map_err(usage_error)?;
         let builder = builder.call_deadline(self.request_timeout).by(author());
-        // Propagate the trace context of a traced CI pipeline.
+        // If the command runs in a traced CI pipeline, propagate the pipeline's trace context.
         Ok(match std::env::var("TRACEPARENT") {
             Ok(trace) => builder.trace(&trace),
             Err(_) => builder,

@@ -38,8 +38,7 @@ fn parse_seconds(text: &str) -> Option<f64> {
         let letters = rest
             .find(|c: char| !c.is_ascii_alphabetic())
             .unwrap_or(rest.len());
-        // A number without a unit means seconds only if the number is the entire input, so `1m30`
-        // is rejected.
+        // A bare number means seconds only if it is the entire input, so `1m30` is rejected.
         let unit = match &rest[..letters] {
             "" if digits == text.len() => 1.0,
             "ms" => 0.001,

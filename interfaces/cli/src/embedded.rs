@@ -36,7 +36,8 @@ const HEARTBEAT: Duration = Duration::from_millis(50);
 /// Minimum and maximum election timeout. See [`HEARTBEAT`].
 const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(200));
 
-/// Maximum time to wait for the feature level of an older state directory to be raised.
+/// Maximum time to wait for a state directory from an older release to be upgraded to the newest
+/// feature level.
 const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Determines whether and when the embedded member executes actions.
@@ -48,9 +49,9 @@ pub(crate) enum Purpose {
     Execute,
     /// Commit a change first, and execute actions only after [`Embedded::start_executing`].
     ///
-    /// Otherwise, work left over from an earlier command could run ahead of the change. A stack
-    /// could be deleted before the command refers to it, or lose resources that the change would
-    /// keep.
+    /// Otherwise, work left over from an earlier command could run before the change is committed.
+    /// That work might delete the stack that the command refers to, or resources that the change
+    /// would keep.
     ChangeThenExecute,
 }
 
@@ -80,8 +81,8 @@ impl Embedded {
 
     /// Opens the embedded cluster, or returns `None` if no local state exists.
     ///
-    /// A member that another process is running is used only for [`Purpose::RequestOnly`], because
-    /// the member stops when that process exits.
+    /// If another process is already running the member, it is shared only for
+    /// [`Purpose::RequestOnly`], because it stops when that process exits.
     pub(crate) async fn open_existing(
         purpose: Purpose,
         templates: TemplateLimits,
@@ -173,8 +174,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         Purpose::RequestOnly => config.capacity = 0,
         Purpose::Execute | Purpose::ChangeThenExecute => {
             config.assigns_after = (purpose == Purpose::ChangeThenExecute).then(Arc::default);
-            // Raise the feature level immediately, because no other member could be excluded by the
-            // upgrade.
+            // Raise the feature level immediately, because there are no older members that the
+            // upgrade could lock out.
             config.raise_level_after = Some(Duration::ZERO);
             // Wait indefinitely on shutdown, because no other member could resume an interrupted
             // action such as a migration.
@@ -186,8 +187,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     write_gitignore();
     let member = member?;
     if purpose != Purpose::RequestOnly {
-        // Process the next request at the newest feature level. A state directory whose cluster has
-        // other members keeps its level.
+        // Wait for the feature level to be raised, so that the next request can use the newest
+        // features. The level is not raised if the cluster has other members.
         member
             .replica()
             .wait_for_newest_level(LEVEL_UPGRADE_TIMEOUT)
@@ -204,7 +205,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     })
 }
 
-/// Adds a `.gitignore` to the state directory, unless that file already exists.
+/// Adds a `.gitignore` to the state directory, unless it already has one.
 fn write_gitignore() {
     let (name, content) = GITIGNORE;
     let path = Path::new(DIRECTORY).join(name);
@@ -229,8 +230,8 @@ fn is_busy(member: &Member) -> bool {
     has_running_actions && member.context().config.capacity > 0
 }
 
-/// Exits the process if the replica fails. The command cannot succeed without its member, and must
-/// not hang waiting for a response or for running actions.
+/// Exits the process if the replica fails. The command cannot succeed without its member, and would
+/// otherwise hang waiting for a response or for running actions.
 async fn exit_on_fatal_error(replica: Replica, stopped: impl Future<Output = ()>) {
     let reason = tokio::select! {
         reason = replica.failed() => reason,

@@ -11,8 +11,8 @@ use crate::size;
 /// Help heading for the template limit flags.
 const LIMITS_HEADING: &str = "Template limits (must be the same on every member)";
 
-/// Configurable template limits. The values must match on all members, and on clients that exceed
-/// the defaults.
+/// Configurable template limits. All members must use the same values, as must any client that
+/// submits templates beyond the default limits.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct TemplateLimits {
     /// Maximum number of resources in a template [default: 1000000]
@@ -70,7 +70,7 @@ pub(crate) struct TemplateLimits {
     max_template_steps: Option<u64>,
 }
 
-/// Limits on a member's use of its machine.
+/// Limits on the machine resources that a member may use.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct MemberLimits {
     /// Memory available to this member. Submissions that need more are rejected [default: the

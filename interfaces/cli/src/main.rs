@@ -39,8 +39,8 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     open_files::restore();
-    // Companion processes, which outlive an engine, re-execute this binary and must skip the rest
-    // of the startup.
+    // Companion processes are helpers that outlive an engine. They re-execute this binary, and must
+    // skip the rest of the startup.
     if let Some(code) = anneal_provider::companion_main().or_else(anneal_terraform::companion_main)
     {
         return code;

@@ -30,8 +30,8 @@ static SETTINGS: &[u8; 93] =
 
 /// Enables jemalloc's background thread for releasing memory.
 ///
-/// Without that thread, the next allocating thread does the work. After a large template this takes
-/// tenths of a second and can delay a heartbeat.
+/// Without it, freed memory is released by whichever thread allocates next. After a large template,
+/// that takes tenths of a second and can delay a heartbeat.
 pub(crate) fn enable_background_purging() {
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
         tracing::debug!(%error, "cannot enable jemalloc's background thread; allocating threads will release memory");

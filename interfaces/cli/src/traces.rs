@@ -104,7 +104,7 @@ fn exporter(endpoint: &str) -> Outcome<SpanExporter> {
         .map_err(|reason| Failure::Usage(format!("cannot export traces to {endpoint}: {reason}")))
 }
 
-/// Sends OTLP requests with Anneal's shared HTTP client. The exporter calls from its own thread, so
+/// Sends OTLP requests with Anneal's shared HTTP client. The exporter runs on its own thread, so
 /// each request is spawned on the Tokio runtime.
 #[derive(Debug)]
 struct OtlpHttpClient(Handle);

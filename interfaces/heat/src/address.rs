@@ -106,7 +106,8 @@ impl Call {
     /// Looks up a stack by name, id or ARN.
     ///
     /// # Errors
-    /// Fails if the stack does not exist or the caller may not read it.
+    ///
+    /// Returns an error if the stack does not exist or the caller may not read it.
     async fn find_stack(&self, identifier: &str) -> Result<HeatStack, ApiError> {
         let id = match identifier.strip_prefix(ARN_PREFIX) {
             Some(arn) => arn.rsplit('/').next().unwrap_or_default(),
@@ -170,7 +171,8 @@ impl Call {
     /// Returns the stack named in the request path, even if the stack has been deleted.
     ///
     /// # Errors
-    /// Fails if the stack is unknown or the caller may not read it.
+    ///
+    /// Returns an error if the stack is unknown or the caller may not read it.
     pub(crate) async fn stack(&self) -> Result<HeatStack, ApiError> {
         let name = self.path_param("stack");
         let ids = self.uids.decode(self.path_param("id"));
@@ -194,7 +196,8 @@ impl Call {
     /// Returns the stack named in the request path, for operations that apply only to root stacks.
     ///
     /// # Errors
-    /// Fails if the stack is nested, deleted or unknown.
+    ///
+    /// Returns an error if the stack is nested, deleted or unknown.
     pub(crate) async fn root_stack(&self) -> Result<HeatStack, ApiError> {
         let stack = self.live_stack().await?;
         if !stack.is_nested() {

@@ -11,14 +11,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of large bodies that one project holds in memory at a time.
 const LARGE_PER_PROJECT: usize = 2;
-/// Maximum number of large bodies in memory across all projects, which is at most 1 GiB.
+/// Maximum number of large bodies in memory across all projects. Together they take at most 1 GiB.
 const LARGE_IN_TOTAL: usize = 16;
 /// Maximum number of JSON values in one body. Two bytes of JSON can take about 100 bytes once
 /// parsed.
 pub(crate) const MAX_VALUES: usize = 4_000_000;
 
-/// Slots for large bodies. The limit per project keeps the stalled uploads of one project from
-/// taking all slots.
+/// Limits how many large bodies are in memory at once. A per-project limit prevents one project's
+/// stalled uploads from taking all slots.
 pub(crate) struct LargeBodies {
     projects: Mutex<HashMap<String, Weak<Semaphore>>>,
     total: Arc<Semaphore>,
@@ -38,8 +38,8 @@ impl LargeBodies {
         }
     }
 
-    /// Waits for a slot of `project`. Callers without a role in the project share a separate set of
-    /// slots, so that they cannot exhaust the project's slots.
+    /// Waits for a free slot in `project`. Callers without a role in the project share a separate
+    /// set of slots, so that they cannot exhaust the project's slots.
     pub(crate) async fn slot(&self, caller: &v1::WhoAmIReply, project: &str) -> Option<Slot> {
         let covers = |grant: &v1::Grant| grant.namespace.as_ref().is_none_or(|own| own == project);
         let has_role = caller.grants.iter().any(covers);
@@ -62,8 +62,7 @@ impl LargeBodies {
     }
 }
 
-/// Returns whether a JSON document has more than [`MAX_VALUES`] values, without parsing the
-/// document.
+/// Returns whether a JSON document has more than [`MAX_VALUES`] values, without parsing it.
 pub(crate) fn has_too_many_values(json: &[u8]) -> bool {
     if json.len() <= MAX_VALUES {
         return false;

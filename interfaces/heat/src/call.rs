@@ -39,7 +39,7 @@ pub(crate) type ApiResult = Result<Response, ApiError>;
 
 pub(crate) type JsonObject = Map<String, Value>;
 
-/// A parsed request, with gRPC clients that act as its caller.
+/// A parsed request, together with gRPC clients that use the caller's credentials.
 pub(crate) struct Call {
     pub(crate) member: MemberClient,
     pub(crate) uids: UuidCodec,
@@ -192,7 +192,8 @@ impl Call {
     /// Parses a boolean query parameter, which defaults to `false`.
     ///
     /// # Errors
-    /// Fails if the value is not a boolean.
+    ///
+    /// Returns an error if the value is not a boolean.
     pub(crate) fn bool_param(&self, name: &str) -> Result<bool, ApiError> {
         let Some(text) = self.query(name) else {
             return Ok(false);
@@ -207,7 +208,8 @@ impl Call {
     /// Parses an optional integer query parameter.
     ///
     /// # Errors
-    /// Fails if the value is not a non-negative integer.
+    ///
+    /// Returns an error if the value is not a non-negative integer.
     pub(crate) fn usize_param(&self, name: &str) -> Result<Option<usize>, ApiError> {
         let Some(text) = self.query(name) else {
             return Ok(None);
@@ -222,7 +224,8 @@ impl Call {
     /// Returns whether `sort_dir` requests ascending order. The default is descending.
     ///
     /// # Errors
-    /// Fails if the value is neither `asc` nor `desc`.
+    ///
+    /// Returns an error if the value is neither `asc` nor `desc`.
     pub(crate) fn is_ascending(&self) -> Result<bool, ApiError> {
         match self.query("sort_dir") {
             None | Some("desc") => Ok(false),
@@ -237,7 +240,8 @@ impl Call {
     /// Parses the body as a JSON object. An empty body or `null` yields an empty object.
     ///
     /// # Errors
-    /// Fails if the body is not a JSON object or has too many values.
+    ///
+    /// Returns an error if the body is not a JSON object or has too many values.
     pub(crate) fn body(&self) -> Result<JsonObject, ApiError> {
         if self.body.trim_ascii().is_empty() {
             return Ok(JsonObject::new());
@@ -264,7 +268,8 @@ impl Call {
     /// Authenticates the caller explicitly, for handlers that call no other service.
     ///
     /// # Errors
-    /// Fails if the caller is not authenticated.
+    ///
+    /// Returns an error if the caller is not authenticated.
     pub(crate) async fn authenticate(&self) -> Result<v1::WhoAmIReply, ApiError> {
         let identity = self.member.access().who_am_i(v1::WhoAmIRequest {}).await;
         Ok(identity?.into_inner())
@@ -273,7 +278,8 @@ impl Call {
     /// Checks that the caller is an administrator of all projects.
     ///
     /// # Errors
-    /// Returns 403 with `message` for any other caller.
+    ///
+    /// Returns a 403 error with `message` if the caller is not such an administrator.
     pub(crate) async fn require_cluster_admin(&self, message: &str) -> Result<(), ApiError> {
         let identity = self.authenticate().await?;
         let is_admin = |grant: &v1::Grant| grant.role == "admin" && grant.namespace.is_none();

@@ -135,8 +135,8 @@ async fn resolve_scope(
     }
 }
 
-/// Loads the events in `scope`, oldest first. Events older than `lookback` may be omitted if they
-/// are not needed to translate the newer events.
+/// Loads the events in `scope`, oldest first. Events older than `lookback` may be omitted, unless
+/// they are needed to translate newer events.
 async fn load_events(
     call: &Call,
     stack: &HeatStack,

@@ -177,8 +177,8 @@ fn exception_name(problem: &Problem) -> &'static str {
     }
 }
 
-/// Formats a problem with Heat's wording where clients match on it, and otherwise as location and
-/// message.
+/// Formats a problem. Uses Heat's exact wording for messages that clients match on, and the
+/// location and message for all others.
 fn format_problem(problem: &Problem) -> String {
     let name = problem.argument("name").unwrap_or_default();
     match exception_name(problem) {
@@ -204,7 +204,7 @@ fn location_prefix(problem: &Problem) -> String {
     if problem.code == ProblemCode::UnknownResource.as_str() {
         return String::new();
     }
-    // Heat reports an error in `type` at the resource itself.
+    // Heat attributes an error in the `type` field to the resource itself.
     let field = problem.field.trim_end_matches(".type");
     let path = match problem.within.as_str() {
         "" => field.to_owned(),

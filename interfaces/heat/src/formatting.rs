@@ -63,7 +63,7 @@ pub(crate) fn stack_reason(state: &HeatState, reason: &str) -> String {
     }
 }
 
-/// As [`stack_reason`], but with Heat's own text if `code` is a timeout or a pause.
+/// Like [`stack_reason`], but uses Heat's own text if `code` indicates a timeout or a pause.
 pub(crate) fn coded_stack_reason(state: &HeatState, code: &str, reason: &str) -> String {
     match code {
         codes::STACK_TIMED_OUT if state.has_failed() => TIMED_OUT.to_owned(),
@@ -85,7 +85,7 @@ pub(crate) fn failure_reason(path: &str, message: &v1::CodedMessage) -> String {
     }
 }
 
-/// Returns the exception class and the text with which Heat reports a failure.
+/// Returns the exception class and message that Heat would report for a failure.
 fn exception(failure: &v1::CodedMessage) -> (&'static str, String) {
     let argument = |name| failure.argument(name).unwrap_or_default();
     let text = match &*failure.code {
@@ -203,7 +203,7 @@ pub(crate) fn non_empty_or<'a>(text: &'a str, fallback: &'a str) -> &'a str {
 mod tests {
     use super::*;
 
-    /// Builds a message whose text is irrelevant to Heat's answer.
+    /// Builds a coded message for tests in which the message text does not affect the result.
     fn coded(code: &str, name: &str, value: &str) -> v1::CodedMessage {
         v1::CodedMessage {
             code: code.to_owned(),

@@ -84,7 +84,8 @@ const INTRODUCED_IN: &[(&str, &[&str])] = &[
         ],
     ),
 ];
-/// CloudFormation functions that HOT originally included, by the last HOT version that had them.
+/// CloudFormation functions that early HOT versions included, grouped by the last version that
+/// supported them.
 const LAST_SUPPORTED_IN: &[(&str, &[&str])] = &[
     (
         "2013-05-23",

@@ -24,8 +24,8 @@ const MAX_NAME_LENGTH: usize = 255;
 /// A stack as seen by Heat clients: either a root stack or a nested stack.
 #[derive(Clone, Debug)]
 pub(crate) struct HeatStack {
-    /// The cluster's stack. For a nested stack, a copy of the root stack under the nested stack's
-    /// name.
+    /// The stack as stored in the cluster. For a nested stack, this is a copy of the root stack
+    /// with the name replaced.
     inner: v1::Stack,
     pub(crate) uid: String,
     /// Name of the root stack.
@@ -158,14 +158,15 @@ impl NestedStackRef<'_> {
 }
 
 /// Builds a nested stack's name from its parent's name, its resource name and a suffix derived from
-/// `path`. As in Heat, an overlong name keeps its first two characters and its end.
+/// `path`. As in Heat, an overlong name is shortened by cutting text after its first two
+/// characters.
 fn nested_stack_name(parent: &str, local_name: &str, path: &str) -> String {
     let name = format!("{parent}-{local_name}-{}", name_suffix(path));
     let Some(excess) = name.chars().count().checked_sub(MAX_NAME_LENGTH + 1) else {
         return name;
     };
     let begin: String = name.chars().take(2).collect();
-    // The dash also takes a character.
+    // Drop one extra character to make room for the dash.
     let end: String = name.chars().skip(excess + 4).collect();
     format!("{begin}-{end}")
 }
@@ -194,7 +195,8 @@ impl Call {
     /// stack unchanged.
     ///
     /// # Errors
-    /// Fails if the stack no longer exists or the caller may not read it.
+    ///
+    /// Returns an error if the stack no longer exists or the caller may not read it.
     pub(crate) async fn load_details(&self, mut stack: HeatStack) -> Result<HeatStack, ApiError> {
         if !stack.is_nested() || stack.deleted_ms > 0 {
             return Ok(stack);
@@ -217,7 +219,8 @@ impl Call {
     /// Lists the resources that are direct children of `stack`.
     ///
     /// # Errors
-    /// Fails if the stack no longer exists or the caller may not read it.
+    ///
+    /// Returns an error if the stack no longer exists or the caller may not read it.
     pub(crate) async fn list_children(
         &self,
         stack: &HeatStack,
@@ -247,7 +250,8 @@ impl Call {
     /// been deleted.
     ///
     /// # Errors
-    /// Fails if the caller may not read the stack.
+    ///
+    /// Returns an error if the caller may not read the stack.
     pub(crate) async fn try_list_children(
         &self,
         stack: &HeatStack,
@@ -291,10 +295,10 @@ impl Call {
     }
 
     /// Finds a nested stack by name. The name starts with the root stack's name, so each prefix is
-    /// tried as a root.
+    /// tried as a root stack.
     ///
-    /// Nested stacks created by early releases are matched by the physical id of their resource,
-    /// which has the same prefix.
+    /// Nested stacks created by early releases are matched by their resource's physical id, which
+    /// also starts with the root stack's name.
     pub(crate) async fn find_nested_by_name(
         &self,
         name: &str,

@@ -64,7 +64,8 @@ impl Call {
     /// Parses the `nested_depth` query parameter.
     ///
     /// # Errors
-    /// Fails if the value is neither a number nor a boolean.
+    ///
+    /// Returns an error if the value is neither a number nor a boolean.
     pub(crate) fn nested_depth(&self) -> Result<usize, ApiError> {
         // Heat treats a true value as "all levels".
         match self
@@ -177,7 +178,8 @@ async fn nested_attribute(
 /// Fetches the resource named in the request path.
 ///
 /// # Errors
-/// Fails if the resource does not exist.
+///
+/// Returns an error if the resource does not exist.
 pub(crate) async fn requested_resource(
     call: &Call,
     stack: &HeatStack,
@@ -241,8 +243,8 @@ async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String,
     found.map(|resource| resource.name).ok_or(missing)
 }
 
-/// Type of the resource that represents a nested stack in the cluster. This resource exists only if
-/// the nested stack is referenced.
+/// Type of the resource that represents a nested stack in the cluster. The cluster has such a
+/// resource only if the template refers to the nested stack.
 const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Handles `PATCH /stacks/{stack}/{id}/resources/{resource}`, which marks a resource as unhealthy

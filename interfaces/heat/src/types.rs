@@ -63,7 +63,7 @@ async fn fetch_schema(call: &Call) -> Result<Value, ApiError> {
     })
 }
 
-/// Iterates over the entries of a list in a schema, paired with their names.
+/// Iterates over the list named `list` in a schema, yielding `(name, entry)` pairs.
 fn named_entries<'a>(schema: &'a Value, list: &str) -> impl Iterator<Item = (&'a str, &'a Value)> {
     let items = schema[list].as_array().into_iter().flatten();
     items.filter_map(|item| Some((item["name"].as_str()?, item)))
@@ -125,7 +125,8 @@ fn render_property(entry: &Value) -> Value {
     rendered
 }
 
-/// Renders a constraint. Heat calls constraints that a service validates `custom_constraint`.
+/// Renders a constraint in Heat's format. A constraint that is validated by a service is rendered
+/// as `custom_constraint`.
 fn render_constraint(entry: &Value) -> Value {
     match entry.get("custom") {
         Some(name) => json!({ "custom_constraint": name }),

@@ -10,7 +10,7 @@ const NUMBER_BYTES: usize = 6;
 /// A position that sorts after every real event.
 pub(crate) const LAST_POSITION: (u64, u64) = ((1 << (8 * NUMBER_BYTES)) - 1, 0);
 
-/// Encodes and decodes the UUIDs of a specific cluster.
+/// Converts between numeric ids and UUIDs for one cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UuidCodec {
     /// 26 bits of the cluster id, combined with the UUID version and variant bits.

@@ -78,8 +78,8 @@ pub(crate) async fn validate(call: Call) -> ApiResult {
     .await
 }
 
-/// Runs a job that parses templates on a blocking thread, within a budget. Dropping the future
-/// cancels the job.
+/// Runs a template-parsing job on a blocking thread, with a budget that limits its work and memory.
+/// Dropping the future cancels the job.
 async fn run_with_budget<T: Send + 'static>(
     job: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, ApiError> {

@@ -33,11 +33,13 @@ use tower::{Service, ServiceExt as _, util::BoxCloneSyncService};
 
 use crate::codec::{self, Method};
 
-/// Maximum body size, in bytes. Fits the default limit on a submission, plus the overhead of JSON.
+/// Maximum body size, in bytes. Large enough for a submission at the default size limit plus the
+/// JSON encoding overhead.
 const MAX_BODY_BYTES: usize = 32 << 20;
 /// Maximum number of messages in a request. Sufficient for the chunks of the largest submission.
 const MAX_MESSAGES: usize = 10_000;
-/// Maximum number of bodies above [`MAX_SMALL_BODY_BYTES`] that are held in memory at once.
+/// Maximum number of request bodies larger than [`MAX_SMALL_BODY_BYTES`] that may be buffered
+/// concurrently.
 const MAX_LARGE_BODIES: usize = 4;
 /// Maximum body size accepted before authentication, in bytes.
 const MAX_SMALL_BODY_BYTES: u64 = 64 << 10;

@@ -44,7 +44,9 @@ impl Method {
     /// Parses a request message from a line of JSON.
     ///
     /// # Errors
-    /// Fails if the line is not a valid request message. The error includes the position.
+    ///
+    /// Returns an error if the line is not a valid request message. The error includes the
+    /// position.
     pub(crate) fn parse_request(&self, line: &str) -> Result<DynamicMessage, String> {
         let mut json = serde_json::Deserializer::from_str(line);
         let message = DynamicMessage::deserialize(self.input.clone(), &mut json);

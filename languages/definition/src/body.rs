@@ -26,8 +26,8 @@ const SUSPENDED: &str = "suspended";
 
 /// The only body format version that this release reads and writes.
 const VERSION: u64 = 1;
-/// Maximum nesting depth of a body. `serde_json` parses at most 127 levels, and every literal that
-/// the default [`Limits`](crate::Limits) accept is shallower.
+/// Maximum nesting depth of a body. `serde_json` parses at most 127 levels. Any literal that passes
+/// the default [`Limits`](crate::Limits) stays below this depth.
 pub const MAX_DEPTH: usize = 126;
 
 /// Returns the error message for a definition that is nested deeper than [`MAX_DEPTH`].
@@ -141,7 +141,7 @@ pub fn output_depth(value: &Value) -> usize {
     1 + encoded_depth(value)
 }
 
-/// Returns the depth of a value as it is encoded.
+/// Returns the nesting depth that a value has once encoded.
 pub fn encoded_depth(value: &Value) -> usize {
     match value {
         Value::List(items) => 1 + items.iter().map(encoded_depth).max().unwrap_or_default(),
@@ -325,8 +325,8 @@ pub fn referenced_resource_in(value: &str) -> Option<String> {
     referenced_resource(&serde_json::from_str(value).ok()?).map(str::to_owned)
 }
 
-/// Returns the id of an external resource. Other bodies are rejected by their prefix, without
-/// parsing.
+/// Returns the id of an external resource, or `None` for any other resource. Those are recognized
+/// from the start of the body, without parsing it.
 pub fn external_id(body: &[u8]) -> Option<String> {
     let rest = body.strip_prefix(b"{")?.strip_prefix(EXTERNAL.as_bytes())?;
     let mut texts = serde_json::Deserializer::from_slice(rest).into_iter::<String>();

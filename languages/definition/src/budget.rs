@@ -1,14 +1,16 @@
-//! The budget of one submission: steps, memory and expanded resources, plus cancellation.
+//! Limits the total work, memory and number of expanded resources of one submission, and supports
+//! cancellation.
 //!
-//! [`Limits`] bounds single values. A template can repeat a bounded cost any number of times, so
-//! every operation that is not linear in the submitted text also charges the [`Budget`].
+//! [`Limits`] only bounds individual values, and a template can repeat a bounded operation any
+//! number of times. Every operation whose cost is not linear in the submitted text is therefore
+//! also charged to the [`Budget`].
 //!
-//! The budget is installed for the current thread by [`Budget::run`] instead of being passed as an
-//! argument, so that no path through the parser, compiler or evaluator can miss it. Steps count
-//! work, not time: the same input exhausts the budget at the same place on every machine.
+//! [`Budget::run`] installs the budget for the current thread. It is not passed as an argument, so
+//! no code path in the parser, compiler or evaluator can bypass it. Work is measured in steps
+//! rather than time, so the same input exhausts the budget at the same point on every machine.
 //!
-//! Exhaustion is permanent. Code that cannot return an error may therefore stop early with an
-//! incomplete value, because every entry point checks the budget before it returns a result.
+//! An exhausted budget stays exhausted, and every entry point checks the budget before it returns.
+//! Code that cannot return an error may therefore stop early and return an incomplete value.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -21,12 +23,13 @@ use crate::limits::Limits;
 pub const BYTES_PER_STEP: usize = 256;
 /// Names that can be compared in one step.
 pub const KEYS_PER_STEP: usize = 16;
-/// Steps that each compiled resource or evaluated definition adds to the budget. An ordinary
-/// resource takes about 20, so the size of a stack alone never exhausts the budget.
+/// Extra steps granted for each compiled resource or evaluated definition. A typical resource needs
+/// about 20, so a stack never exhausts the budget merely by being large.
 const STEPS_PER_RESOURCE: u64 = 2_000;
-/// Working memory that each resource adds to the budget, in bytes.
+/// Extra working memory granted for each resource, in bytes.
 const BYTES_PER_RESOURCE: usize = 2 << 10;
-/// Smallest request to the [`Allowance`](crate::Allowance), in bytes: each request takes a lock.
+/// Minimum number of bytes to request from the [`Allowance`](crate::Allowance) at a time, because
+/// each request takes a lock.
 const RESERVATION_BYTES: usize = 64 << 10;
 
 /// Maximum nesting depth of conditions, counting both operators and references to named conditions.
@@ -81,7 +84,7 @@ struct Shared {
     limits: Limits,
     cancelled: Arc<AtomicBool>,
     usage: Mutex<Usage>,
-    /// At most one value of each type; see [`with_cache`].
+    /// Caches that live as long as the budget, at most one per type. See [`with_cache`].
     caches: Mutex<Vec<Box<dyn Any + Send>>>,
 }
 
@@ -94,11 +97,11 @@ struct Usage {
     exhausted: Option<Exhausted>,
 }
 
-/// Usage that ends when the compilation or evaluation returns.
+/// Usage counters that are released when the current compilation or evaluation returns.
 #[derive(Clone, Copy, Debug, Default)]
 struct LiveUsage {
     bytes: usize,
-    /// Resources of the root template and of all expansions.
+    /// Number of resources in the root template and in all nested templates and groups.
     resources: usize,
     expanded: usize,
     /// Number of [`metered`] calls on the stack.
@@ -125,13 +128,14 @@ impl Budget {
         }))
     }
 
-    /// Creates an unused budget that is cancelled together with the current thread's budget.
+    /// Creates a fresh budget that is cancelled when the current thread's budget is cancelled.
     pub fn child(limits: &Limits) -> Self {
         let cancelled = with_current(|parent| Arc::clone(&parent.0.cancelled));
         Self::cancelled_by(limits, cancelled.unwrap_or_default())
     }
 
-    /// Runs `job`, and charges this budget for all work that the crate does on the current thread.
+    /// Runs `job` with this budget installed on the current thread, so that all of its work is
+    /// charged here.
     ///
     /// If `job` ignores errors, the caller must check [`Self::exhausted`] before using the result.
     pub fn run<T>(&self, job: impl FnOnce() -> T) -> T {
@@ -145,12 +149,12 @@ impl Budget {
         job()
     }
 
-    /// Makes the next charge fail. May be called from any thread.
+    /// Cancels the work by making the next charge fail. May be called from any thread.
     pub fn cancel(&self) {
         self.0.cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the reason why a charge has failed, if any has.
+    /// Returns why the budget is exhausted, or `None` if no charge has failed.
     pub fn exhausted(&self) -> Option<Exhausted> {
         self.usage().exhausted
     }
@@ -195,17 +199,17 @@ pub fn metered<T>(limits: &Limits, job: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Returns the nesting depth of the running entry points.
+/// Returns the number of nested [`metered`] calls that are in progress.
 pub fn depth() -> usize {
     with_current(|budget| budget.usage().live.depth).unwrap_or(0)
 }
 
-/// Returns the reason why a charge has failed, if any has.
+/// Returns why the current thread's budget is exhausted, or `None` if no charge has failed.
 pub fn exhausted() -> Option<Exhausted> {
     with_current(Budget::exhausted).flatten()
 }
 
-/// Charges steps. `spend(0)` only checks for exhaustion and cancellation.
+/// Charges `steps` to the current budget. `spend(0)` only checks for exhaustion and cancellation.
 pub fn spend(steps: usize) -> ChargeResult {
     charge(|usage, limits| {
         let left = usage.steps_left.checked_sub(steps as u64);
@@ -219,7 +223,7 @@ pub fn spend_bytes(bytes: usize) -> ChargeResult {
     spend(1 + bytes / BYTES_PER_STEP)
 }
 
-/// Adds steps for work that is proportional to the submitted text.
+/// Grants extra steps, to pay for work that is proportional to the size of the submitted text.
 pub fn credit(steps: u64) {
     with_current(|budget| {
         let mut usage = budget.usage();
@@ -227,13 +231,13 @@ pub fn credit(steps: u64) {
     });
 }
 
-/// Adds the steps of one resource.
+/// Grants the extra steps that each resource is entitled to.
 pub fn credit_resource() {
     credit(STEPS_PER_RESOURCE);
 }
 
-/// Counts resources before they are compiled. `expanded` is true for the resources of a nested
-/// template or group.
+/// Records that `count` resources are about to be compiled, and enforces the expansion limit.
+/// `expanded` is true for the resources of a nested template or group.
 pub fn admit(count: usize, expanded: bool) -> ChargeResult {
     charge(|usage, limits| {
         let live = &mut usage.live;
@@ -248,7 +252,7 @@ pub fn admit(count: usize, expanded: bool) -> ChargeResult {
     })
 }
 
-/// Fails if `count` more expanded resources would not be admitted.
+/// Fails if expanding `count` more resources would exceed the expansion limit.
 pub fn check_expansion(count: usize) -> ChargeResult {
     charge(|usage, limits| {
         match usage.live.expanded.saturating_add(count) > limits.expanded_resources() {
@@ -271,9 +275,9 @@ pub fn probe(bytes: usize) -> ChargeResult {
     charge(|usage, limits| usage.reserve(bytes, limits).map(drop))
 }
 
-/// Checks that the values that result from parsing or splitting `text` fit in the budget.
+/// Checks that the budget has room for the values that parsing or splitting `text` would produce.
 pub fn probe_values_in(text: &str) -> ChargeResult {
-    /// Memory of one value, once as JSON and once as a `Value`, in bytes.
+    /// Estimated bytes per value, counting both its JSON and its `Value` representation.
     const VALUE_BYTES: usize = 200;
     let separators = text.bytes().filter(|byte| b",[{".contains(byte)).count();
     spend(separators)?;
@@ -285,7 +289,7 @@ pub fn hold(bytes: usize) -> Result<MemoryGuard, Exhausted> {
     retain(bytes).map(|()| MemoryGuard(bytes))
 }
 
-/// Memory that is charged until this guard is dropped.
+/// A guard that releases its memory charge when dropped.
 #[must_use]
 pub struct MemoryGuard(usize);
 
@@ -298,7 +302,7 @@ impl Drop for MemoryGuard {
     }
 }
 
-/// Counts one level of a condition until the returned guard is dropped.
+/// Increments the condition nesting depth until the returned guard is dropped.
 pub fn enter_condition() -> Result<ConditionLevel, String> {
     let depth = with_current(|budget| {
         let live = &mut budget.usage().live;
@@ -314,7 +318,7 @@ pub fn enter_condition() -> Result<ConditionLevel, String> {
     }
 }
 
-/// A nesting level of a condition that is being evaluated.
+/// A guard that decrements the condition nesting depth when dropped.
 #[must_use]
 pub struct ConditionLevel;
 

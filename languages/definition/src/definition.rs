@@ -1,4 +1,4 @@
-//! The results of a compilation, as plain data without any dependency on the compiler.
+//! The output of a compilation. These types are plain data and do not depend on the compiler.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub type Moved = BTreeMap<String, String>;
 pub struct Compiled {
     /// The template without its resources.
     pub head: Head,
-    /// Normal form (JSON) of the merged environments, without the parameter values.
+    /// The merged environments as normalized JSON, without the parameter values.
     pub environment: String,
     /// The value of every declared parameter.
     pub parameters: ParameterValues,
@@ -45,8 +45,8 @@ pub struct Compiled {
 /// The changes that a patch applies to a stack.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompiledPatch {
-    /// The resources that the patch sets or that had to be recompiled, in dependency order. Some
-    /// may be unchanged.
+    /// The resources that the patch sets or affects, in dependency order. A recompiled resource may
+    /// turn out to be unchanged.
     pub resources: Vec<CompiledResource>,
     /// Sorted names of the removed resources.
     pub removed: Vec<String>,
@@ -58,7 +58,7 @@ pub struct CompiledPatch {
     pub moved: Moved,
     /// All outputs of the stack, recompiled and sorted by name.
     pub outputs: Vec<CompiledOutput>,
-    /// Custom constraints that the caller must check for the parameters that the patch sets.
+    /// Custom constraints on the patched parameters, which the caller must check.
     pub custom_checks: Vec<CustomCheck>,
     /// Problems that do not prevent compilation.
     pub warnings: Vec<Problem>,
@@ -84,12 +84,13 @@ pub struct CustomCheck {
 /// A template without its resources.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Head {
-    /// Normal form (JSON): version, description, parameter schema and groups, conditions, outputs.
+    /// The template's version, description, parameter schema and groups, conditions and outputs, as
+    /// normalized JSON.
     pub text: String,
     /// Files that the outputs include; sorted by path.
     pub files: Vec<FileContent>,
-    /// The original CloudFormation template as JSON. Empty for a HOT template, or if the template
-    /// is too large to store twice.
+    /// The original CloudFormation template as JSON. Empty for a HOT template, or if the original
+    /// is too large to store alongside its translation.
     pub written: String,
 }
 
@@ -107,7 +108,7 @@ pub struct CompiledResource {
 /// The source of a resource, with the data needed to recompile the resource on its own.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Fragment {
-    /// Normal form (JSON) of the resource.
+    /// The resource's source as normalized JSON.
     pub text: String,
     /// Sorted names of the parameters that the resource uses, directly or through conditions.
     pub parameters: Vec<String>,
@@ -117,7 +118,7 @@ pub struct Fragment {
     /// resource has no metadata. The resource depends on every resource that its metadata
     /// references.
     pub metadata: Vec<u8>,
-    /// Whether the resource is a nested template or group, which may be empty.
+    /// Whether the resource is a nested template or group, even an empty one.
     pub nests: bool,
 }
 
@@ -135,13 +136,14 @@ pub struct FileContent {
 pub struct Definition {
     /// Name of the resource type, with the environment's aliases resolved.
     pub type_name: Arc<str>,
-    /// Canonical, versioned bytes of type and properties (`body.rs` has the format): equal meaning, equal
-    /// bytes. For [`evaluate`](crate::Evaluator::evaluate).
+    /// The type and properties in a canonical, versioned encoding, so equivalent definitions have
+    /// identical bytes. See `body.rs` for the format. Passed to
+    /// [`evaluate`](crate::Evaluator::evaluate).
     pub body: Vec<u8>,
     /// The attributes and ids of other resources that the body references. Sorted and deduplicated.
     pub references: Vec<Reference>,
-    /// Resources that must be settled first, in addition to `references`. Sorted and deduplicated,
-    /// and limited to resources that have a definition.
+    /// Resources that must converge before this one, in addition to those in `references`. Sorted
+    /// and deduplicated. Resources without a definition are left out.
     pub depends_on: Vec<String>,
     /// Settings that are never sent to a provider.
     pub meta: Arc<Meta>,

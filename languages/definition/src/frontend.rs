@@ -13,32 +13,37 @@ use crate::locate::Locator;
 use crate::nested::{DeployedGroups, NestedView};
 use crate::problem::Problems;
 
-/// The run-time half of a language: computes the calls that remain in a compiled body.
+/// The run-time part of a template language, which evaluates the function calls left in a compiled
+/// body.
 ///
-/// The encoding of a body is language-neutral, but the functions that a body calls belong to the
-/// language. Code that only executes or refreshes resources needs this trait and no compiler.
-/// Implementations must be deterministic, because every member evaluates the same bodies.
+/// The body encoding is language-neutral, but each language defines its own functions. Code that
+/// only applies or refreshes resources needs just this trait, not the compiler. Implementations
+/// must be deterministic, because every cluster member evaluates the same bodies.
 pub trait Evaluator: Send + Sync {
     /// Evaluates the properties of a resource.
     ///
     /// # Errors
-    /// Fails if a referenced value is not known yet, if a function rejects its arguments, or if
-    /// `body` cannot be decoded.
+    ///
+    /// Returns an error if a referenced value is not known yet, if a function rejects its
+    /// arguments, or if `body` cannot be decoded.
     fn evaluate(&self, body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError>;
 
-    /// Evaluates the properties of a resource as far as they are known, and lists the unknown ones.
+    /// Evaluates the properties of a resource, and lists the values that are still unknown instead
+    /// of failing on them.
     ///
     /// # Errors
-    /// Fails if a function rejects its arguments, or if `body` cannot be decoded.
+    ///
+    /// Returns an error if a function rejects its arguments, or if `body` cannot be decoded.
     fn evaluate_partial(
         &self,
         body: &[u8],
         lookup: &dyn Lookup,
     ) -> Result<PartlyEvaluated, EvaluateError>;
 
-    /// Evaluates an output, or the metadata of a resource, as far as the value is known.
+    /// Evaluates an output or a resource's metadata. Parts of the value may remain unknown.
     ///
     /// # Errors
+    ///
     /// See [`Self::evaluate_partial`].
     fn evaluate_output(
         &self,
@@ -61,10 +66,11 @@ pub trait Evaluator: Send + Sync {
     }
 }
 
-/// A template language, as the planner sees it.
+/// The interface through which the planner compiles a template language.
 ///
-/// Implementations perform no I/O and must be deterministic: a definition is identified by the
-/// digest of its body. The provided methods suit a language without nested templates or groups.
+/// Implementations must perform no I/O and must be deterministic, because a definition is
+/// identified by the digest of its body. The default methods suit a language without nested
+/// templates or groups.
 pub trait Frontend: Evaluator {
     /// Compiles a whole source. `deployed` describes the existing group members of the stack that
     /// is being updated.
@@ -94,11 +100,13 @@ pub trait Frontend: Evaluator {
     /// Returns all problems in the patch, up to [`Limits::problems`].
     fn compile_patch(&self, input: &PatchInput<'_>) -> Result<CompiledPatch, Problems>;
 
-    /// Applies a patch and new parameter values to the stored source, and returns the whole source.
-    /// The patch `{}` changes nothing: the planner passes that text to compile a stack again.
+    /// Applies a patch and new parameter values to the stored source, and returns the complete
+    /// patched source. The planner passes the empty patch `{}` to recompile a stack without
+    /// changing it.
     ///
     /// # Errors
-    /// Fails if the patch is invalid, or if the stored source cannot be read.
+    ///
+    /// Returns an error if the patch is invalid, or if the stored source cannot be read.
     fn patched(
         &self,
         stored: StoredText<'_>,
@@ -111,7 +119,8 @@ pub trait Frontend: Evaluator {
     /// the result yields the same definitions again.
     ///
     /// # Errors
-    /// Fails if a stored text cannot be read.
+    ///
+    /// Returns an error if a stored text cannot be read.
     fn render(
         &self,
         head: &str,
@@ -122,14 +131,15 @@ pub trait Frontend: Evaluator {
     /// be parsed.
     fn declared_parameters(&self, source: &str, limits: &Limits) -> Option<BTreeSet<String>>;
 
-    /// Parses `source` again to find the positions of problems that providers report.
+    /// Reparses `source` and returns a locator, which maps problems reported by providers to source
+    /// positions.
     fn locator(&self, source: &str, limits: &Limits) -> Box<dyn Locator>;
 
-    /// Updates the parameter `values` of an earlier revision with the parts of the `present` values
-    /// that a rollback must not undo, such as rotated provider credentials.
+    /// Prepares the parameter `values` of an earlier revision for a rollback, by copying from
+    /// `present` the state that must not be rolled back, such as rotated provider credentials.
     ///
-    /// `texts` are the head and the environment of the earlier revision, and `has_resource` reports
-    /// whether that revision declares a resource.
+    /// `texts` holds the head and the environment of the earlier revision, and `has_resource`
+    /// reports whether that revision declares a resource.
     fn keep_across_rollback(
         &self,
         values: &mut ParameterValues,
@@ -147,19 +157,21 @@ pub trait Frontend: Evaluator {
     /// or `None` if the resource does not expand.
     ///
     /// # Errors
-    /// Fails if the stored source no longer compiles.
+    ///
+    /// Returns an error if the stored source no longer compiles.
     fn inside(&self, _input: &Input<'_>, _resource: &str) -> Result<Option<NestedView>, Problems> {
         Ok(None)
     }
 
-    /// Returns the longest total pause, in milliseconds, of any rolling update that starts with the
-    /// change from `before` to `values`.
+    /// Returns the total pause time, in milliseconds, of the longest rolling update that is
+    /// triggered by changing the parameters from `before` to `values`.
     fn longest_pause_ms(&self, _values: &ParameterValues, _before: &ParameterValues) -> u64 {
         0
     }
 
-    /// Rewrites the body of an expanding resource, so that the resource fails with the message `why`
-    /// while its expansion is out of date. Returns `None` for any other body.
+    /// Rewrites the body of a nested template or group so that the resource fails with the message
+    /// `why` for as long as its expansion is out of date. Returns `None` for other kinds of
+    /// resource.
     fn refusing(&self, _body: &[u8], _why: &str) -> Option<Vec<u8>> {
         None
     }

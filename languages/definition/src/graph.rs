@@ -34,8 +34,8 @@ impl DependencyGraph {
             .add_edge(NodeIndex::new(needed), NodeIndex::new(resource), ());
     }
 
-    /// Adds each `(resource, dependency)` pair that does not close a cycle, giving priority to
-    /// earlier pairs. Returns whether each pair was added.
+    /// Adds the `(resource, dependency)` pairs in order, skipping any that would create a cycle.
+    /// Returns whether each pair was added.
     pub fn add_acyclic(&mut self, pairs: &[(usize, usize)]) -> Vec<bool> {
         let mut all = Self {
             graph: self.graph.clone(),
@@ -135,14 +135,14 @@ impl DependencyGraph {
     }
 }
 
-/// Maximum number of edges visited to determine which pairs close cycles. Takes a few tenths of a
-/// second.
+/// Maximum number of edges to visit when checking which pairs would create a cycle. Reaching the
+/// limit takes a few tenths of a second.
 const MAX_SEARCH_STEPS: usize = 20_000_000;
 
 /// Reachability search within a strongly connected component.
 struct ReachabilitySearch<'x> {
     component: &'x [u32],
-    /// For each node, the number of the last search that visited the node.
+    /// For each node, the sequence number of the last search that visited it.
     visited_by: Vec<u32>,
     searches: u32,
     steps: usize,

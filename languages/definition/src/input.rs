@@ -63,7 +63,7 @@ pub struct PatchInput<'a> {
     pub parameters: &'a BTreeMap<String, serde_json::Value>,
     /// Contents of the files that the document includes.
     pub files: &'a Files,
-    /// As in [`Input`](crate::Input).
+    /// Credentials delegated by the submitting user. See [`Input`](crate::Input).
     pub delegated: Option<&'a Delegated>,
     /// The available resource types.
     pub catalog: &'a dyn Catalog,
@@ -93,7 +93,7 @@ pub struct PatchedTemplate {
     pub parameters: BTreeMap<String, Json>,
 }
 
-/// A stored document cannot be parsed. Never caused by user input.
+/// The error returned when a stored document cannot be parsed. Never caused by user input.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("failed to parse the stored source of {of}: {message}")]
 pub struct RenderError {

@@ -26,8 +26,9 @@ pub struct Limits {
     pub resource_bytes: usize,
     /// Maximum total size of a template's compiled definitions, in bytes.
     pub compiled_bytes: usize,
-    /// Maximum total bytes of the files, parameters, attributes and function results substituted
-    /// into a definition or output. A short template can reference a large file thousands of times.
+    /// Maximum total size, in bytes, of everything substituted into one definition or output:
+    /// files, parameters, attributes and function results. Needed because a short template can
+    /// reference a large file thousands of times.
     pub gathered_bytes: usize,
     /// Maximum length of a list returned by a function. `repeat` multiplies the lengths of its
     /// inputs.
@@ -35,11 +36,12 @@ pub struct Limits {
     /// Maximum number of steps spent on finding implicit dependencies. Each dependency found counts
     /// as a step.
     pub implicit_dependencies: usize,
-    /// Steps per [`Budget`](crate::Budget), in addition to those that each resource adds. The
-    /// default is about ten seconds of work.
+    /// Base number of steps in a [`Budget`](crate::Budget). Each resource raises the limit further.
+    /// The default corresponds to about ten seconds of work.
     pub steps: u64,
-    /// Bytes of intermediate values per [`Budget`](crate::Budget), in addition to those that each
-    /// resource adds. Syntax trees and compiled definitions have their own limits.
+    /// Base memory limit for intermediate values in a [`Budget`](crate::Budget), in bytes. Each
+    /// resource raises the limit further. Syntax trees and compiled definitions have their own
+    /// limits.
     pub working_bytes: usize,
     /// Maximum number of problems to list. Further problems are only counted.
     pub problems: usize,
@@ -47,7 +49,7 @@ pub struct Limits {
     pub memory: Allowance,
 }
 
-/// A callback that approves memory before every allocation that grows with the input. The default
+/// A callback that must approve every allocation whose size depends on the input. The default
 /// approves all requests.
 #[derive(Clone, Default)]
 pub struct Allowance(Option<Arc<dyn Fn(usize) -> bool + Send + Sync>>);
@@ -93,9 +95,9 @@ impl Limits {
     /// and must fit on a default-sized thread stack.
     pub const MAX_NESTING: usize = 1024;
 
-    /// Returns the limit on the resources in all nested templates and groups of a stack. The limit
-    /// is twice [`resources`](Self::resources), because a member that is a template counts in
-    /// addition to its contents.
+    /// Returns the maximum total number of resources in a stack's nested templates and groups. This
+    /// is twice [`resources`](Self::resources), because a group member that is itself a template is
+    /// counted in addition to the resources inside it.
     pub fn expanded_resources(&self) -> usize {
         self.resources.saturating_mul(2)
     }

@@ -13,7 +13,7 @@ pub enum Step<'p> {
 
 /// Maps field paths to positions in one source text.
 pub trait Locator {
-    /// Returns the position of the value at `path`, or of its nearest ancestor that is written in
-    /// the source. Returns `None` if not even the first `needed` steps are written there.
+    /// Returns the position of the value at `path`, or of its closest ancestor that appears in the
+    /// source. Returns `None` if fewer than `needed` leading steps of the path exist in the source.
     fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position>;
 }

@@ -67,9 +67,9 @@ pub fn build_graph(resources: &[CompiledResource], by_name: &[usize]) -> Depende
         };
         let mut last = None;
         for name in dependency_names(definition) {
-            // References to the same resource are adjacent, so skip repeats. A missing dependency
-            // either had an error that was already reported, or is a stored resource that the patch
-            // does not touch.
+            // References to the same resource are adjacent, so skip repeats. If a dependency is not
+            // in the list, either its error was already reported or it is a stored resource outside
+            // the patch.
             if last != Some(name)
                 && let Some(needed) = ranks.get(name)
             {

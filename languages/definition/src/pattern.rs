@@ -19,13 +19,13 @@ const MAX_INPUT_BYTES: usize = 1 << 10;
 /// Maximum size of a backtracking pattern, in bytes. Each part of such a pattern is compiled
 /// separately.
 const MAX_PATTERN_BYTES: usize = 1 << 10;
-/// Size limit in bytes for each non-backtracking part of a backtracking pattern. The next constant
-/// limits the instructions of the remainder.
+/// Maximum compiled size, in bytes, of each non-backtracking part of a backtracking pattern. The
+/// backtracking parts are limited by `MAX_INSTRUCTIONS`.
 const MAX_COMPILED_BYTES: usize = 1 << 20;
 const MAX_INSTRUCTIONS: usize = 20_000;
-/// Memory of a backtracking pattern for each byte of its source, in bytes.
+/// Bytes of memory charged for a backtracking pattern, per byte of its source.
 const BACKTRACKING_BYTES: usize = 16 << 10;
-/// Budget steps of a backtracking match for each byte of the text.
+/// Steps charged for a backtracking match, per byte of input.
 const BACKTRACKING_STEPS: usize = 16;
 
 /// Compiles an unanchored pattern without look-around or back-references. Also returns the number
@@ -46,7 +46,7 @@ pub fn compile_unanchored(pattern: &str, flags: &str) -> Result<(Arc<Linear>, us
     Ok((compiled, bytes))
 }
 
-/// Gives access to the regular expressions that were compiled on the current budget.
+/// Calls `access` with the current budget's cache of compiled regular expressions.
 fn with_patterns<T>(access: impl FnOnce(&mut PatternCache) -> T) -> Option<T> {
     budget::with_cache(access)
 }

@@ -42,7 +42,7 @@ pub struct Problem {
     pub within: String,
     /// The message, without the position and the suggestion.
     pub message: String,
-    /// The stable class of the problem.
+    /// A stable code that identifies the kind of problem.
     pub code: ProblemCode,
     /// The values that the message mentions, by name.
     pub arguments: BTreeMap<String, String>,
@@ -97,11 +97,11 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// Number of problems buffered per listed problem, so that sorting can select the earliest
-/// positions.
+/// The collector buffers this many times more problems than it lists, so that the earliest ones can
+/// be chosen after sorting by position.
 const BUFFERED_PER_LISTED: usize = 10;
-/// Number of problems that get a suggestion, per listed problem. Finding a suggestion can take
-/// several milliseconds.
+/// Limits the number of spelling suggestions, as a multiple of the number of listed problems.
+/// Finding a suggestion can take several milliseconds.
 const SUGGESTED_PER_LISTED: usize = 2;
 /// Maximum number of candidates compared for a suggestion. The search is linear, and a stack can
 /// have 10^6 names.
@@ -111,14 +111,15 @@ const SUGGESTION_SIMILARITY: f64 = 0.8;
 
 /// Maximum length of the words compared for a suggestion, in bytes: the comparison is quadratic.
 const SUGGESTION_BYTES: usize = 256;
-/// Longest message or path of a problem, in bytes: both may quote values of many megabytes.
+/// Maximum length of a problem's message or path, in bytes. Either could otherwise quote a value of
+/// many megabytes.
 const MESSAGE_BYTES: usize = 16 << 10;
 
 /// Collects a bounded number of problems.
 #[derive(Debug)]
 pub struct Collector {
-    /// The source names in reporting order, each with whether its positions are meaningful to the
-    /// user.
+    /// The sources in reporting order, as `(name, has_positions)` pairs. Positions in generated
+    /// sources mean nothing to the user.
     sources: Vec<(Arc<str>, bool)>,
     buffered: Vec<(usize, Problem)>,
     errors: usize,
@@ -126,7 +127,7 @@ pub struct Collector {
     listed: usize,
     /// The enclosing resources of the nested template being compiled.
     within: String,
-    /// The error that reports the exhausted budget. Later problems are only its consequences.
+    /// The error reported when the budget ran out. Any later problems are side effects of it.
     over_budget: Option<Problem>,
     /// Whether `over_budget` names an include cycle.
     names_cycle: bool,
@@ -183,8 +184,8 @@ impl Collector {
         SourceId(self.sources.len() - 1)
     }
 
-    /// Returns whether another problem would be buffered. Callers can skip building expensive
-    /// messages otherwise.
+    /// Returns whether the buffer has room for another problem. If not, callers can skip building
+    /// an expensive message.
     fn has_room(&self) -> bool {
         self.buffered.len() < self.listed * BUFFERED_PER_LISTED
     }
@@ -297,8 +298,8 @@ impl Collector {
         self.errors += 1;
     }
 
-    /// Adds the include cycle in which the budget ran out to the budget error, unless that error
-    /// already names a cycle.
+    /// Adds a description of the include cycle to the budget error, if the budget ran out inside a
+    /// cycle and the error does not mention one yet.
     pub fn blame_cycle(&mut self, cycle: impl FnOnce() -> Option<String>) {
         if let (Some(problem), false) = (&mut self.over_budget, self.names_cycle)
             && let Some(cycle) = cycle()
@@ -406,9 +407,9 @@ fn to_half_width(c: char) -> char {
     }
 }
 
-/// Returns the Jaro-Winkler similarity, raised to the threshold for a short word with a single
-/// typo. Type names score as their least similar segment, so `OS::Heat::Stack` does not suggest
-/// `OS::Heat::None`.
+/// Returns the Jaro-Winkler similarity of two names. A short word with a single typo scores at
+/// least the suggestion threshold. Type names are compared segment by segment and get the lowest
+/// score, so that `OS::Heat::Stack` does not suggest `OS::Heat::None`.
 fn similarity(word: &str, candidate: &str) -> f64 {
     /// Minimum length for the single-typo rule. Shorter words are within one edit of too many
     /// candidates.

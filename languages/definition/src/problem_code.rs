@@ -17,7 +17,7 @@ macro_rules! problem_codes {
         }
 
         impl ProblemCode {
-            /// Every code.
+            /// All problem codes.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             /// Returns the code in snake case, as the API shows it.
@@ -110,7 +110,7 @@ impl ProblemCode {
         Self::ALL.iter().copied().find(|it| it.as_str() == code)
     }
 
-    /// Returns the category of an error that has no specific code, from the path of its field.
+    /// Derives a generic code from the path of the field, for an error that has no specific code.
     pub fn for_field(path: &str) -> Self {
         let mut steps = path.split(['.', '[']);
         match steps.next().unwrap_or_default() {
@@ -140,10 +140,10 @@ impl fmt::Display for ProblemCode {
     }
 }
 
-/// The text of a problem with its code and arguments, before the problem has a position.
+/// A problem's message, code and arguments, without a source position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProblemMessage {
-    /// The specific code. Without one, the problem gets the category of its field.
+    /// The specific code, if any. Otherwise a generic code is derived from the field's path.
     pub code: Option<ProblemCode>,
     /// Named values. An argument must never reveal more than `text` does.
     pub arguments: BTreeMap<String, String>,
@@ -173,7 +173,7 @@ impl ProblemMessage {
         }
     }
 
-    /// Appends the description that the template's author gave the violated constraint.
+    /// Appends the `description` of the violated constraint, if the template provides one.
     #[must_use]
     pub fn described(mut self, description: Option<&str>) -> Self {
         if let Some(description) = description {

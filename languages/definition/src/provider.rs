@@ -1,5 +1,5 @@
-//! Provider configuration as it is stored. The public part is in the body of each resource, and
-//! the secrets are among the stack's hidden parameters.
+//! The stored form of provider configurations. The non-secret part is stored in the body of each
+//! resource, and the secrets are stored in the stack's hidden parameters.
 
 use serde_json::Value as Json;
 
@@ -33,7 +33,7 @@ impl ProviderConfig {
     ///
     /// # Errors
     ///
-    /// Fails if the body cannot be decoded.
+    /// Returns an error if the body cannot be decoded.
     pub fn of(body: &[u8]) -> Result<Option<Self>, EvaluateError> {
         let found = body::decode_provider(body)?;
         Ok(found.map(|(open, secrets)| Self {
@@ -58,8 +58,8 @@ impl ProviderConfig {
         whole
     }
 
-    /// The provider's name under `providers`. Known only if its configuration has secrets, as that of
-    /// every Terraform provider does.
+    /// Returns the provider's name in the `providers` section. The name is available only if the
+    /// configuration has secrets, which is always the case for Terraform providers.
     pub fn name(&self) -> Option<&str> {
         let (name, _digest) = self
             .secrets
@@ -82,7 +82,8 @@ fn merge_secrets(whole: &mut Json, secrets: &Json) {
     }
 }
 
-/// Returns the plugin that was selected for `source` in the revision with these values.
+/// Returns the plugin that was selected for `source`, as recorded in a revision's parameter
+/// `values`.
 pub fn selected_plugin<'a>(values: &'a ParameterValues, source: &str) -> Option<&'a Json> {
     let secrets = values.iter().filter(|(name, _)| name.starts_with(PREFIX));
     let plugins =

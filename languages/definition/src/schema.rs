@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-/// The key under which binary file contents are passed.
+/// The key of the map that wraps binary file contents, as in `{base64: …}`.
 pub const BASE64: &str = "base64";
 
 /// The available resource types. The caller builds the catalog from its providers' schemas.
@@ -55,7 +55,8 @@ pub struct TypeSchema {
     pub properties: BTreeMap<String, PropertySchema>,
     /// The declared attributes.
     pub attributes: BTreeMap<String, AttributeSchema>,
-    /// Whether undeclared properties are accepted without validation, as by `OS::Heat::None`.
+    /// Whether undeclared properties are accepted without validation, as they are for
+    /// `OS::Heat::None`.
     pub any_property: bool,
     /// Whether undeclared attributes may be referenced. A command, for example, can output any
     /// attribute.
@@ -95,8 +96,8 @@ pub struct AttributeSchema {
 /// The schema of a property.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PropertySchema {
-    /// The accepted kinds. An empty list accepts any value. A value that already has an accepted
-    /// kind is unchanged, and any other value is converted to the first kind possible.
+    /// The accepted value types. An empty list accepts any value. A value of an accepted type is
+    /// left unchanged; any other value is converted to the first type that it can be converted to.
     pub kinds: Vec<Kind>,
     /// Whether the property must be set, unless it has a default.
     pub required: bool,
@@ -113,8 +114,8 @@ pub struct PropertySchema {
     /// Whether an unquoted literal is used as its source text instead of its YAML value, so that
     /// `mode: 0644` is `"0644"` and not 420. Requires [`Kind::String`] in `kinds`.
     pub as_written: bool,
-    /// An attribute that replaces the id when the property is set with `get_resource`, if the
-    /// referenced resource has that attribute.
+    /// The attribute to use instead of the id when this property is set with `get_resource`.
+    /// Ignored if the referenced resource has no such attribute.
     pub reference_attribute: Option<String>,
     /// The error message for a property that is recognized but not supported.
     pub unsupported: Option<String>,

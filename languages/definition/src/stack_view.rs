@@ -11,10 +11,10 @@ pub trait StackView {
     fn environment(&self) -> String;
     /// Returns the stored values of all parameters.
     fn parameters(&self) -> ParameterValues;
-    /// Returns the resolved type of a resource that has a definition.
+    /// Returns the resolved type of a resource, or `None` if it has no definition.
     fn type_of(&self, resource: &str) -> Option<String>;
-    /// Returns the stored [`Definition::body`](crate::Definition) of a resource that has a
-    /// definition.
+    /// Returns the stored [`Definition::body`](crate::Definition) of a resource, or `None` if it
+    /// has no definition.
     fn body_of(&self, resource: &str) -> Option<Vec<u8>>;
     /// Returns the source of a resource, even if a condition disables the resource.
     fn fragment(&self, resource: &str) -> Option<Fragment>;

@@ -124,7 +124,7 @@ impl Value {
         }
     }
 
-    /// Estimates the memory of the value, in bytes.
+    /// Estimates the memory usage of the value, in bytes.
     pub fn weight(&self) -> usize {
         let within = match self {
             Self::Text(text) => text.len(),
@@ -187,7 +187,7 @@ impl Value {
     }
 }
 
-/// Estimates the memory of a JSON value, in bytes, like [`Value::weight`].
+/// Estimates the memory usage of a JSON value in bytes, like [`Value::weight`].
 pub fn json_weight(json: &Json) -> usize {
     let within = match json {
         Json::String(text) => text.len(),

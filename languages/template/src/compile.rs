@@ -1,8 +1,8 @@
-//! Compiles a whole template. This module only sequences the compilation steps, which other
-//! modules implement.
+//! Compiles a whole template. This module only sequences the compilation steps, which other modules
+//! implement.
 //!
-//! The submodules form one recursive unit: a resource folds expressions, an expression evaluates
-//! conditions, and a nested template compiles resources again.
+//! The submodules are mutually recursive: compiling a resource folds expressions, folding an
+//! expression evaluates conditions, and expanding a nested template compiles more resources.
 
 pub(crate) mod condition;
 pub(crate) mod fold;
@@ -48,7 +48,8 @@ pub fn compile(input: &Input<'_>) -> Result<Compiled, Problems> {
     compile_update(input, None)
 }
 
-/// Like [`compile`], for a stack whose `deployed` members decide which ones its groups keep.
+/// Like [`compile`], but for an existing stack. `deployed` describes the current group members,
+/// which determine the members that each group keeps.
 pub fn compile_update(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
@@ -62,8 +63,8 @@ pub fn compile_update(
     })
 }
 
-/// Returns the parameters and outputs of the nested template or group behind `resource`, or `None`
-/// for any other resource. `input` must be the input from which the stack was compiled.
+/// Returns the parameters and outputs of `resource` if it is a nested template or group, and `None`
+/// otherwise. `input` must be the input from which the stack was compiled.
 pub fn inspect_nested(input: &Input<'_>, resource: &str) -> Result<Option<NestedView>, Problems> {
     let target = InspectionTarget {
         name: resource.to_owned(),
@@ -189,8 +190,8 @@ fn compile_into(
     let missing = match target {
         None => {
             let mut missing = join(&mut expanded.resources, &expanded.composites, &outputs);
-            // Only resources require the member to exist. An output that references a missing
-            // member is null.
+            // A reference to a missing group member is an error only in a resource. In an output it
+            // evaluates to null.
             budget::spend(missing.len() * expanded.resources.len() / KEYS_PER_STEP).ok()?;
             missing.retain(|missing| is_member_referenced(&expanded.resources, missing));
             missing
@@ -403,7 +404,8 @@ impl Neighbours for TemplateResources<'_, '_, '_> {
     }
 }
 
-/// Rejects a root template that is certain to expand to too many resources, without expanding it.
+/// Rejects a root template before expansion if even a lower bound on its expanded size exceeds the
+/// resource limit.
 fn check_minimum_size(
     outlines: &[Outline<'_, '_>],
     compiler: &mut ResourceCompiler<'_, '_>,

@@ -50,10 +50,10 @@ fn describe_constraint(constraint: &Constraint) -> String {
     }
 }
 
-/// Describes how a known value violates the constraint, as in
-/// `does not satisfy range: between 1 and 5`.
+/// Describes how a known value violates the constraint, as in `does not satisfy range: between 1
+/// and 5`.
 ///
-/// `shown` formats the value as the message may quote it.
+/// `shown` formats the value for inclusion in the message.
 pub(crate) fn describe_violation(
     value: &Value,
     constraint: &Constraint,
@@ -79,7 +79,7 @@ pub(crate) fn describe_violation(
     }
 }
 
-/// Adds the kind and the operands of a constraint as arguments.
+/// Adds the constraint's kind and operands to the message's arguments.
 fn with_rule(message: ProblemMessage, constraint: &Constraint) -> ProblemMessage {
     match constraint {
         Constraint::Length { min, max } => message

@@ -293,7 +293,8 @@ impl Environment {
         }
     }
 
-    /// Returns the normal form that later compilations need. Parameter values are omitted.
+    /// Serializes the environment as normalized JSON for use by later compilations. Parameter
+    /// values are omitted.
     pub(crate) fn normal_form(&self) -> String {
         let mut registry = self.registry.types.to_json();
         if !self.registry.resources.is_empty() || !self.registry.guards.is_empty() {
@@ -368,7 +369,7 @@ fn strategies(
     strategies
 }
 
-/// Writes JSON in the normal form shared by all stored documents.
+/// Writes a JSON value in the normalized form that all stored documents use.
 fn write_json_value(json: &Json, out: &mut String) {
     match json {
         Json::Number(number) => anneal_definition::body::write_number(number, out),

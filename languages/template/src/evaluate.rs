@@ -10,11 +10,11 @@ use serde_json::{Map, Value as Json};
 
 use crate::function::{self, Function};
 
-/// Runs one evaluation on the budget.
+/// Runs an evaluation and charges its work to the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
     budget::metered(&Limits::default(), || {
-        // A preview evaluates every definition of a stack on a single budget. Evaluations that a
-        // `Lookup` starts are part of the outer evaluation and earn no credit.
+        // A preview evaluates all definitions of a stack under one budget, so each top-level
+        // evaluation is granted extra steps. Nested evaluations started by a `Lookup` get none.
         if budget::depth() == 1 {
             budget::credit_resource();
         }

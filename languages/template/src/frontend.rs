@@ -1,4 +1,4 @@
-//! HOT as a [`Frontend`] of the planner.
+//! Implements the planner's [`Frontend`] trait for HOT.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

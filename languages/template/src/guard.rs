@@ -39,8 +39,8 @@ impl Guards {
         self.by_pattern.is_empty()
     }
 
-    /// Parses `entry` if its key is `hooks` or `restricted_actions`, and returns whether it was. A
-    /// later environment overrides the setting for the same pattern.
+    /// Parses `entry` if its key is `hooks` or `restricted_actions`. Returns `false` for any other
+    /// key. For the same pattern, a later environment overrides an earlier one.
     pub(crate) fn merge_entry(
         &mut self,
         resource: &str,

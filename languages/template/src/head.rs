@@ -4,7 +4,7 @@
 use crate::literal::{Reporter, write_json};
 use crate::tree::{NodeKind, NodeRef};
 
-/// Sections, in the order of the normal form.
+/// The template sections, in the order in which they are stored.
 const SECTIONS: &[&str] = &[
     "heat_template_version",
     "description",
@@ -113,8 +113,8 @@ fn check_version(value: NodeRef<'_>, reporter: &mut Reporter<'_>) {
     }
 }
 
-/// Returns the normal form of all sections except `resources`. See [`write_json`] for `written`. If
-/// `outputs` is set, that JSON replaces the `outputs` section.
+/// Serializes all sections except `resources` as normalized JSON. See [`write_json`] for `written`.
+/// If `outputs` is set, that JSON replaces the `outputs` section.
 pub(crate) fn normal_form(root: NodeRef<'_>, written: &[u32], outputs: Option<&str>) -> String {
     let mut out = String::from("{");
     let mut put = |name: &str, write: &mut dyn FnMut(&mut String)| {

@@ -28,7 +28,8 @@ pub fn condition_functions() -> impl Iterator<Item = &'static str> {
     all.filter(|name| functions().all(|function| function != *name))
 }
 
-/// Returns the versions of the legacy formats, each with the key that declares the version.
+/// Returns the supported legacy format versions, each paired with the top-level key that declares
+/// it.
 pub fn legacy_versions() -> &'static [(&'static str, &'static str)] {
     &legacy::VERSIONS
 }
@@ -47,10 +48,12 @@ pub fn to_hot_json(text: &str, limits: &Limits) -> Result<Json, String> {
     charged_json(translated(text, limits)?.root())
 }
 
-/// Returns the `parameters` section of a template in any form, or null if there is none.
+/// Returns the `parameters` section of a template in any supported format, or null if there is
+/// none.
 ///
 /// # Errors
-/// The template cannot be parsed.
+///
+/// Returns an error if the template cannot be parsed.
 pub fn declared_parameters(text: &str, limits: &Limits) -> Result<Json, String> {
     budget::metered(limits, || {
         budget::credit(text.len() as u64);
@@ -77,7 +80,7 @@ fn translated(text: &str, limits: &Limits) -> Result<Tree, String> {
     })
 }
 
-/// Converts a node for the caller, whose budget pays for the memory until the request ends.
+/// Converts a node to JSON. The memory stays charged to the caller's budget until the request ends.
 fn charged_json(node: NodeRef<'_>) -> Result<Json, String> {
     budget::retain(node.footprint())?;
     Ok(json(node))

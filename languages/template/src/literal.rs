@@ -1,5 +1,5 @@
-//! Reads plain data from a syntax tree and writes nodes in their JSON normal form. Functions are
-//! not evaluated here.
+//! Reads plain data from a syntax tree and serializes nodes as normalized JSON. Functions are not
+//! evaluated here.
 
 use anneal_definition::body::{write_number, write_text};
 use anneal_definition::problem::{Collector, Reported, SourceId};
@@ -48,7 +48,7 @@ impl Reporter<'_> {
         self.unknown_as(ProblemCode::UnknownName, node, path, category, word, known)
     }
 
-    /// As [`Self::unknown`], with a specific code.
+    /// Like [`Self::unknown`], but with a specific problem code.
     pub(crate) fn unknown_as<'w>(
         &mut self,
         code: ProblemCode,

@@ -6,7 +6,8 @@ use anneal_definition::{Kind, Position, PropertySchema};
 
 use crate::tree::{NodeKind, NodeRef};
 
-/// The type expected at a scalar's position, ordered from the most warnings to the fewest.
+/// The type expected at a scalar's position. Variants are ordered from strictest (most warnings) to
+/// most lenient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ExpectedType {
     /// A string is expected.
@@ -26,7 +27,7 @@ pub(crate) struct Misread {
     written: String,
     /// A description of the YAML value, for messages.
     read_as: String,
-    /// The scalar gets a warning if the expected type is this variant or a lower variant.
+    /// The most lenient expected type for which this scalar still gets a warning.
     surprises: ExpectedType,
 }
 
@@ -126,7 +127,7 @@ impl Misread {
         format!("{}; quote it to use it as a string", self.describe())
     }
 
-    /// Variant of [`Self::message`] for hidden values, which must not be quoted.
+    /// Variant of [`Self::message`] for hidden values, which must not appear in messages.
     pub(crate) const HIDDEN_MESSAGE: &str =
         "YAML changes this unquoted value; quote it to use it as a string";
 
@@ -166,7 +167,7 @@ fn collect_misread(node: NodeRef<'_>, path: &mut Vec<String>, found: &mut Vec<Mi
     }
 }
 
-/// Returns the type expected of an unquoted scalar in this property.
+/// Returns the type that this property expects for an unquoted scalar.
 pub(crate) fn wanted(schema: &PropertySchema) -> ExpectedType {
     let is_text = |kind: &Kind| matches!(kind, Kind::String | Kind::List | Kind::Map);
     if schema.kinds.is_empty() || schema.kinds.contains(&Kind::Any) {

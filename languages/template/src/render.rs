@@ -27,7 +27,7 @@ impl TemplateRenderer {
     ///
     /// # Errors
     ///
-    /// Fails if `head` cannot be parsed.
+    /// Returns an error if `head` cannot be parsed.
     pub fn begin(head: &str, out: &mut String) -> Result<Self, RenderError> {
         let head = stored_tree("the head", head)?;
         let mut outputs = String::new();
@@ -49,7 +49,7 @@ impl TemplateRenderer {
     ///
     /// # Errors
     ///
-    /// Fails if `fragment` cannot be parsed.
+    /// Returns an error if `fragment` cannot be parsed.
     pub fn resource(
         &mut self,
         name: &str,
@@ -97,7 +97,7 @@ pub fn render_template<N: AsRef<str>, F: AsRef<str>>(
 ///
 /// # Errors
 ///
-/// Fails if the document cannot be parsed.
+/// Returns an error if the document cannot be parsed.
 pub fn as_json(text: &str) -> Result<String, RenderError> {
     let tree = stored_tree("the head", text)?;
     let mut out = String::new();
@@ -110,7 +110,7 @@ pub fn as_json(text: &str) -> Result<String, RenderError> {
 ///
 /// # Errors
 ///
-/// Fails if `head` cannot be parsed.
+/// Returns an error if `head` cannot be parsed.
 pub fn hide_defaults(head: &str) -> Result<String, RenderError> {
     let head = stored_tree("the head", head)?;
     let mut out = String::new();

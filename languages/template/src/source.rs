@@ -1,4 +1,5 @@
-//! Parses a source text and collects its problems: the first and last step of every compilation.
+//! Helpers for the first and last steps of every compilation: parsing the source, and returning the
+//! collected problems.
 
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::{Limits, Problem, Problems};

@@ -1,4 +1,4 @@
-//! The error of parsing or evaluating an expression.
+//! The error type for parsing and evaluating expressions.
 
 use std::fmt::Write;
 

@@ -8,11 +8,11 @@ use anneal_store::replica::{MembershipError, ReadError};
 use prost::Message as _;
 use tonic::{Code, Status};
 
-/// The name by which operators select this module's events in `ANNEAL_LOG`.
+/// The log target that operators use in `ANNEAL_LOG` to select this module's events.
 const LOG_TARGET: &str = "anneal_node::service::status";
 
-/// Maximum encoded size of the problems in an error's details. Details are sent in a header, whose
-/// size clients limit.
+/// Maximum encoded size of the problems in an error's details. The details are sent in a header,
+/// and clients limit the size of headers.
 const MAX_PROBLEMS_BYTES: usize = 32 * 1024;
 /// Maximum size of a status message, which is also sent in a header.
 const MAX_MESSAGE_BYTES: usize = 4 * 1024;
@@ -72,7 +72,7 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
     }
 }
 
-/// Returns the leading problems that fit within `MAX_PROBLEMS_BYTES`.
+/// Returns as many of the first problems as fit within `MAX_PROBLEMS_BYTES`.
 fn truncate_problems(problems: Vec<v1::Problem>, total: usize) -> Vec<v1::Problem> {
     let mut bytes = 0;
     let mut listed: Vec<v1::Problem> = problems

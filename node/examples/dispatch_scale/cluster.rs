@@ -30,7 +30,7 @@ use crate::stats::{Samples, SplitMix64};
 use crate::types::{Kind, registry};
 
 const INLINE: &str = "Scale::Inline";
-/// Number of non-inline resource types. Real engines also offer several types.
+/// Number of resource types that need a provider call. Real engines also offer several types.
 const CALLS: u64 = 16;
 /// Simulated latency of a log commit, including the fsync.
 const ROUND_MS: u64 = 5;
@@ -40,7 +40,7 @@ const CALL_MS: (u64, u64) = (50, 500);
 const MAX_PENDING: usize = 3;
 /// Maximum number of results per entry.
 const MAX_RESULTS: usize = 256;
-/// Number of decisions between the creation of two small stacks.
+/// A new small stack is created after every this many scheduling decisions.
 const SMALL_EVERY: u64 = 20;
 const SMALL: u64 = 10;
 /// An engine expires every `EXPIRY_EVERY` rounds and registers again `BACK_AFTER` rounds later.
@@ -49,7 +49,7 @@ const BACK_AFTER: u64 = 30;
 /// The run ends after this many rounds without a decision. Must exceed the longest cooldown.
 const QUIET_ROUNDS: u64 = 600;
 
-/// Progress of a small stack. `declared_at` is the number of the decision at which the stack was
+/// Progress of a small stack. `declared_at` is the decision count at the time the stack was
 /// created.
 struct SmallStack {
     declared_at: u64,
@@ -354,7 +354,8 @@ impl Cluster {
         self.times.decided.add(began.elapsed());
     }
 
-    /// Records an assignment for `stack` and, for a small stack, the number of decisions it waited.
+    /// Records an assignment for `stack`. For a small stack, also records how many decisions it had
+    /// to wait.
     fn record_assignment(&mut self, stack: StackId, decisions: u64) {
         let Some(small) = self.small.get_mut(&stack) else {
             return;
@@ -371,8 +372,8 @@ impl Cluster {
         }
     }
 
-    /// Measures the full recount that a new leader performs. Runs once, when the engines are
-    /// heavily loaded.
+    /// Measures how long a new leader takes to recount the load of all engines. Runs once, when the
+    /// engines are heavily loaded.
     fn measure_recount(&mut self) {
         let room = self.figures.engines * u64::from(self.flags.capacity);
         let threshold = room.min(self.flags.resources / 8) * 3 / 4;

@@ -1,6 +1,6 @@
 //! Measures how the dispatcher scales with the number of engines, and prints a Markdown table.
 //!
-//! Runs the real chooser and state machine on a single thread with fake engines, without Raft,
+//! Runs the real scheduler and state machine on a single thread with fake engines, without Raft,
 //! network or disk. Each cluster size runs in a separate process, so that peak memory is measured
 //! per size.
 

@@ -28,17 +28,17 @@ pub(crate) struct Measurements {
     pub(crate) idle: Percentiles,
     /// Time to collect the candidate engines.
     pub(crate) candidates: Percentiles,
-    /// Time for the chooser to process an applied entry.
+    /// Time for the scheduler to process an applied entry.
     pub(crate) applied: Percentiles,
-    /// Time for the chooser to process the results of a batch.
+    /// Time for the scheduler to process the results of a batch.
     pub(crate) decided: Percentiles,
     /// Time for the state machine to apply a batch of assignments, for comparison.
     pub(crate) apply: Percentiles,
-    /// Time for a full recount with `most_in_flight` actions in flight.
+    /// Time to recount the load of all engines with `most_in_flight` actions in flight.
     pub(crate) count_all: Percentiles,
     pub(crate) most_in_flight: u64,
-    /// Longest wait of a small stack for its first and last assignment, counted in decisions that
-    /// assigned work.
+    /// Longest time that a small stack waited for its first and for its last assignment. Measured
+    /// in scheduling decisions that assigned work.
     pub(crate) longest_wait_first: u64,
     pub(crate) longest_wait_last: u64,
     /// Number of small stacks created.

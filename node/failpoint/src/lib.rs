@@ -120,7 +120,8 @@ mod armed {
 
     use super::Failpoint;
 
-    /// The `tracing` target, below `anneal_node` like every other event of a member.
+    /// The `tracing` target. Starts with `anneal_node`, like the targets of all other member
+    /// events.
     const LOG_TARGET: &str = "anneal_node::failpoint::armed";
 
     /// Name of the `FAILPOINTS` entry that offsets the wall clock.

@@ -1,8 +1,9 @@
-//! The planner: compiles submitted templates, compares them with the stored stack, previews the
-//! difference and proposes it.
+//! The planner compiles a submitted template, compares it with the stored stack, and previews or
+//! proposes the difference.
 //!
-//! [`submit`] computes a difference, [`preview`] predicts its effects, and [`submitter`] runs both on
-//! the leader. This crate knows nothing of engines, leases or gRPC services, and changes no object.
+//! [`submit`] computes the difference, [`preview`] predicts its effects, and [`submitter`] runs
+//! both on the leader. This crate does not depend on engines, leases or gRPC services, and never
+//! modifies an external object.
 
 pub mod machine;
 pub mod preview;

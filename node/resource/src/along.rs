@@ -20,7 +20,8 @@ pub struct ReplacementCascade {
 }
 
 /// Returns whether replacing a Terraform object would delete it while another Terraform object
-/// depends on it. Other providers do not report the values of a replacement in advance.
+/// depends on it. Limited to Terraform types, because other providers do not report the values of a
+/// replacement in advance.
 pub fn may_cascade(state: &StateMachine, id: InstanceId, may_share_name: bool) -> bool {
     let Some(instance) = state.instance(id) else {
         return false;

@@ -1,8 +1,8 @@
-//! The data of a resource as providers see it: attribute values, provider configuration and secrets.
+//! Prepares resource data for providers: attribute values, provider configuration and secrets.
 //!
-//! A preview must send a provider the same request as the action that follows, and mask the same
-//! secrets, so the planner and the runtime share this crate. It knows nothing of submissions,
-//! assignments or leases, and calls no provider.
+//! The planner and the runtime share this crate, so that a preview sends a provider the same
+//! request, and masks the same secrets, as the action that follows. The crate does not depend on
+//! submissions, assignments or leases, and never calls a provider.
 
 pub mod along;
 pub mod config;

@@ -12,7 +12,8 @@ const MIN_SUBSTRING_CHARS: usize = 4;
 /// Replacement text for a redacted secret.
 const MASK: &str = "***";
 
-/// Schemes of the `Authorization` header. Servers quote the credentials without the scheme.
+/// Known schemes of the `Authorization` header. The credentials after the scheme are masked
+/// separately, because servers quote them on their own.
 const AUTHORIZATION_SCHEMES: [&str; 5] = ["ApiKey", "Basic", "Bearer", "OAuth", "Token"];
 
 /// The secrets among a resource's properties.
@@ -66,7 +67,7 @@ pub fn texts_of(secret: &Json) -> Vec<String> {
     texts
 }
 
-/// The credentials in the value of an `Authorization` header.
+/// Returns the credentials in an `Authorization` header value, without the scheme.
 fn credentials_in(header: &str) -> Option<&str> {
     let (scheme, credentials) = header.split_once(' ')?;
     let mut schemes = AUTHORIZATION_SCHEMES.iter();

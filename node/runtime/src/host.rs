@@ -1,7 +1,7 @@
 //! Determines the host id of the machine that a member runs on.
 //!
-//! Host-bound resources are located by this id, so the id is never random, and a cluster keeps
-//! using the id under which it first recorded a machine.
+//! Host-bound resources are located by this id, so it must be stable. The id is never random, and a
+//! cluster keeps using the id under which it first recorded a machine.
 
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -56,7 +56,7 @@ impl Host {
         }
     }
 
-    /// Returns the pseudo-host of a worker. No resources are bound to such a host.
+    /// Returns a placeholder host for a worker. No resources are bound to such a host.
     pub(crate) fn for_worker(name: &str) -> Self {
         Self {
             id: format!("worker {name}"),

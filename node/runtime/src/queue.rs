@@ -1,7 +1,8 @@
 //! Estimates how long ready work has been waiting for dispatch.
 //!
-//! The state does not record when work became ready. However, the dispatcher takes each stack's
-//! work in order, so the head of a stack's queue keeps changing while the stack makes progress.
+//! The state does not record when work became ready. The estimate instead measures how long the
+//! same item has been at the head of a stack's queue. The dispatcher takes work in order, so the
+//! head keeps changing as long as the stack makes progress.
 
 use std::{
     collections::BTreeMap,
@@ -12,8 +13,7 @@ use std::{
 use anneal_statemachine::{StateMachine, id::StackId, view::Work};
 use anneal_store::replica::Replica;
 
-/// The head of each stack's ready queue, and the time when that work was first observed at the
-/// head.
+/// For each stack, the work at the head of its ready queue and the time it was first seen there.
 static QUEUE_HEADS: Mutex<BTreeMap<StackId, (Work, Instant)>> = Mutex::new(BTreeMap::new());
 
 /// Returns the longest time that any stack's queue head has stayed the same. Queues are sampled

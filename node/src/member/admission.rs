@@ -38,8 +38,8 @@ impl AdmissionService {
         AdmissionServer::new(Self { replica })
     }
 
-    /// Returns a client for the leader and the request to forward. Fails if no leader is known or
-    /// the request was already forwarded.
+    /// Prepares a request for forwarding to the leader, and returns it with a client for the
+    /// leader. Fails if no leader is known or the request was already forwarded once.
     fn prepare_forward<T>(
         &self,
         leader: Option<LeaderHint>,
@@ -73,7 +73,7 @@ impl AdmissionService {
         Ok(forwarded)
     }
 
-    /// Rejects the request if a different process with the same member id still responds at the
+    /// Rejects the request if another process with the same member id is still running at that
     /// member's last known address.
     async fn reject_duplicate_process(
         &self,
@@ -212,7 +212,8 @@ impl Admission for AdmissionService {
         let peer_roster = request.into_inner();
         let addressee = self.replica.addressee();
         if peer_roster.cluster_id != addressee.cluster_id {
-            // A member of another cluster receives only the cluster id and member id.
+            // Do not reveal the roster to a member of another cluster. Return only the cluster id
+            // and member id.
             return Ok(Response::new(Roster {
                 cluster_id: addressee.cluster_id.clone(),
                 member_id: addressee.member_id,

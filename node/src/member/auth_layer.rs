@@ -39,7 +39,7 @@ use super::{
     connections::{ConnectionLimitReached, Connections, OpenCall},
 };
 
-/// The RPC that issues a sign-in code, and therefore needs the caller's credentials.
+/// Path of the RPC that issues sign-in codes. Its handler needs access to the caller's credentials.
 const SIGN_IN: &str = "/anneal.v1.Access/SignIn";
 
 /// A pending validation of an external token.
@@ -94,8 +94,8 @@ impl AuthLayer {
                 .authenticate(&connection, request.headers()),
             needs,
         ) {
-            // The request may carry a resource token. Like a public call, the request is not
-            // tracked.
+            // Authentication failed, but the request may still carry a resource token. Admit it as
+            // anonymous and, like a public call, do not track it.
             (Err(_), RequiredAccess::RoleOrResourceToken(_)) => {
                 let permit = Permit::issue(Caller::anonymous(), needs)?;
                 request.extensions_mut().insert(permit);
@@ -153,8 +153,8 @@ impl AuthLayer {
     ///
     /// # Errors
     ///
-    /// Returns a message for the user if the request may come from another website, or the
-    /// connection limit is reached.
+    /// Returns a user-facing error if the request may be a cross-site request, or if the connection
+    /// limit is reached.
     pub(super) fn admit_http(
         &self,
         request: &mut Request<Body>,
@@ -167,8 +167,8 @@ impl AuthLayer {
             .get(token::HEAT_HEADER)
             .and_then(|presented| presented.to_str().ok());
         let presented = presented.unwrap_or_default().to_owned();
-        // Ignore other values: Heat clients send a placeholder token even when authentication is
-        // disabled.
+        // Only pass on Anneal access tokens. Heat clients send a placeholder token even when
+        // authentication is disabled.
         if token::is_access_token(&presented)
             && let Ok(presented) = format!("{BEARER}{presented}").parse()
         {
@@ -286,8 +286,8 @@ where
 const CONNECTION_LIMIT_MESSAGE: &str =
     "this member has reached its connection limit, and all connections are in use";
 
-/// Returns a retryable status, because another member may have capacity, or this member may have
-/// capacity later.
+/// Returns the status for a call that exceeds the connection limit. The status is retryable,
+/// because the call may succeed later or on another member.
 fn connection_limit_status() -> Status {
     let detail = ErrorDetail {
         reason: "busy".to_owned(),

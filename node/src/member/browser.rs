@@ -1,8 +1,9 @@
 //! Signs browsers in to the web UI, with a single-use code or an access token.
 //!
-//! The session secret is split between a cookie and a key that the UI sends in a header. Browsers
-//! send cookies to every port of a host but isolate web storage by port, so a server on another
-//! port cannot obtain the key. Users who have access without credentials need no session.
+//! Half of the session secret is stored in a cookie, and the UI sends the other half in a header. A
+//! cookie alone would be unsafe, because browsers send cookies to every port of a host. Web storage
+//! is isolated by port, so a server on another port cannot obtain the second half. Users who have
+//! access without credentials need no session.
 
 use std::sync::Arc;
 
@@ -30,7 +31,8 @@ const SESSION_PATH: &str = "/ui/session";
 /// Header that carries the second half of the session secret.
 const SESSION_KEY_HEADER: &str = "x-anneal-key";
 
-/// Request extension that marks a request with a valid session, which another website cannot forge.
+/// Request extension that marks a request as belonging to a valid session. Other websites cannot
+/// forge such a request.
 #[derive(Clone, Copy)]
 pub(super) struct SignedIn;
 
@@ -69,7 +71,8 @@ impl BrowserAuth {
             .with_state(self.clone())
     }
 
-    /// Attaches the credentials of a web UI request's session to the request.
+    /// If a web UI request belongs to a session, attaches that session's credentials to the
+    /// request.
     pub(super) fn apply_session(&self, request: &mut Request<Body>) {
         if !request.uri().path().starts_with(anneal_ui::PATH) {
             return;
@@ -81,7 +84,8 @@ impl BrowserAuth {
         else {
             return;
         };
-        // An external token is sent through validation by the identity service again.
+        // If the session uses an external token, the identity service must validate that token
+        // again.
         let external_user = presented
             .external_user
             .as_ref()

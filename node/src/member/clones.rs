@@ -1,5 +1,5 @@
-//! Detects cloned machines, which share a machine id and therefore appear to be the same host.
-//! Anneal would look for the host-bound resources of one clone on the other.
+//! Detects cloned machines. Clones share a machine id, so Anneal would treat them as one host and
+//! look for one clone's local resources on the other.
 //!
 //! A clone that tries to join is rejected. Clones that are already members only cause a warning,
 //! because they may own resources.
@@ -58,8 +58,8 @@ async fn is_on_other_machine(
     is_expected_member.then_some(known && peer.machine != machine)
 }
 
-/// Returns the rejection message for a joining member whose host id is already used by a different
-/// machine.
+/// Checks whether a different machine already uses a joining member's host id, and returns the
+/// rejection message if so.
 pub(super) async fn host_id_conflict(
     replica: &Replica,
     host: &str,

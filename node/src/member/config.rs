@@ -50,20 +50,21 @@ pub struct Config {
     pub labels: Vec<(String, String)>,
     /// Maximum number of concurrent actions. With 0, the member runs no engine.
     pub capacity: u32,
-    /// If present, this member assigns no actions as leader until the cell is set.
+    /// Optional gate that delays dispatch. While the cell is unset, this member assigns no actions
+    /// even if it is the leader.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
     /// TLS certificate and key files. `None` disables TLS.
     pub tls: Option<TlsFiles>,
     /// Source of the key for encryption at rest. `None` disables encryption.
     pub encryption: Option<KeySource>,
-    /// Treat certificates without roles as those of administrators and cluster members.
+    /// Grant administrator and cluster member rights to certificates that specify no roles.
     pub any_certificate: bool,
     /// Allow plaintext on a non-loopback address, and grant every client full access.
     pub insecure: bool,
     /// Grant full access to every local user.
     pub open_loopback: bool,
-    /// External identity service whose users may access the cluster, with the roles that the
-    /// service assigns.
+    /// External identity service. Its users may access the cluster with the roles that it assigns
+    /// to them.
     pub identities: Option<Arc<dyn Identities>>,
     /// Raft and storage settings.
     pub replica: ReplicaConfig,

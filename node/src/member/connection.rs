@@ -1,5 +1,5 @@
-//! An incoming TCP connection that can be closed from outside and that times out when the client is
-//! silent.
+//! An incoming TCP connection that the member can close forcibly, and that times out if the client
+//! stops sending.
 //!
 //! Forced closing is needed because long-lived streams would otherwise keep the connection open
 //! after shutdown. This module assumes only two protocol facts: the length of the HTTP/2 preface,
@@ -23,15 +23,15 @@ use tonic::transport::server::{Connected, TcpConnectInfo};
 
 use super::connections::ConnectionSlot;
 
-/// Interval between idle checks. The timeout counts checks instead of elapsed time, so that a
-/// suspended process counts only a single check when it resumes.
+/// Interval between idle checks. Timeouts are measured in checks rather than elapsed time, so that
+/// connections do not time out merely because this process was suspended.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Length of the HTTP/2 connection preface. A TLS handshake is longer.
 const PREFACE_BYTES: usize = 24;
 /// Number of idle checks within which the client must send the preface.
 const PREFACE_TIMEOUT_CHECKS: u32 = 2;
-/// Number of idle checks without received data after which the client is considered dead. A live
-/// HTTP/2 client acknowledges a ping every 5 s.
+/// A client is considered dead after this many idle checks without sending data. A live HTTP/2
+/// client acknowledges a ping every 5 s.
 const IDLE_TIMEOUT_CHECKS: u32 = 4;
 
 /// A TCP connection whose reads and writes fail once its cancellation token is cancelled.
@@ -71,8 +71,8 @@ impl Connection {
 /// Tracks how long a connection has received no data.
 struct IdleTimer {
     ticks: Interval,
-    /// Idle checks since data was last received, or since the connection opened if the preface is
-    /// incomplete.
+    /// Number of idle checks since data was last received. Until the preface is complete, counts
+    /// from the time the connection opened.
     idle_checks: u32,
     received_bytes: usize,
 }

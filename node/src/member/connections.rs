@@ -54,7 +54,8 @@ struct ConnectionState {
     is_http1: bool,
     /// Whether a cluster member has used the connection. Such connections are never evicted.
     is_member: bool,
-    /// Whether the connection was accepted above the limit, into the capacity reserved for members.
+    /// Whether the connection was accepted over the limit, using one of the slots reserved for
+    /// members.
     is_over_limit: bool,
     close: CancellationToken,
 }
@@ -76,7 +77,8 @@ pub(super) struct OpenCall {
     started_at: u64,
 }
 
-/// A client made a call on a connection that occupies capacity reserved for members.
+/// Error returned when a client that is not a member makes a call on a connection slot reserved for
+/// members.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ConnectionLimitReached;
 
@@ -143,7 +145,8 @@ impl Connections {
     ///
     /// # Errors
     ///
-    /// Fails if a client uses capacity that is reserved for members.
+    /// Returns an error if the caller is not a member and its connection occupies a slot reserved
+    /// for members.
     pub(super) fn begin_call(
         &self,
         info: &TcpConnectInfo,
@@ -174,11 +177,11 @@ impl Connections {
         }))
     }
 
-    /// Records the connection's client certificate, so that the certificate is revalidated even
-    /// while no call is open.
+    /// Records the connection's client certificate, so that it is revalidated even while no call is
+    /// open.
     ///
-    /// Otherwise a client that has renewed its certificate would keep being rejected on the old
-    /// connection.
+    /// This closes the connection once the certificate becomes invalid. Otherwise a client that has
+    /// renewed its certificate would keep using the old connection, and keep being rejected.
     pub(super) fn record_certificate(
         &self,
         info: &TcpConnectInfo,
@@ -237,7 +240,7 @@ impl ConnectionTable {
         self.clock
     }
 
-    /// Returns the connection with these addresses and accept time, unless it was evicted.
+    /// Looks up a connection by its addresses and accept time. Returns `None` if it was evicted.
     fn find_mut(
         &mut self,
         addresses: &AddressPair,
@@ -293,7 +296,8 @@ fn address_pair(info: &TcpConnectInfo) -> Option<AddressPair> {
 /// Returns the connection limit for a given open file limit.
 fn connection_limit(files: usize) -> usize {
     let available = files.saturating_sub(RESERVED_FILES);
-    // With a very low file limit, use a quarter of the descriptors despite the reserve.
+    // If the file limit is too low for the full reserve, still allow a quarter of the descriptors
+    // for connections.
     available.max(files / 4).min(MAX_CONNECTIONS)
 }
 

@@ -12,11 +12,13 @@ use anneal_statemachine::{
 
 use super::RebootstrapError;
 
-/// `anneal tls` backdates a certificate's validity by this many milliseconds, to allow for clock
-/// skew. The revocation cutoff is backdated equally, so that new certificates work immediately.
+/// How far `anneal tls` backdates a new certificate to allow for clock skew, in milliseconds. The
+/// revocation cutoff is moved back by the same amount, so that certificates issued just after a
+/// restore are accepted.
 const CERTIFICATE_BACKDATING_MS: u64 = 5 * 60 * 1000;
 
-/// The credentials of the previous cluster that stay valid. The default keeps none.
+/// Selects which credentials of the previous cluster stay valid after a restore. By default, none
+/// do.
 #[derive(Clone, Debug, Default)]
 pub struct KeptCredentials {
     /// Keep every token in the backup.
@@ -50,7 +52,8 @@ impl KeptCredentials {
         Ok(tokens.into_iter().partition(is_kept))
     }
 
-    /// The log entries that revoke `tokens` and, unless they are kept, all earlier certificates.
+    /// Returns the commands that revoke `tokens`. Unless certificates are kept, the commands also
+    /// revoke every certificate issued before the restore.
     pub(super) fn revocations(&self, tokens: &[Token], by: &str, now_ms: u64) -> Vec<CommandKind> {
         let request = || RequestId(uuid::Uuid::now_v7().into_bytes());
         let tokens = tokens.iter().map(|token| CommandKind::RevokeToken {

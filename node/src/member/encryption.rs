@@ -24,15 +24,15 @@ pub(super) const MAX_KEY_BYTES: u64 = 64 << 10;
 const KEY_OPTIONS: &str =
     "--encryption-key-file, --encryption-key-command or the variable ANNEAL_ENCRYPTION_KEY";
 
-/// The source of the master keys, which are given one per line. The first key encrypts, and all
-/// keys can decrypt.
+/// Where to read the master keys from. The source lists one key per line. The first key is used for
+/// encryption, and any key can be used for decryption.
 #[derive(Clone)]
 pub enum KeySource {
     /// A file, which is reloaded when it changes.
     File(PathBuf),
     /// The standard output of a shell command.
     Command(String),
-    /// The keys themselves.
+    /// The keys, given directly as a string.
     Text(String),
 }
 
@@ -155,15 +155,16 @@ impl Encryption {
         &self.host
     }
 
-    /// Reloads the master key and returns whether the key changed.
+    /// Reloads the master key and returns whether it changed.
     ///
-    /// New data is encrypted with the new key immediately, and existing data at the member's next
-    /// start. Unless `force` is set, an unchanged file is not read and a key command is not run.
+    /// New data is encrypted with the new key immediately. Existing data is re-encrypted when the
+    /// member next starts. Unless `force` is set, an unchanged file is not read and a key command
+    /// is not run.
     ///
     /// # Errors
     ///
-    /// Fails if the key is unreadable or malformed, in which case the current key stays in use. A
-    /// malformed file is reported once per modification.
+    /// Returns an error if the key is unreadable or malformed, in which case the current key stays
+    /// in use. A malformed file is reported once per modification.
     pub async fn reload(&self, force: bool) -> Result<bool, KeyError> {
         let Some(source) = &self.source else {
             return Ok(false);
@@ -203,8 +204,10 @@ impl Encryption {
     }
 }
 
-/// Opens this member's data keys in the host directory. The file is named after the data
-/// directory's first data key, because members with different master keys may share a host.
+/// Opens this member's data keys in the host directory.
+///
+/// Members on the same host may have different master keys, so each needs its own file. The file
+/// name includes the id of the data directory's first data key.
 fn host_seals(host_dir: &Path, data: &Seals, masters: &[Master]) -> Result<Seals, SealError> {
     let created = DirBuilder::new()
         .recursive(true)

@@ -32,8 +32,8 @@ impl Drop for ProcessGroupGuard {
 ///
 /// # Errors
 ///
-/// Returns a description of the failure. The description never includes standard output, which may
-/// contain part of a key.
+/// Returns an error if the command cannot be run, fails or times out. The message never includes
+/// standard output, which may contain part of a key.
 pub(super) async fn run(command: &str) -> Result<String, String> {
     run_with_timeout(command, COMMAND_TIMEOUT).await
 }

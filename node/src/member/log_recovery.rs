@@ -21,12 +21,12 @@ use tonic::{Code, Status};
 /// A peer that does not return entries within this time is considered unreachable.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Fetches and appends the entries that this member created in its last term as leader and that
-/// only the peer at `address` has.
+/// Fetches from the peer at `address` any entries that this member created in its last term as
+/// leader but did not persist, and appends them to the log.
 ///
 /// # Errors
 ///
-/// Fails if the log cannot be written.
+/// Returns an error if the log cannot be written.
 pub(super) async fn recover_own_entries(
     log: &LogStore,
     member_id: u64,

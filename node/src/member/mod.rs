@@ -148,8 +148,8 @@ pub enum MemberError {
 
 /// A running cluster member.
 ///
-/// Dropping a member without calling [`Member::shutdown`] has the effect of a crash, except for the
-/// listener.
+/// Dropping a member without calling [`Member::shutdown`] stops everything but the listener as
+/// abruptly as a crash would.
 pub struct Member {
     context: Context,
     listens: String,
@@ -247,7 +247,7 @@ impl Member {
             };
             tokio::select! {
                 founded = replica.bootstrap(node, config.settings.clone()) => founded?,
-                // Bootstrapping may never complete once the replica has failed.
+                // Also watch for a replica failure, after which bootstrapping might never complete.
                 reason = replica.failed() => return Err(MemberError::Part(reason)),
             }
         }
@@ -357,8 +357,8 @@ impl Member {
     /// Shuts down gracefully: stops starting actions, transfers leadership, and waits up to the
     /// drain timeout for running actions.
     pub async fn shutdown(self) -> io::Result<()> {
-        // Drain the components before publishing the flag, because observers of the flag assume
-        // that no new action starts.
+        // Drain the components before setting `draining`, because tasks that watch the flag assume
+        // that no new action can start once it is set.
         self.parts.iter().for_each(|part| part.drain());
         self.context.draining.send_replace(true);
         self.hand_over().await;

@@ -34,7 +34,7 @@ pub struct Context {
     pub replica: Replica,
     /// The providers that execute actions.
     pub providers: Registry,
-    /// The template language of all stacks.
+    /// The template language implementation, shared by all stacks.
     pub frontend: Arc<dyn Frontend>,
     /// The member's configuration.
     pub config: Arc<Config>,
@@ -58,7 +58,7 @@ pub struct Context {
 ///
 /// # Errors
 ///
-/// Returns a human-readable message if a component fails to start.
+/// Returns an error if a component fails to start.
 pub(super) async fn start(
     context: &Context,
     routes: &mut RoutesBuilder,

@@ -49,8 +49,8 @@ impl Layer<Routes> for PortLayer {
 
     fn layer(&self, grpc: Routes) -> PortService {
         let grpc = self.auth.layer(grpc);
-        // The Heat API and the web UI call the gRPC services with their own caller's credentials,
-        // through the same authentication layer.
+        // The Heat API and the web UI pass their caller's credentials on to the gRPC services, so
+        // their calls go through the same authentication layer.
         let heat = anneal_heat::router(grpc.clone(), &self.cluster_id);
         let ui = anneal_ui::router(grpc.clone()).merge(self.browsers.router());
         PortService {

@@ -43,7 +43,8 @@ use super::{
 };
 
 /// Minimum gap between the last known log index and the first index of the new cluster. A random
-/// offset of up to the same size distinguishes two clusters that start from the same state.
+/// offset of up to the same size is added, so that two clusters restored from the same state use
+/// different indexes.
 const LOG_INDEX_GAP: u64 = 1 << 30;
 /// File that holds the directory's data keys, each encrypted with the member's master key.
 const KEYS_FILE: &str = "KEYS";
@@ -96,10 +97,11 @@ pub struct RebootstrapSummary {
     pub stacks: u64,
     /// Number of resources in the inherited state.
     pub resources: u64,
-    /// Number of trailing log entries that were not known to be committed. The new cluster treats
-    /// them as committed.
+    /// Number of entries at the end of the old log that may not have been committed. The new
+    /// cluster treats them as committed.
     pub uncommitted: u64,
-    /// Number of log entries that other members had reported but that this member lacks.
+    /// Number of log entries that other members are known to have had, but that are missing from
+    /// this member's log.
     pub missing: u64,
     /// The path to which the member's previous data directory was moved.
     pub previous_dir: Option<PathBuf>,
@@ -116,8 +118,8 @@ pub struct RebootstrapSummary {
 ///
 /// # Errors
 ///
-/// Fails if the directory is not empty or the backup is unusable. No partial directory is left
-/// behind.
+/// Returns an error if the directory is not empty or the backup is unusable. No partial directory
+/// is left behind.
 pub async fn restore(
     backup: &Path,
     config: &Config,
@@ -130,10 +132,13 @@ pub async fn restore(
     restore_keeping(backup, config, &kept, by).await
 }
 
-/// Like [`restore`], but revokes exactly the tokens and certificates that are not in `kept`.
+/// Like [`restore`], but `kept` selects the tokens and certificates that stay valid. All others are
+/// revoked.
 ///
 /// # Errors
-/// As for [`restore`], or if `kept` names a token that the backup does not contain.
+///
+/// Returns an error in the same cases as [`restore`], or if `kept` names a token that the backup
+/// does not contain.
 pub async fn restore_keeping(
     backup: &Path,
     config: &Config,
@@ -175,13 +180,13 @@ pub async fn restore_keeping(
     Ok(summary)
 }
 
-/// Converts the data directory of a stopped member, in place, into that of the first member of a
-/// new cluster.
+/// Recovers a cluster from a surviving member. The stopped member's data directory is converted in
+/// place, and it becomes the first member of a new cluster.
 ///
 /// # Errors
 ///
-/// Fails if the member is running, its cluster still has a leader, or its files are unusable. The
-/// original files are then left unchanged.
+/// Returns an error if the member is running, its cluster still has a leader, or its files are
+/// unusable. The original files are then left unchanged.
 pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, MemberError> {
     anneal_provider::choose_tls();
     // The operator's certificate may be client-only, in which case the other members cannot be
@@ -231,7 +236,8 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
     member_files.close().await;
     let description = format!("from the files of member {}", identity.member_id);
     let audit = audit_entry(by, "recover", description);
-    // Unlike a backup, a survivor's log can miss only the most recent revocations.
+    // Keep all credentials. Unlike a backup, a surviving member's log is nearly up to date, and can
+    // lack only the most recent revocations.
     let kept = (&KeptCredentials::all(), by);
     let mut summary =
         bootstrap_from_rows(&staging, config, &identity.cluster_id, known, kept, audit).await?;
@@ -243,8 +249,8 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
         .map_err(|source| write_error(&previous_dir, source))?;
     staging.commit(target)?;
     drop(directory);
-    // A failure is not fatal: a member started from the old directory learns from its peers that
-    // the cluster was re-bootstrapped.
+    // Mark the old directory as closed. Failing to do so is not fatal, because a member started
+    // from it learns from its peers that the cluster was re-bootstrapped.
     let why = "its cluster was re-bootstrapped from this directory";
     if let Err(error) = directory::close(&previous_dir, why) {
         tracing::warn!(path = %previous_dir.display(), %error, "failed to mark the previous data directory as closed");

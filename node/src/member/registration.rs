@@ -73,14 +73,15 @@ async fn until_removed(context: &Context, identity: &mut Identity) {
         }
         let outcome = match registration_state(context) {
             Registration::NeedsUpdate => register(context, identity).await,
-            // The local membership is inconclusive: it may predate this member's removal, and a
-            // joining member replays memberships from before its admission.
+            // No leader has been in contact for a while, so ask the peers whether this member was
+            // removed. The local membership cannot tell: it may predate the removal, and a joining
+            // member replays memberships from before its admission.
             Registration::Current | Registration::NotListed
                 if last_leader_contact.elapsed() > REMOVAL_CHECK_DELAY =>
             {
                 last_leader_contact = Instant::now();
-                // A member whose admission is unconfirmed may have seen a membership entry that was
-                // never committed, so it requests to join again.
+                // If this member's admission was never confirmed, ask to join again. The membership
+                // entry that it saw may not have been committed.
                 let moves = identity.standing() != Standing::Joins;
                 enlist_via_peers(context, identity, moves).await
             }
@@ -103,8 +104,8 @@ enum EnlistOutcome {
     Removed,
 }
 
-/// Requests to join the membership or, if the member was admitted before, only to update its
-/// address. A member that was removed while offline must not re-add itself.
+/// Asks the cluster to add this member. A member that was admitted before only asks to update its
+/// address, so that it cannot re-add itself after being removed while offline.
 async fn register(context: &Context, identity: &Identity) -> EnlistOutcome {
     let moves = identity.standing() == Standing::IsIn || context.replica.was_admitted();
     let node = MemberNode {

@@ -16,7 +16,7 @@ use super::Encryption;
 
 /// Interval between checks for changed files.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// How long before a certificate expires the warnings start. Leaves enough time even if logs are
+/// How long before a certificate's expiry to start warning. Leaves enough time even if logs are
 /// only reviewed weekly.
 const EXPIRY_WARNING_PERIOD: Duration = Duration::from_secs(30 * 86_400);
 /// Interval at which an expiry warning is repeated.
@@ -65,8 +65,8 @@ struct CertificateMonitor {
     tls: Tls,
     /// The last reload error, remembered so that a repeated error is logged only once.
     last_error: String,
-    /// For each file and whether its certificate has expired: the expiry time that was logged, and
-    /// the time of that log message.
+    /// The expiry warnings logged so far. Maps `(file, has_expired)` to `(expiry time, time of the
+    /// warning)`.
     warned: HashMap<(PathBuf, bool), (SystemTime, SystemTime)>,
 }
 

@@ -1,4 +1,4 @@
-//! Connects the dispatcher to the planner, neither of which depends on the other.
+//! Connects the dispatcher to the planner, so that neither has to depend on the other.
 
 use anneal_planner::submitter::Submitter;
 use anneal_runtime::dispatch::AutoReviser;

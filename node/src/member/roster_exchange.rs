@@ -1,12 +1,12 @@
 //! Exchanges rosters between members. A roster lists each member's address and the Raft state that
-//! the member has acknowledged.
+//! it has acknowledged.
 //!
-//! A restarting member exchanges rosters before it listens or takes part in Raft, to detect a
-//! second process with its identity or a rolled-back data directory. Afterwards, members send each
-//! other updates.
+//! A restarting member exchanges rosters before it listens or takes part in Raft. This reveals
+//! whether another process has its identity, or whether its data directory was rolled back.
+//! Afterwards, members send each other updates.
 //!
 //! Unreachable members are skipped, so that a cluster can start when all members restart at once.
-//! Those members exchange rosters as soon as they run, which is before an election can complete.
+//! Skipped members exchange rosters as soon as they are running, before an election can complete.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -142,12 +142,12 @@ pub(super) async fn check_with_peers(
                         &new_member_address,
                     )));
                 }
-                // The operator has re-bootstrapped a cluster that is still running, which is a
-                // mistake.
+                // The operator has mistakenly restored or recovered this cluster elsewhere while it
+                // is still running.
                 tracing::error!("{}", duplicate_cluster_message(&new_member_address));
             }
-            // Report a rollback only after contacting all peers, because a duplicate process is the
-            // more useful diagnosis.
+            // A rolled-back directory is reported only after all peers were contacted. If any peer
+            // detects a duplicate process, that error is more useful.
             return rolled_back.map_or(Ok(()), |error| Err(MemberError::RolledBack(error)));
         }
         let responses = next.into_iter().map(async |address| {
@@ -170,8 +170,8 @@ pub(super) async fn check_with_peers(
                 continue;
             }
             if peer.cluster_id != identity.cluster_id {
-                // A remembered address may have been reassigned to another cluster. For an
-                // explicitly configured address, the mismatch is an error.
+                // Another cluster may have taken over an address that this member merely
+                // remembered. The mismatch is only an error if the operator configured the address.
                 if configured_addresses(config).any(|named| named == address) {
                     return Err(MemberError::OtherCluster {
                         own: identity.cluster_id.clone(),
@@ -338,12 +338,12 @@ async fn exchange_with_member(context: Context, member_id: u64, listed: String) 
     }
 }
 
-/// Tries to exchange rosters with a member at each of its possible addresses. The inner error
-/// explains why the member was not reached.
+/// Tries each known address of a member until a roster exchange succeeds. Returns `Ok(Err(reason))`
+/// if the member could not be reached.
 ///
 /// # Errors
 ///
-/// The outer error is fatal for this member.
+/// Returns an error if the exchange reveals a problem that requires this member to stop.
 async fn try_exchange(
     context: &Context,
     member_id: u64,
@@ -368,8 +368,9 @@ async fn try_exchange(
                 return Err(status.message().into());
             }
             Ok(peer) if descends_from(&peer.cluster_id, &own.cluster_id) => {
-                // Two clusters must never manage the same resources, so this member stops once the
-                // new cluster is resumed or the old cluster has no leader.
+                // The peer belongs to a cluster that was re-bootstrapped from this one. Two
+                // clusters must never manage the same resources, so stop if the new cluster has
+                // been resumed or this cluster has no leader.
                 if is_resumed(replica.channels(), &address).await || !wait_for_leader(context).await
                 {
                     let why = left_behind_message(&address);

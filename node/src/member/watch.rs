@@ -22,14 +22,15 @@ use rustix::fs::statvfs;
 use super::{Context, roster_exchange::belongs_to_other_cluster};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Free space below which the disk is low, in bytes. Small disks use a tenth of their size instead.
+/// Free space below which the low-disk alarm is raised, in bytes. For a small disk, the threshold
+/// is a tenth of its size instead.
 const MIN_FREE_BYTES: u64 = 10 << 30;
 /// Smallest clock jump that raises an alarm. Smaller corrections by a time server are routine.
 const CLOCK_JUMP_THRESHOLD: Duration = Duration::from_secs(5);
 /// Warning period before a certificate expires. Long enough to renew the certificate even over
 /// holidays.
 const CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 60);
-/// Time after which an unreachable member raises an alarm. A normal restart takes less.
+/// How long a member must be unreachable before an alarm is raised. Longer than a normal restart.
 const UNREACHABLE_THRESHOLD: Duration = Duration::from_secs(60);
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
@@ -244,9 +245,9 @@ fn describe_jump(expected: SystemTime, found: SystemTime) -> Option<String> {
     })
 }
 
-/// Records applied events. Every member updates the hourly activity, but only the leader updates
-/// the metrics, so that each event counts once per cluster. Events missed by a lagging receiver are
-/// skipped.
+/// Counts applied events for the hourly activity and the metrics. Only the leader updates the
+/// metrics, so that each event counts once per cluster. If this task falls behind, the events it
+/// missed are not counted.
 async fn count_events(context: Context) {
     use tokio::sync::broadcast::error::RecvError;
     EventKind::ALL

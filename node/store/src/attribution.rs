@@ -50,7 +50,8 @@ impl Attribution {
         })
     }
 
-    /// An authenticated caller. Only a member may forward another caller's identity in `headers`.
+    /// Creates the attribution for an authenticated caller. A forwarded identity in `headers` takes
+    /// precedence, but only if the caller is a member.
     pub fn new(
         name: impl FnOnce() -> String,
         is_member: bool,
@@ -92,7 +93,8 @@ pub fn with_attribution<F: Future>(
 /// Records the author name that the client supplied in the current request.
 pub fn set_claimed_author(by: &str) {
     let _ = ATTRIBUTION.try_with(|attribution| {
-        // A forwarded identity has no source address and is already complete.
+        // Leave a forwarded identity unchanged, because it is already complete. Forwarded
+        // identities have no source address.
         if attribution.source_ip.is_some() && !by.is_empty() {
             let mut claimed = attribution
                 .claimed

@@ -1,9 +1,9 @@
-//! Cluster IDs and the lineage that they encode.
+//! Cluster IDs, which record the clusters that a cluster was restored or recovered from.
 //!
-//! A cluster that is re-bootstrapped from a backup or from a surviving member's files takes its
-//! predecessor's ID and appends the first instance ID that it will allocate. This serves two
-//! purposes: external objects keep the cluster ID under which they were created, and members of the
-//! old cluster can be distinguished from members of the new cluster.
+//! A cluster that is re-bootstrapped from a backup or from a surviving member's files forms its ID
+//! by appending its first instance ID to the previous cluster's ID. This serves two purposes:
+//! external objects keep the cluster ID under which they were created, and members of the old and
+//! new cluster can be told apart.
 
 use anneal_statemachine::id::InstanceId;
 

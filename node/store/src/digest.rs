@@ -10,8 +10,8 @@ use twox_hash::XxHash3_64;
 
 /// Members record their digest at every log index that is a multiple of this value.
 const SAMPLE_INTERVAL_ENTRIES: u64 = 256;
-/// Number of digests retained. Covers roughly ten seconds at full load, so a member that lags by
-/// that much can still be compared.
+/// Number of digests to retain. This is roughly ten seconds' worth at full load, so digests can
+/// still be compared with a member that lags that far behind.
 const MAX_SAMPLES: usize = 32;
 
 /// 64-bit XXH3 digest of all row changes up to an entry. The digest is persisted and must be
@@ -24,7 +24,8 @@ impl StateDigest {
     pub fn with_change(self, key: &[u8], value: Option<&[u8]>) -> Self {
         let value = match value {
             Some(value) => XxHash3_64::oneshot(value),
-            // Sentinel for a deletion. A row value hashes to this only by chance.
+            // Sentinel value for a deleted row. A real row value is extremely unlikely to have this
+            // hash.
             None => !0,
         };
         let parts = [self.0, XxHash3_64::oneshot(key), value];

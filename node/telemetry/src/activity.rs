@@ -28,8 +28,8 @@ impl Activity {
         }
     }
 
-    /// Counts events by their own timestamps, because a member that is catching up applies them
-    /// late.
+    /// Adds events to the counts. Each event is bucketed by its own timestamp rather than the
+    /// current time, because a member that is catching up applies events late.
     pub fn record(&self, events: impl Iterator<Item = (u64, EventKind)>, now_ms: u64) {
         let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
         for (wall_ms, kind) in events {

@@ -10,7 +10,7 @@ use std::{
 
 use crate::clock::now_ms;
 
-/// The name by which operators select this module's events in `ANNEAL_LOG`.
+/// Log target of this module, which operators use in `ANNEAL_LOG` filters.
 const LOG_TARGET: &str = "anneal_node::seen::alarms";
 
 /// A condition that needs an operator's attention.

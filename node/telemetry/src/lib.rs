@@ -1,7 +1,7 @@
 //! The logs, metrics, traces and alarms that a member records while it runs.
 //!
-//! Every other crate of a member may depend on this one. It knows nothing of Raft, storage or the
-//! API, nor of how the data is exported.
+//! Any other crate of a member may depend on this crate. It does not depend on Raft, storage, the
+//! API, or how the data is exported.
 
 pub mod activity;
 pub mod alarms;

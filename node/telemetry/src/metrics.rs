@@ -1,4 +1,4 @@
-//! Counters and histograms of this process, updated where the events occur.
+//! Process-wide counters and histograms, which other modules update as events occur.
 //!
 //! Each process runs one member. Gauges that can be derived from the state are computed at scrape
 //! time, in `scrape.rs`.

@@ -134,8 +134,8 @@ fn record_status<B>(span: &mut BoxedSpan, response: &Response<B>) {
     }
 }
 
-/// Returns the `traceparent` of the current request, for storing in the log. Returns `None` if the
-/// request is not sampled.
+/// Returns the `traceparent` of the current request, to be stored in the Raft log. Returns `None`
+/// if the request is not sampled.
 pub fn current_traceparent() -> Option<String> {
     let span_context = CURRENT_SPAN.try_with(|span_context| {
         span_context

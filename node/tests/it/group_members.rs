@@ -12,8 +12,8 @@ use crate::service::{TestServer, file, id, template, up};
 
 const STACK: &str = "web";
 
-/// A member whose `OS::stack_id` is the path of its file. It fails if a foreign file has that
-/// path, and takes `delay` seconds to create and to delete.
+/// Template for a group member that creates a file and outputs its path as `OS::stack_id`. Creation
+/// fails if another file is already there. Creating and deleting each take `delay` seconds.
 const MEMBER: &str = "
 parameters: { delay: { type: number, default: 0 } }
 resources:
@@ -52,7 +52,8 @@ resources:
   other: { type: OS::Heat::Value, properties: { value: { get_param: unrelated } } }
 ";
 
-/// No resource or output refers to this group, so no member's reference is stored.
+/// Template with a group that no resource or output refers to, so the references of its members are
+/// not stored.
 const RESOURCE_GROUP: &str = "
 parameters:
   size: { type: number, default: 3 }
@@ -113,7 +114,8 @@ impl Fixture {
         reply
     }
 
-    /// Returns the members that have a file, such as `g-0 g-1`.
+    /// Returns the names of the group members whose file exists, separated by spaces, such as `g-0
+    /// g-1`.
     fn members(&self) -> String {
         let entries = fs::read_dir(self.0.path("members")).unwrap();
         let name = |entry: std::io::Result<fs::DirEntry>| {
@@ -125,7 +127,7 @@ impl Fixture {
         names.join(" ")
     }
 
-    /// Returns the members' files that a preview of `submission` deletes.
+    /// Previews `submission` and returns the members' file resources that it would delete.
     async fn previewed_deletions(&self, submission: &Submission) -> Vec<String> {
         let (_, resources) = self.0.preview(submission).await;
         let deleted = resources.into_iter();
@@ -180,7 +182,8 @@ impl Fixture {
         serde_json::from_str(&body).unwrap_or_default()
     }
 
-    /// Marks a member of `g` through Heat's API, and returns the member's status.
+    /// Marks a member of the group `g` as healthy or unhealthy through the Heat API, and returns
+    /// the member's status.
     async fn mark_by_heat(&self, member: &str, unhealthy: bool) -> Value {
         let stacks = self.heat("GET", "/v1/default/stacks", &json!({})).await;
         let stack = stacks["stacks"][0]["id"].as_str().unwrap();

@@ -173,8 +173,7 @@ async fn call_addressed_to_another_member_is_rejected() {
     let is_wrong_member =
         |status: &tonic::Status| status.message().contains("this is member 1 of cluster");
     assert!(is_wrong_member(&refused), "{refused}");
-    // A client request is addressed to a specific member only if another member forwarded the
-    // request.
+    // The addressee of a client request is only checked if another member forwarded the request.
     let mut clients = StacksClient::new(channel(member.address()).await);
     let direct = clients.pause(StackVerbRequest::default()).await;
     assert_eq!(direct.unwrap_err().code(), Code::InvalidArgument);

@@ -96,8 +96,8 @@ async fn large_stack_is_prefetched_after_significant_growth() {
 
     let small = fixture.converge("small", 0..199).await;
     fixture.converge("before", 0..210).await;
-    // This change spans several log entries. Changes are processed in order, so the previous two
-    // have been handled by now.
+    // This change spans several log entries. Changes are processed in order, so once it converges,
+    // the previous two have been handled as well.
     let large = fixture.converge("large", 0..1200).await;
     wait_for_prefetch(large, 1).await;
     assert_eq!(fixture.request_overview(large).await, (1, 1200));

@@ -1,4 +1,5 @@
-//! Programs that embed a released member with custom providers still compile and run.
+//! Tests that programs written against an earlier release, which embed a member with custom
+//! providers, still compile and run.
 
 #[path = "../../../tests/released/4b966fbe/provider.rs"]
 mod provider_4b966fbe;

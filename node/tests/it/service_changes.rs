@@ -7,7 +7,7 @@ fn name(name: &str) -> StackName {
     StackName::new(name)
 }
 
-/// Two values, of which the second is derived from the first.
+/// Template with two values, where the second is derived from the first.
 const CHAIN: &str = "
 parameters:
   word: {type: string, default: hello}
@@ -408,8 +408,8 @@ async fn failed_resource_is_retried_on_request() {
     assert!(matches!(refused, Err(Error::NotFound(_))), "{refused:?}");
 }
 
-/// A patch must see dependents and parameter uses in a staged revision that is not fully applied
-/// yet.
+/// A large revision is staged and then applied in parts. A patch submitted in the meantime must see
+/// that revision's dependents and parameter uses.
 #[tokio::test(flavor = "multi_thread")]
 async fn large_stack_can_be_patched_while_staged_change_applies() {
     let world = TestServer::new().await;

@@ -197,7 +197,8 @@ async fn client_survives_leader_loss_without_duplicates_or_missed_events() {
             seen.push((event.index, event.sequence));
         }
     }
-    // The first watch item was consumed before the leader stopped.
+    // `seen` may lack the first event, because one item was read from the watch before the leader
+    // stopped.
     assert!(listed.ends_with(&seen) && listed.len() <= seen.len() + 1);
 }
 

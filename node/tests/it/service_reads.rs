@@ -582,8 +582,8 @@ async fn namespace_watch_reports_leftovers_of_deleted_stack() {
             .replica()
             .propose(CommandKind::Report { items: vec![item] })
     };
-    // A late report with a different physical id creates an instance with the next id. The probe
-    // then finds no object.
+    // Send a late report with a different physical id. This creates a new instance with the next
+    // id, whose probe then finds no object.
     let now = Cursor::through(world.member.replica().progress().1);
     late(created.instance, "/another").await.unwrap();
     let mut watch = world.client.watch(&web(), From::After(now), false);
@@ -594,8 +594,9 @@ async fn namespace_watch_reports_leftovers_of_deleted_stack() {
         .await
         .unwrap();
     until_event(&mut watch, "deleted").await;
-    // The leftover stack and its history disappear as soon as an engine probes the object, so retry
-    // until the watch wins the race.
+    // A late report for the deleted stack creates a leftover stack, which disappears with its
+    // history as soon as an engine probes the object. Retry until the watch starts before that
+    // happens.
     for _ in 0..50 {
         let cursor = Cursor::through(world.member.replica().progress().1);
         late(created.instance + 1, "/third").await.unwrap();

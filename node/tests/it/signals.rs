@@ -11,7 +11,8 @@ fn resource(name: &str) -> ResourceName {
     ResourceName::new(StackName::new("web"), name)
 }
 
-/// `app` is created after the handle has received two signals.
+/// Template in which `app` is created only after the wait condition handle has received two
+/// signals.
 const WAIT: &str = "
 resources:
   handle: { type: OS::Heat::WaitConditionHandle, metadata: { tier: web } }

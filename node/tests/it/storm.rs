@@ -28,10 +28,11 @@ const PROPOSERS: u64 = 256;
 /// Number of entries committed while the restarting member is down. Exceeds the log retention.
 const MISSED_ENTRIES: u64 = 4 * CHECKPOINT_ENTRIES;
 
-/// Number of entries between checkpoints. The log retains a tenth as many behind a checkpoint.
+/// Number of entries between checkpoints. A tenth of this number is kept in the log after each
+/// checkpoint.
 const CHECKPOINT_ENTRIES: u64 = 300;
 
-/// Restarts after which the test stops waiting for a checkpoint to be installed.
+/// Maximum number of restarts while waiting for a checkpoint to be installed.
 const MAX_RESTARTS: u64 = 20;
 
 /// Default test duration in seconds.

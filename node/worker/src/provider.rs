@@ -251,7 +251,8 @@ impl Provider for WorkerProvider {
         &self.schemas
     }
 
-    /// A worker chooses its ids freely, so only equal arguments suggest the same object.
+    /// Workers choose their own ids, so equal ids are only taken to mean the same object if the
+    /// type and properties are equal too.
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         match request.instance.properties {
             Some(properties) => IdScope::Shared {
@@ -349,7 +350,7 @@ impl Provider for WorkerProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // Not needed, because `look` delegates the entire probe to the worker.
+        // This method is unused, because `look` delegates the entire probe to the worker.
         Ok(None)
     }
 

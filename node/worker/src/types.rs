@@ -17,7 +17,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value;
 
-/// The name by which operators select this module's events in `ANNEAL_LOG`.
+/// Log target of this module, which operators use in `ANNEAL_LOG` filters.
 const LOG_TARGET: &str = "anneal_node::worker::types";
 
 /// Maximum number of types per worker.
@@ -30,7 +30,7 @@ const MAX_NAME_BYTES: usize = 200;
 ///
 /// # Errors
 ///
-/// Returns a message that describes the first invalid declaration.
+/// Returns an error if a declaration is invalid. Only the first problem is reported.
 pub fn schemas(hello: &proto::Hello, built_in: &Registry) -> Result<Vec<TypeSchema>, String> {
     if hello.types.is_empty() {
         return Err("a worker must declare at least one type".to_owned());
@@ -129,7 +129,7 @@ pub(super) fn coerce_properties(schema: &TypeSchema, properties: &Values) -> Val
 ///
 /// # Errors
 ///
-/// Returns a message if a property's default value is not valid JSON.
+/// Returns an error if a property's default value is not valid JSON.
 pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     let properties = declared.properties.iter().map(property);
     let mut schema = TypeSchema::new(&declared.name, &declared.description);
@@ -146,8 +146,8 @@ pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     };
     schema.capabilities.cancellable = true;
     if !declared.reads {
-        // Without reads, a probe repeats the call, so it must be ordered like the original action
-        // and not overlap with related actions.
+        // If the type cannot be read, the only way to probe it is to repeat the call. The probe
+        // must then be ordered like the original action, and must not overlap with related actions.
         schema.capabilities.finds = When::Never;
     }
     Ok(schema)

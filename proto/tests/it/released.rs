@@ -18,7 +18,7 @@ use prost_types::{
     field_descriptor_proto::{Label, Type},
 };
 
-/// File name of a recording, which holds an encoded `FileDescriptorSet` without comments.
+/// File name of a recorded protocol: an encoded `FileDescriptorSet` with its comments stripped.
 const RECORDING_FILE: &str = "messages.binpb";
 
 #[test]

@@ -18,8 +18,8 @@ use crate::ordering::{ImplicitDependency, comes_after};
 /// Describes a nested resource type.
 pub(crate) struct ChildType {
     pub(crate) descriptor: TypeDescriptor,
-    /// The property that refers to the parent, and the parent's kind if it can be specified by
-    /// name.
+    /// The name of the property that refers to the parent. The second element is the kind of object
+    /// to look up, if the parent can be specified by name.
     pub(crate) parent: (&'static str, Option<Named>),
     pub(crate) after: &'static [ImplicitDependency],
     /// Whether the object must be deleted before its replacement is created.
@@ -90,7 +90,7 @@ impl ResourceType for &'static ChildType {
         given: &str,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Heat exports only the child's ID.
+        // Heat exports only the child's ID, so take the parent from the properties.
         let parent = self.parent(call, properties).await?;
         Ok(match given.split_once(':') {
             Some((named, _)) => (named == parent).then(|| given.to_owned()),

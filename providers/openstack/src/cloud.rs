@@ -1,6 +1,7 @@
-//! The clouds that an engine is connected to, and the resolution of their configurations.
+//! Resolves provider configurations and caches the engine's session for each of them.
 //!
-//! Knows no resource types. A configuration has the keys of a `clouds.yaml` entry, or names one.
+//! A configuration either has the same keys as a `clouds.yaml` entry, or names such an entry. This
+//! module knows nothing about resource types.
 
 pub(crate) mod absence;
 pub(crate) mod catalog;
@@ -73,7 +74,8 @@ impl Service {
 /// limits.
 pub(crate) struct Cloud {
     pub(crate) session: Session,
-    /// The project and the configured region, for messages and for `Kept::place`.
+    /// Describes the project and the configured region. Used in messages and stored as
+    /// `ObjectRecord::place`.
     pub(crate) place: String,
     pub(crate) former_endpoints: FormerEndpoints,
     pub(crate) backoff: ReadBackoff,
@@ -276,7 +278,8 @@ pub(crate) fn format_names(names: &[String]) -> String {
     names.join(", ")
 }
 
-/// The value of [`Kept::place`](crate::object::Kept::place). Engines of release `4b966fbe` compare this exact string.
+/// Formats the value of [`ObjectRecord::place`](crate::object::ObjectRecord::place). The format
+/// must not change, because engines of release `4b966fbe` compare the exact string.
 pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
     format!(
         "project {}, region {}",
@@ -285,7 +288,8 @@ pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>
     )
 }
 
-/// Former endpoints of a session's services, each proven by an object that was found again.
+/// Old URLs of the session's services. A URL is added when an object that was stored with that URL
+/// is found at the service's current URL.
 #[derive(Default)]
 pub(crate) struct FormerEndpoints(Mutex<BTreeSet<(Service, String)>>);
 

@@ -81,7 +81,7 @@ impl Flow<'_> {
         Ok(applied)
     }
 
-    /// Gives the declared name to an object that was created under its generated name.
+    /// Renames an object from its temporary generated name to its declared name.
     async fn apply_declared_name(
         &self,
         mut object: Value,
@@ -370,8 +370,8 @@ impl Flow<'_> {
             && !self.is_unchangeable(property)
     }
 
-    /// Removes from `declared` the properties that still refer to the same object, such as a
-    /// network that is now specified by ID instead of by name.
+    /// Removes from `declared` the properties whose text changed but which still refer to the same
+    /// object, such as a network that is now specified by ID instead of by name.
     async fn drop_equivalent_references(
         &self,
         object: &Value,
@@ -406,8 +406,8 @@ impl Flow<'_> {
         Ok(())
     }
 
-    /// Returns whether a change to `property` may force a replacement, while the object does not
-    /// expose the current value for comparison.
+    /// Returns whether changing `property` may force a replacement even though the service does not
+    /// report its current value.
     fn is_hidden(&self, object: &Value, property: &str) -> bool {
         let known = self.call.schema.property(property);
         known.is_some_and(|known| known.update == OnChange::Depends)
@@ -464,7 +464,8 @@ impl Flow<'_> {
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };
-        // Only an object that Anneal does not manage is updated without any persisted state.
+        // An update without a persisted record means that Anneal does not manage the object, so
+        // inspect it by ID.
         if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && record.is_none())
             && let Some(properties) = aim.properties
         {

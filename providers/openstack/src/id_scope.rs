@@ -14,11 +14,12 @@ const NAMED_TYPES: [&str; 3] = [
     "OS::Nova::HostAggregate",
 ];
 
-/// The scope of an instance's id. Without a stored endpoint, equal ids count as the same object.
+/// Returns the scope in which an instance's ID is unique. If no endpoint was stored, equal IDs are
+/// assumed to refer to the same object.
 pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let (type_name, instance) = (request.type_name, request.instance);
     let id = instance.physical_id.unwrap_or_default();
-    // A quota has the id of its project, which is the same in every region.
+    // A quota uses its project's ID, so quotas in different regions have the same ID.
     let is_local = type_name == KeyPair::TYPE_NAME
         || type_name.ends_with("::Quota")
         || (NAMED_TYPES.contains(&type_name) && !is_uuid(id));

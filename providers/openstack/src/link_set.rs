@@ -20,8 +20,8 @@ use crate::object::descriptor::{TypeDescriptor, string_set};
 use crate::object::tag::require_properties;
 use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-/// The field that holds the ID of the target. A descriptor maps the property that names the target
-/// to this field, so that a different name for the same target is not a change.
+/// The field that holds the ID of the target object. Descriptors map the target property to this
+/// field, so that referring to the same target by another name does not count as a change.
 pub(crate) const TARGET: &str = "anneal:target";
 
 /// Operations on a kind of link. Each link is represented by a string that identifies it uniquely
@@ -42,7 +42,8 @@ pub(crate) trait LinkSet: Send + Sync {
         Vec::new()
     }
 
-    /// Whether Heat's id for the resource is a random UUID, which names no object.
+    /// Returns whether Heat identifies the resource by a random UUID that matches no OpenStack
+    /// object.
     fn has_random_heat_id(&self) -> bool {
         false
     }
@@ -118,7 +119,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         self.0.complete_schema(schema);
-        // Deleting a predecessor later would remove the links that it shares with its successor.
+        // Delete before replacing. Deleting the old resource afterwards would also remove the links
+        // it shares with the new resource.
         schema.may_share_name = true;
         for property in &mut schema.properties {
             if property.name != self.0.property() {
@@ -261,7 +263,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
         object: &mut Value,
         properties: &Values,
     ) -> Result<(), Failure> {
-        // Links that the template does not declare are neither owned nor watched.
+        // Ignore links that the template does not declare. They are neither owned nor checked for
+        // drift.
         let wanted = self.0.declared_links(call, properties).await?;
         if let Some(joined) = object["joined"].as_object_mut() {
             joined.retain(|link, _| wanted.contains(link));
@@ -271,7 +274,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
     }
 
     async fn write_tag(&self, _call: &Call<'_>, _object: &Value) -> Result<(), Failure> {
-        // The descriptor refers to the target, which belongs to another resource.
+        // Write no tag: the descriptor refers to the target object, which belongs to another
+        // resource.
         Ok(())
     }
 

@@ -37,9 +37,11 @@ const REGION_KEY: &str = "region_name";
 pub(crate) struct Location {
     project: Option<String>,
     region: Option<String>,
-    /// Normalized URLs of the object's service. Empty in data that has only [`ObjectRecord::place`].
+    /// Normalized URLs of the object's service. Empty for older records that stored only
+    /// [`ObjectRecord::place`].
     endpoints: BTreeSet<String>,
-    /// Whether the session had the `admin` role. `None` in data that has only [`ObjectRecord::place`].
+    /// Whether the session had the `admin` role. `None` for older records that stored only
+    /// [`ObjectRecord::place`].
     admin: Option<bool>,
     /// Id of the user who owns the object. Only key pairs belong to a user.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,7 +70,8 @@ impl Location {
         }
     }
 
-    /// Migrates a [`description`](crate::cloud::description), whose region is `none` if the configuration did not name one.
+    /// Parses the [`description`](crate::cloud::description) string of an older record. The string
+    /// has the region `none` if no region was configured.
     fn from_description(place: &str) -> Option<Self> {
         let (project, region) = place.strip_prefix("project ")?.split_once(", region ")?;
         let known = |value: &str| (value != "none").then(|| value.to_owned());
@@ -79,7 +82,8 @@ impl Location {
         })
     }
 
-    /// A URL of the object's service. The choice is part of stored id scopes and must not change.
+    /// Picks one of the service's URLs. The selection rule must not change, because stored ID
+    /// scopes are derived from the result.
     pub(crate) fn endpoint(&self) -> Option<&str> {
         self.endpoints.first().map(String::as_str)
     }
@@ -106,7 +110,7 @@ impl fmt::Display for Location {
     }
 }
 
-/// A stack's provider configuration without its user and secrets.
+/// Returns a stack's provider configuration without the user and secrets.
 pub(crate) fn declared(config: &Value) -> Values {
     let mut config = config.as_object().cloned().unwrap_or_default();
     if let Some(Value::Object(auth)) = config.remove("auth") {
@@ -117,7 +121,8 @@ pub(crate) fn declared(config: &Value) -> Values {
     config
 }
 
-/// The parts of a location that a stack's configuration has changed since the last operation.
+/// Records which parts of the location have changed in the stack's configuration since the last
+/// operation.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DeclaredChange {
     project: bool,
@@ -152,7 +157,7 @@ pub(crate) struct Mismatch {
     /// Whether the stack's configuration requests the new location. Otherwise the engine's
     /// credentials are wrong, and replacing the object would lose its data.
     pub(crate) is_declared: bool,
-    /// The error for every operation except a declared replacement.
+    /// The error to return, unless the operation is a replacement that the configuration requests.
     pub(crate) failure: Failure,
 }
 
@@ -217,17 +222,18 @@ pub(crate) async fn locate(
     if id.is_empty() || kind.read(call, id).await?.is_none() {
         return mismatch(&stored, change.region);
     }
-    // Names and project ids can exist in several clouds; a UUID cannot.
+    // Remember the old endpoints only if the ID contains a UUID. A name or project ID could also
+    // exist in a different cloud.
     if uuids(id).next().is_some() {
         former.add(service, &stored.endpoints);
     }
     Ok(None)
 }
 
-/// Fails if the object is missing from this session's view, but only administrators can see it.
+/// Fails if the object appears to be missing but may only be hidden from a non-admin session.
 ///
-/// Services report another project's objects, private flavors and private volume types as missing
-/// to an ordinary member, in the same way as deleted objects.
+/// Without the admin role, another project's objects, private flavors and private volume types are
+/// indistinguishable from deleted objects.
 pub(crate) async fn require_visible(
     call: &Call<'_>,
     kind: &dyn ResourceType,
@@ -253,8 +259,8 @@ pub(crate) async fn require_visible(
     )))
 }
 
-/// Finds the region of an object that was stored without one. `None` if the catalog has at most
-/// one region, or if no region has the object.
+/// Searches the regions for an object whose region was not recorded. Returns `None` if the catalog
+/// has at most one region, or if the object is not found.
 async fn search_regions(
     clouds: &Clouds,
     call: &Call<'_>,
@@ -265,8 +271,9 @@ async fn search_regions(
     if regions.len() <= 1 || id.is_empty() {
         return Ok(None);
     }
-    // A UUID exists in one region only, so the session's region is tried first. A name can exist
-    // in several, and the default region is where the object was most likely created.
+    // For a UUID, try the session's region first, because only one region can match. For a name,
+    // several may match, so start with the default region, where the object was most likely
+    // created.
     let service = kind.descriptor().collection.service;
     let current = call.cloud.session.deployment(service)?.region.as_ref();
     let mut regions: Vec<&String> = regions.iter().collect();

@@ -71,7 +71,7 @@ pub(crate) struct ObjectRecord {
     /// Type-specific data.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(crate) own: Value,
-    /// The object was imported, and the update that follows every import has not run yet.
+    /// Whether the object was just imported. Cleared by the update that follows every import.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) imported: bool,
     /// The properties of the last create or update, if the engine passed them with this call.
@@ -274,8 +274,8 @@ pub(crate) trait ResourceType: Send + Sync {
         self.observed_value(object, property)
     }
 
-    /// Translates the id given to an import, which may be in Heat's format, into the physical id.
-    /// `None`: the id names no object that the properties could describe.
+    /// Translates an import ID, which may be in Heat's format, into the physical ID. Returns `None`
+    /// if the ID matches no object that the properties could describe.
     async fn import_id(
         &self,
         _call: &Call<'_>,
@@ -341,7 +341,8 @@ pub(crate) trait ResourceType: Send + Sync {
         ))
     }
 
-    /// Moves exclusive attachments between an object and its replacement.
+    /// Moves attachments that cannot be shared, such as ports, between an object and its
+    /// replacement.
     async fn hand_over(
         &self,
         _call: &Call<'_>,
@@ -357,7 +358,7 @@ pub(crate) trait ResourceType: Send + Sync {
     }
 }
 
-/// A resource type that its descriptor defines completely.
+/// A resource type that needs no code beyond its descriptor.
 pub(crate) struct PlainType(pub(crate) &'static TypeDescriptor);
 
 impl ResourceType for PlainType {
@@ -404,11 +405,11 @@ pub(crate) async fn update_fields<T: ResourceType + ?Sized>(
 /// deletion. The value is persisted as [`ObjectRecord::own`].
 pub(crate) const TYPE_DATA: &str = "anneal:own";
 
-/// How a type's objects are found after their cluster is lost.
+/// The result of searching for an object that a lost cluster left behind.
 pub(crate) enum Leftovers {
-    /// The properties identify the object. Holds its id, if it exists.
+    /// The properties identify the object uniquely. Holds its ID, or `None` if it does not exist.
     Identified(Option<String>),
-    /// The candidates to search, which include the object if it exists.
+    /// A list of candidates that the caller must search. If the object exists, it is in the list.
     Candidates(Vec<Value>),
 }
 

@@ -1,7 +1,7 @@
-//! Runs the steps of `flow.rs` behind the checks that every resource type needs.
+//! Wraps the steps of `flow.rs` in the safety checks that every resource type needs.
 //!
-//! An operation verifies an object's location before it reads, updates or deletes the object,
-//! verifies ownership before it deletes, and stores the location in each result.
+//! An operation verifies an object's location before any read, update or delete, and also verifies
+//! ownership before a delete. The location is stored in each result.
 
 use std::sync::Arc;
 
@@ -22,7 +22,8 @@ pub(crate) struct Operation<'a> {
     clouds: &'a Clouds,
     call: Call<'a>,
     kind: &'a dyn ResourceType,
-    /// Replaces `kind` for a key pair, which is addressed through the user who owns it.
+    /// Used instead of `kind` for key pairs, because requests for a key pair must specify its
+    /// owner.
     key_pair: Option<KeyPair>,
     prior: Prior<'a>,
     location: Location,
@@ -58,7 +59,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// The type-specific steps.
+    /// Returns the `Flow` that runs this operation's steps for its resource type.
     pub(crate) fn flow(&self) -> Flow<'_> {
         let call = Call {
             cloud: Arc::clone(&self.call.cloud),
@@ -85,7 +86,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// The cause of a replacement, if the stack's configuration moves the object to another
+    /// Returns the reason for a replacement if the stack's configuration now selects another
     /// location. Fails if the location differs for any other reason.
     pub(crate) async fn declared_move(&self) -> Result<Option<Vec<PropertyPath>>, Failure> {
         match self.mismatch().await? {
@@ -95,7 +96,8 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Whether the object now belongs to someone else. Reports the reason as a remark.
+    /// Returns whether the object no longer belongs to this instance. If so, reports the reason as
+    /// a warning.
     pub(crate) async fn is_foreign(&self) -> Result<bool, Failure> {
         let objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
         if let Some(reason) = &objection {

@@ -2,8 +2,8 @@
 
 use anneal_provider::{ComesAfter, TypeSchema};
 
-/// An implicit dependency: the type that must be created first, a property path in this resource,
-/// and the path in the other resource that must have the same value.
+/// An implicit dependency, as `(other type, own property path, other property path)`. A resource of
+/// the other type is created first if the values at the two paths are equal.
 pub(crate) type ImplicitDependency = (&'static str, &'static str, &'static str);
 
 /// Adds implicit dependencies to `schema`. The paths also match deprecated property names such as

@@ -1,7 +1,7 @@
-//! Checks that the object behind a stored id still belongs to its instance before it is deleted.
+//! Checks that an object still belongs to its instance before the object is deleted.
 //!
-//! An id is not proof. Another cluster may have imported the object, and ids that users choose (key
-//! pair names, flavor ids, region ids) can be reused for an unrelated object.
+//! A stored ID does not prove ownership. Another cluster may have imported the object, and
+//! user-chosen IDs (key pair names, flavor IDs, region IDs) can be reused for an unrelated object.
 
 use anneal_provider::{Failure, Prior};
 use serde_json::Value;
@@ -19,7 +19,7 @@ const DISTINGUISHING_FIELDS: [(&str, &str); 2] = [
     ("OS::Cinder::EncryptedVolumeType", "encryption_id"),
 ];
 
-/// The object as the instance's last create, import or update reported it.
+/// Returns the object's JSON from the instance's last create, import or update.
 pub(crate) fn last_reported(prior: Prior<'_>) -> Option<&Value> {
     prior.attributes?.get("show").filter(|it| it.is_object())
 }
@@ -48,18 +48,20 @@ pub(crate) async fn objection(
         let reason = || format!("its `{field}` differs, so it is another object with the same id");
         return Ok((was.trim() != is.trim()).then(reason));
     }
-    // An imported object that cannot be modified keeps the tag that it had.
+    // An import cannot retag an object that is not modifiable, so also accept the tag that was last
+    // reported.
     let reported_owner = owner(descriptor, reported);
     Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
         Some(owner) => Some(format!("it is tagged as belonging to instance {owner}")),
-        // Users edit descriptions and metadata, and a generated id is never reused.
+        // Tolerate a missing tag on an object with a generated ID. Users may edit the tag away, and
+        // generated IDs are never reused.
         None if reported_owner.is_none() || id.split(':').all(is_uuid) => None,
         None => Some("it has no ownership tag, so it may be another object with that id".into()),
     })
 }
 
-/// The instance that an object's ownership tag names.
+/// Returns the instance ID in an object's ownership tag.
 fn owner<'a>(descriptor: &TypeDescriptor, object: &'a Value) -> Option<&'a str> {
     match (descriptor.collection.service, object["public_key"].as_str()) {
         (Service::Image, _) => object[KEY].as_str(),

@@ -248,7 +248,8 @@ impl Provider for OpenStackProvider {
             ApplyRequest::Delete { prior, .. } => {
                 operation.require_same_location().await?;
                 if operation.is_foreign().await? {
-                    // The engine drops the remark of a `Gone` result.
+                    // Return `Deleted` instead of `Gone`, because the engine would discard the
+                    // warning for `Gone`.
                     return Ok(Applied::Deleted);
                 }
                 let before = complete(prior);
@@ -304,7 +305,8 @@ impl Provider for OpenStackProvider {
     }
 
     fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
-        // Every type is found by its tag, its name or its ends, and an ambiguous match is an error.
+        // There is no risk: every object can be found by its tag, its name or the objects it links,
+        // and an ambiguous match is an error.
         None
     }
 
@@ -338,7 +340,8 @@ impl Provider for OpenStackProvider {
     ) -> Result<(), Failure> {
         let operation = self.begin(ctx, request.type_name, request.predecessor);
         let operation = operation.await?;
-        // The configuration is the successor's, and names resolve differently in another location.
+        // Skip the handover if the resource moves to another location. The session belongs to the
+        // new location, where names resolve to different objects.
         if operation.declared_move().await?.is_some() {
             return Ok(());
         }
@@ -363,7 +366,7 @@ impl Provider for OpenStackProvider {
     }
 }
 
-/// A context for the reads of a plan, which has no instance, lease or deadline.
+/// Builds the context for reads during planning, when there is no instance, lease or deadline.
 fn planning_context(config: &Value) -> CallContext {
     CallContext {
         instance_id: String::new(),

@@ -30,7 +30,7 @@ pub(crate) struct Property {
     #[serde(default)]
     secret: bool,
     default: Option<Value>,
-    /// The value that an explicit null stands for. If unset, an explicit null is treated as an
+    /// The value that replaces an explicit null. If unset, an explicit null is treated as an
     /// omitted property.
     null: Option<Value>,
     one_of: Option<Vec<Value>>,

@@ -88,7 +88,7 @@ impl Keystone {
     ///
     /// # Errors
     ///
-    /// Fails if the entry does not exist, or lacks `auth_url` or a password.
+    /// Returns an error if the entry does not exist, or lacks `auth_url` or a password.
     pub fn from_cloud(name: &str) -> Result<Self, String> {
         let found = cloud::configuration(&json!({ "cloud": name }), None);
         let mut trustee = found.map_err(|failure| failure.message)?;
@@ -125,7 +125,7 @@ impl Keystone {
     ///
     /// # Errors
     ///
-    /// Fails if Keystone is unreachable or returns an unexpected status.
+    /// Returns an error if Keystone is unreachable or responds with an unexpected status.
     pub async fn validate_token(&self, token: &str) -> Result<Option<TokenIdentity>, String> {
         let key: [u8; 32] = Sha256::digest(token).into();
         if let Some(known) = cache_get(&self.identities, &key) {
@@ -149,7 +149,7 @@ impl Keystone {
     ///
     /// # Errors
     ///
-    /// Fails if Keystone rejects the request or is unreachable.
+    /// Returns an error if Keystone rejects the request or is unreachable.
     pub async fn trust(&self, token: &str) -> Result<String, String> {
         let holder = self.validate_token(token).await?;
         let holder = holder.ok_or("the token is invalid or has expired")?;

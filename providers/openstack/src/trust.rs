@@ -15,8 +15,8 @@ use openstack_sdk_auth_core::{
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
 
-/// The name under which the plugin is registered. The SDK accepts only method names that it knows,
-/// and no other plugin registers this name.
+/// The name under which the plugin is registered. The SDK accepts only a fixed set of method names,
+/// so the plugin borrows a name that no other plugin uses.
 const AUTH_METHOD: &str = "v3multifactor";
 /// The configuration field that carries the trust ID. Password authentication does not use this
 /// field.

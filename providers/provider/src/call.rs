@@ -103,14 +103,14 @@ pub struct CallContext {
     /// The instance id, unique across all clusters on this host. Providers use this id as the
     /// ownership tag of an object.
     pub instance_id: String,
-    /// Identifies the intended effect. The key is the same for all retries of an action and is
-    /// unique across clusters.
+    /// The key that identifies an action's intended effect. All retries of the action use the same
+    /// key, which is unique across clusters.
     pub idempotency_key: String,
-    /// Greater than the token of every earlier assignment for this instance. 0 for a read without
-    /// an assignment, such as a background refresh.
+    /// A token that increases with every assignment for this instance. Reads without an assignment,
+    /// such as background refreshes, use 0.
     pub fencing_token: u64,
-    /// Whether the instance is bound to this host, or the lost call being probed ran on this host.
-    /// If so, an operation that has no record on this host never started.
+    /// Whether the instance is bound to this host or, for a probe, whether the lost call ran here.
+    /// If so, a missing record on this host proves that the operation never started.
     pub host_bound: bool,
     /// The stack name, for messages and human-readable object names.
     pub stack: Arc<str>,
@@ -142,8 +142,8 @@ pub struct CallContext {
 }
 
 impl CallContext {
-    /// Returns `true` if `instance_id` was issued by another cluster. An object tagged by this
-    /// cluster belongs to another of its resources and is not an orphan.
+    /// Returns `true` if `instance_id` was issued by another cluster. Only objects with such a tag
+    /// can be orphans: an object tagged by this cluster belongs to one of its other resources.
     pub fn is_of_another_cluster(&self, instance_id: &str) -> bool {
         let cluster = |id: &str| id.rsplit_once('-').map(|(cluster, _)| cluster.to_owned());
         cluster(instance_id) != cluster(&self.instance_id)

@@ -151,8 +151,8 @@ impl Provider for CommandProvider {
         let lost_create = request
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Create);
-        // Private data is stored once an object is known to exist, so a create with private data is
-        // not lost.
+        // Private data is stored only once the object is known to exist, so its presence means that
+        // the create was not lost.
         let lost_create = lost_create && prior.private.is_empty();
         let Some(spec) = spec else {
             if !lost_create {
@@ -227,7 +227,8 @@ impl Provider for CommandProvider {
         self.read(ctx, request).await
     }
 
-    /// Treats any object that `read` finds as an orphan, because commands do not tag their objects.
+    /// Treats any object that `read` finds as left behind by another cluster, because commands do
+    /// not tag their objects.
     async fn left_by_another_cluster(
         &self,
         ctx: &CallContext,
@@ -311,8 +312,8 @@ impl Provider for CommandProvider {
     }
 }
 
-/// Checks that a create without a host record never started. A create writes the record before
-/// running the command, so this is certain only for a host-bound call.
+/// Fails unless a missing host record proves that the create never started. The record is written
+/// before the command runs, but a call that is not host-bound may have run on another host.
 fn ensure_never_started(ctx: &CallContext) -> Result<(), Failure> {
     if ctx.host_bound {
         Ok(())

@@ -1,9 +1,9 @@
 //! The guard: a small process that runs a command on behalf of an engine.
 //!
 //! The guard holds a host-wide lock on the instance and checks the lease just before starting the
-//! command. The guard kills the command's process group when the command exits or times out, when
-//! the pipe to the engine closes, or when the last reported lease expires. This works even if the
-//! engine is frozen. The guard has no knowledge of resources.
+//! command. It kills the command's process group when the command exits or times out, when the pipe
+//! to the engine closes, or when the last reported lease expires. This works even if the engine is
+//! frozen. The guard knows nothing about resources.
 //!
 //! The engine writes a [`GuardRequest`] to the guard's stdin as a line of JSON, followed by a
 //! [`LeaseRenewal`] for each lease extension. The guard writes a single [`GuardReport`] to stdout
@@ -56,7 +56,7 @@ struct GuardRequest {
     log_key: Option<WriteKey>,
 }
 
-/// A process that the command left running in the background and that the guard killed.
+/// A background process that outlived the command and was killed by the guard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackgroundProcess {
     pub(crate) pid: i32,
@@ -86,8 +86,8 @@ enum GuardReport {
         #[serde(default)]
         left: Vec<BackgroundProcess>,
     },
-    /// The guard cannot kill the process, because the process belongs to another user. The instance
-    /// stays locked until the process exits.
+    /// The guard cannot kill the process, because it belongs to another user. The instance stays
+    /// locked until the process exits.
     RunsOn { pid: i32 },
 }
 

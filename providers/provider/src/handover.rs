@@ -8,19 +8,21 @@ use crate::request::{Prior, Values};
 pub struct HandoverRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// The object that is being replaced. The call's context names the instance of this object.
+    /// The object that is being replaced. The call context refers to this object's instance, not to
+    /// the replacement.
     pub predecessor: Prior<'a>,
     /// The point that the replacement has reached.
     pub step: HandoverStep<'a>,
 }
 
-/// A point in a replacement. Every step may be repeated.
+/// A stage in the replacement of an object. Steps may be repeated, so providers must handle them
+/// idempotently.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum HandoverStep<'a> {
-    /// The successor is about to be created, so release the attachments that the successor needs.
-    /// An error fails the create. A rollback also sends this step with the roles swapped, and
-    /// ignores an error.
+    /// The replacement is about to be created, so release the attachments it needs. An error fails
+    /// the create. A rollback also sends this step, with the two objects swapped, and ignores
+    /// errors.
     Release {
         /// The properties of the successor.
         successor: &'a Values,
@@ -28,7 +30,7 @@ pub enum HandoverStep<'a> {
     /// The successor was not created, or has been deleted: undo [`Release`](Self::Release). An error
     /// is only logged.
     Restore,
-    /// The object is about to be deleted, but its resource is still declared: keep the data that
-    /// outlives a replacement. An error fails the delete.
+    /// The object is about to be deleted, but the template still declares its resource. Keep any
+    /// data that must survive the replacement. An error fails the delete.
     Preserve,
 }

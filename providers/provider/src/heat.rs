@@ -64,8 +64,8 @@ fn id_of(ctx: &CallContext, prior: Option<Prior<'_>>) -> String {
     known.map_or_else(|| physical_name(ctx), str::to_owned)
 }
 
-/// Returns the physical id for an imported resource. A request that passes the resource name has no
-/// previous id, so a name is generated.
+/// Returns the physical id for an imported resource. If the requested id is just the resource name,
+/// there is no previous id to keep, so a name is generated.
 fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
     match *request.physical_id == *ctx.resource {
         true => physical_name(ctx),
@@ -108,8 +108,8 @@ fn mark_internal(schema: &mut TypeSchema) {
     schema.has_no_outside = true;
 }
 
-/// Reads a resource without an external object by returning its last reported state. After a lost
-/// update or delete, that state is reported as not matching.
+/// Implements `read` for types without an external object, by returning the last reported state.
+/// After a lost update or delete, reports that the action has not taken effect.
 fn last_reported_state(request: ReadRequest<'_>, reference_id: Option<String>) -> Observed {
     let prior = request.prior;
     let Some(physical_id) = prior.physical_id else {

@@ -43,8 +43,9 @@ impl HostRecord {
     /// returned as is.
     ///
     /// # Errors
-    /// Fails if the record is encrypted with an unavailable key. Such a record must not be treated
-    /// as missing.
+    ///
+    /// Returns an error if the record is encrypted with an unavailable key. Callers must not treat
+    /// such a record as missing.
     pub(crate) fn read(&self, seals: &Seals) -> io::Result<Option<Vec<u8>>> {
         let Some(stored) = self.read_raw()? else {
             return Ok(None);

@@ -12,8 +12,8 @@ use serde_json::Value;
 
 use crate::provider::Provider;
 
-/// The capability that an engine advertises if the engine can run every type for which
-/// [`is_hosted`] is true.
+/// The capability with which an engine advertises that it can run all plugin types (see
+/// [`is_hosted`]).
 pub const HOSTS: &str = "hosted";
 
 /// Returns `true` if the type comes from a provider plugin. All other type names contain `::`.
@@ -21,8 +21,8 @@ pub fn is_hosted(type_name: &str) -> bool {
     !type_name.contains("::")
 }
 
-/// Separates a plugin's object id from the instance id in a physical id. Plugins may give several
-/// objects the same id.
+/// Separates a plugin's object id from the instance id in a physical id. The instance id is
+/// appended because plugins may give several objects the same id.
 const ID_SEPARATOR: &str = "@anneal:";
 
 /// Builds the physical id of a plugin-managed object. `id` is empty if the plugin did not assign an
@@ -81,7 +81,8 @@ pub trait PluginPeers: Send + Sync {
     /// another member. A download with the wrong digest is discarded, and the next member is tried.
     ///
     /// # Errors
-    /// Fails if some members have the plugin but none delivered a complete copy.
+    ///
+    /// Returns an error if some members have the plugin but none delivered a complete copy.
     async fn lend(
         &self,
         wanted: PluginDownload<'_>,
@@ -92,12 +93,13 @@ pub trait PluginPeers: Send + Sync {
 /// Installs and runs provider plugins.
 #[async_trait]
 pub trait Hosts: Send + Sync {
-    /// Selects a plugin version for a template. Keeps the previous selection `before` if that still
-    /// satisfies `versions`, and otherwise selects the newest matching version. The caller stores
-    /// the selection in the provider configuration of the plugin's resources.
+    /// Selects a plugin version for a template. Keeps the previous selection, `before`, if it still
+    /// satisfies `versions`, and otherwise picks the newest matching version. The caller stores the
+    /// selection in the provider configuration of the plugin's resources.
     ///
     /// # Errors
-    /// Returns a user-facing message if no version can be selected.
+    ///
+    /// Returns an error with a user-facing message if no version can be selected.
     async fn choose(
         &self,
         source: &str,
@@ -108,14 +110,16 @@ pub trait Hosts: Send + Sync {
     /// Returns the names of all types that the selected plugin provides.
     ///
     /// # Errors
-    /// Fails if the plugin cannot be queried.
+    ///
+    /// Returns an error if the plugin cannot be queried.
     async fn names(&self, chosen: &Value) -> Result<Vec<String>, String>;
 
     /// Returns a provider that supplies schemas and validation for the given types of the selected
     /// plugin. The provider does not run actions.
     ///
     /// # Errors
-    /// Fails if the plugin cannot be queried.
+    ///
+    /// Returns an error if the plugin cannot be queried.
     async fn types(&self, chosen: &Value, names: &[&str]) -> Result<Arc<dyn Provider>, String>;
 
     /// Sets the members from which missing plugins are downloaded.
@@ -125,20 +129,23 @@ pub trait Hosts: Send + Sync {
     /// [`choose`](Self::choose).
     ///
     /// # Errors
-    /// Fails if the local plugins cannot be searched.
+    ///
+    /// Returns an error if the local plugins cannot be searched.
     async fn here(&self, source: &str, versions: &str) -> Result<Option<Value>, String>;
 
-    /// Returns the path of the selected plugin, if the plugin is installed on this host.
+    /// Returns the path of the selected plugin, if it is installed on this host.
     ///
     /// # Errors
-    /// Fails if the local plugins cannot be searched.
+    ///
+    /// Returns an error if the local plugins cannot be searched.
     async fn file(&self, chosen: &Value) -> Result<Option<PathBuf>, String>;
 
     /// Deletes this host's records of finished calls, unless `is_needed` returns `true` for the
     /// call's [`idempotency_key`](crate::CallContext::idempotency_key). Blocks on disk I/O.
     ///
     /// # Errors
-    /// Fails if the records cannot be listed.
+    ///
+    /// Returns an error if the records cannot be listed.
     fn forget_calls(&self, host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()>;
 
     /// Returns the provider that handles calls for all plugin types, by dispatching to the plugin

@@ -61,7 +61,7 @@ impl HttpSpec {
     }
 
     /// Builds a spec from partial properties if only `body` is missing. Such a spec can find and
-    /// delete the object, but cannot create the object or check for drift.
+    /// delete the object, but cannot create it or check for drift.
     fn from_partial(certain: PartialProperties<'_>) -> Option<Self> {
         if certain.left_out.iter().any(|name| name != "body") {
             return None;
@@ -184,7 +184,7 @@ fn unknown_spec_error() -> Failure {
     Failure::cannot_tell("cannot read the object: its request settings are no longer known")
 }
 
-/// Marks a failure as having no side effects, which holds for every failed read.
+/// Marks a failure as having no side effects. Used for reads, which never modify the object.
 fn without_effect(failure: Failure) -> Failure {
     Failure {
         verdict: crate::failure::FailureEffect::NothingDone,

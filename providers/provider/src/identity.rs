@@ -13,10 +13,10 @@ use crate::request::{Prior, Values};
 pub enum IdScope {
     /// An id is unique among all objects of the type (per host, for host-bound types).
     Type,
-    /// The id is never used to reach an object that another instance could own.
+    /// The id is private to the instance, and cannot refer to another instance's object.
     Instance,
-    /// An id identifies a single object at a location. If a create reports an id that another
-    /// instance holds at that location, the create returned that instance's object and is a
+    /// Each id identifies a single object within a location. A create that returns an id held by
+    /// another instance in the same location has returned that instance's object, which is a
     /// conflict.
     Exclusive {
         /// The location that issues the ids, such as a REST collection.
@@ -24,10 +24,10 @@ pub enum IdScope {
         /// The account within the location; empty matches every account.
         account: String,
     },
-    /// Ids are free text, and equal ids never conflict. Instances with equal ids in the same scope
-    /// would send the same delete call, so only the last instance sends the call.
+    /// Ids are free text, so equal ids never conflict. Instances with the same id and scope would
+    /// send identical delete calls, so only the last of them to be deleted sends the call.
     Shared {
-        /// The inputs that certainly determine which object a delete call removes.
+        /// The inputs that are known to determine which object a delete call removes.
         location: String,
         /// Further inputs that may affect which object is removed. An empty string matches every
         /// account.

@@ -49,8 +49,9 @@ impl InstanceRecords {
     /// Reads the record of the calling instance, or returns `None` if this host has no record.
     ///
     /// # Errors
-    /// Fails if the record exists but cannot be read or decrypted. Such a record must not be
-    /// treated as missing.
+    ///
+    /// Returns an error if the record exists but cannot be read or decrypted. Callers must not
+    /// treat such a record as missing.
     pub(crate) fn load<T: DeserializeOwned>(self, ctx: &CallContext) -> Result<Option<T>, Failure> {
         self.load_as(ctx, &ctx.instance_id)
     }
@@ -67,9 +68,8 @@ impl InstanceRecords {
         Ok(read.and_then(|bytes| from_private(&bytes)))
     }
 
-    /// Encrypts the instance's record if the record was written before a key was configured. Other
-    /// records are left alone, because other clusters on this host may use different keys or no
-    /// key.
+    /// Encrypts the instance's record if it was written before a key was configured. Other records
+    /// are left alone, because other clusters on this host may use different keys or no key.
     pub(crate) fn seal_plaintext(self, ctx: &CallContext) {
         // On failure, the next call retries.
         let _ = self.record(ctx, &ctx.instance_id).seal(&ctx.seals);

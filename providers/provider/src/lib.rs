@@ -88,6 +88,6 @@ pub use signal_token::{
 };
 pub use simple::{Objects, SimpleProvider};
 
-/// The phrase that built-in providers put into the message of a failure caused by a timeout.
-/// Failures have no field for their cause, so the member derives the code `read_timed_out` from this.
+/// The phrase that built-in providers include in timeout messages. [`Failure`] has no field for the
+/// cause, so the member looks for this phrase to assign the code `read_timed_out`.
 pub const TIMED_OUT: &str = "timed out";

@@ -20,7 +20,7 @@ use segments::parse_segments;
 use writer::DiscardedBytes;
 pub(crate) use writer::{LogWriter, for_each_chunk};
 
-/// The line inserted when output was discarded before a slow reader could fetch that output.
+/// The line inserted when output was discarded before a slow reader could fetch it.
 const GAP_MARKER: &str = "--- some output was discarded here\n";
 
 /// Selects a part of an instance's output.
@@ -113,7 +113,7 @@ impl LogFile {
 
     pub(crate) fn remove(&self) {
         for file in [self.path.clone(), DiscardedBytes::path(&self.path)] {
-            // On failure, the file is removed later, once expired.
+            // If the removal fails, the file is cleaned up when it expires.
             let _ = fs::remove_file(file);
         }
     }

@@ -39,8 +39,8 @@ pub fn message(parts: &[Part]) -> String {
     if encoded.len() <= MAX_BYTES {
         return encoded;
     }
-    // The encoded form is too large for Nova, so no existing server uses that form and this
-    // fallback changes no user data.
+    // The base64 form is too large for Nova, so fall back to unencoded parts. No server could have
+    // been created with the oversized form, so this changes no existing user data.
     render(parts, true)
 }
 

@@ -38,7 +38,7 @@ impl PropertyPath {
         self.step(Step::Index(index))
     }
 
-    /// Returns `true` if `other` equals this path or is nested under this path.
+    /// Returns `true` if `other` equals this path or is nested under it.
     pub fn covers(&self, other: &Self) -> bool {
         other.0.starts_with(&self.0)
     }

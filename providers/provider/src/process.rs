@@ -217,8 +217,8 @@ fn matches_spec(record: &ProcessRecord, spec: &ProcessSpec) -> Result<bool, Fail
     Ok(config.is_some_and(|config| config.has_same_command(&spec.order)))
 }
 
-/// Returns `true` if a supervisor is running. If the supervisor has written its final state, first
-/// waits briefly for the supervisor to exit.
+/// Returns `true` if a supervisor is running. A supervisor that has written its final state is
+/// first given a moment to exit.
 async fn has_active_supervisor(record: &ProcessRecord) -> Result<bool, Failure> {
     let started_waiting = Instant::now();
     while has_supervisor(record)? {
@@ -263,8 +263,8 @@ impl ProcessProvider {
         Ok(Applied::Done(spec.to_object(physical_name(ctx), &state)))
     }
 
-    /// Ensures that the process is running and matches `spec`, starting or restarting the process
-    /// only if necessary.
+    /// Ensures that the process is running and matches `spec`, starting or restarting it only if
+    /// necessary.
     async fn ensure_running(
         &self,
         ctx: &CallContext,
@@ -279,7 +279,8 @@ impl ProcessProvider {
                 let state = record.state();
                 let restart_pending = state.process.is_none() && !state.over;
                 let healthy = match restart_pending {
-                    // The supervisor restarts the process after its backoff, so only wait.
+                    // The supervisor will restart the process after its backoff, so just wait for
+                    // it.
                     true => run::await_health(&self.companion, ctx, record, spec).await?,
                     false => self.check_health(ctx, record, spec).await,
                 };
@@ -518,7 +519,7 @@ impl Provider for ProcessProvider {
     }
 
     /// Stops the process left by another cluster and starts a new process for this instance. The
-    /// old supervisor cannot be reused, because the supervisor is tied to the old instance id.
+    /// old supervisor cannot be reused, because it is tied to the old instance id.
     async fn import(
         &self,
         ctx: &CallContext,

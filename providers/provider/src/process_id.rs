@@ -85,8 +85,9 @@ pub(crate) const RECORD_VARIABLE: &str = "ANNEAL_PROCESS_RECORD";
 /// single call.
 pub(crate) const TOKEN_VARIABLE: &str = "ANNEAL_FENCING_TOKEN";
 
-/// Identifies a record directory by device and inode, so that the name is independent of the path
-/// and differs for a copy. Returns `None` if the directory does not exist.
+/// Returns an identifier for a record directory, based on its device and inode. The identifier is
+/// the same for every path to the directory, but differs for a copy. Returns `None` if the
+/// directory does not exist.
 pub(crate) fn record_name(record: &Path) -> Option<String> {
     let info = fs::metadata(record).ok()?;
     Some(format!("{}-{}", info.dev(), info.ino()))

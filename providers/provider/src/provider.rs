@@ -72,11 +72,11 @@ pub trait Provider: Send + Sync {
         ConstraintCheck::NotKnown(format!("no provider can check the constraint {name}"))
     }
 
-    /// Returns `true` if objects created under one provider configuration are also reachable under
-    /// another. Otherwise the objects are replaced. For example, a different user or timeout does
-    /// not matter, but a different region does.
+    /// Returns `true` if objects created under the previous provider configuration are still
+    /// reachable under the new one. If not, the objects are replaced. For example, changing the
+    /// user or a timeout keeps them reachable, but changing the region does not.
     ///
-    /// Secrets are removed from both configurations. Null means no configuration.
+    /// Both configurations are passed with secrets removed, and are null if the stack has none.
     fn is_same_place(&self, _previous: &Value, _now: &Value) -> bool {
         true
     }
@@ -84,17 +84,19 @@ pub trait Provider: Send + Sync {
     /// Returns the action that `apply` would take, without side effects. Used for previews.
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure>;
 
-    /// Runs a create, update or delete. Any outcome that [`Applied`] cannot express is a
-    /// [`Failure`], whose `verdict` describes the possible side effects.
+    /// Runs a create, update or delete. Outcomes that [`Applied`] does not cover are returned as a
+    /// [`Failure`], whose `verdict` states whether the call may have had side effects.
     async fn apply(&self, ctx: &CallContext, request: ApplyRequest<'_>)
     -> Result<Applied, Failure>;
 
     /// Reads the current state of an instance whose physical id is known.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure>;
 
-    /// Reads the object that a resource's `external_id` names. No instance owns that object, so
-    /// ownership tags must be ignored, and required properties may be missing. The request has an
-    /// aim during a create or update, and none during a refresh.
+    /// Reads the object identified by a resource's `external_id`.
+    ///
+    /// No instance owns this object, so ownership tags must be ignored, and required properties may
+    /// be missing. The request's `aim` is set during a create or update, and is `None` during a
+    /// refresh.
     async fn read_external(
         &self,
         ctx: &CallContext,
@@ -137,11 +139,11 @@ pub trait Provider: Send + Sync {
         }
     }
 
-    /// Returns the physical id of the object that a lost cluster created for the same resource, if
-    /// that object still exists.
+    /// Searches for an object that a lost cluster created for the same resource, and returns its
+    /// physical id if it still exists.
     ///
     /// The object is recognized by another cluster's ownership tag or, for types without tags, by
-    /// its location. Several matches must produce a failure that lists them. Must have no side
+    /// its location. If several objects match, return a failure that lists them. Must have no side
     /// effects.
     async fn left_by_another_cluster(
         &self,
@@ -151,10 +153,11 @@ pub trait Provider: Send + Sync {
         Ok(None)
     }
 
-    /// Returns the reason why [`left_by_another_cluster`](Self::left_by_another_cluster) may miss
-    /// the object of a resource with these properties, so that a create would duplicate the object.
-    /// Returns `None` if the search is reliable. Previews show the reason. Values that are not
-    /// known yet are null.
+    /// Returns a warning for previews if creating a resource with these properties could duplicate
+    /// an existing object, because [`left_by_another_cluster`](Self::left_by_another_cluster) may
+    /// fail to find it. Returns `None` if the search is reliable.
+    ///
+    /// Property values that are not known yet are null.
     fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
         Some(format!(
             "the provider of {type_name} cannot reliably find an object without its id"
@@ -184,13 +187,13 @@ pub trait Provider: Send + Sync {
         None
     }
 
-    /// Derives a key from an object's [exported data](Self::handed_on) that distinguishes objects
-    /// of the same type with the same id. Returns an empty string if the id alone is unique.
+    /// Derives a key from an object's [exported data](Self::handed_on), to tell apart objects that
+    /// have the same type and id. Returns an empty string if the id alone is unique.
     fn identity(&self, _known: &[u8]) -> String {
         String::new()
     }
 
-    /// Imports an existing object, so that the instance manages the object from now on.
+    /// Imports an existing object, which the instance manages from then on.
     async fn import(
         &self,
         _ctx: &CallContext,
@@ -202,15 +205,16 @@ pub trait Provider: Send + Sync {
         )))
     }
 
-    /// Returns `true` if `given` is another spelling that [`import`](Self::import) accepts for the
-    /// object with this physical id. Repeating an import with such an id has no effect. Must not
-    /// block.
+    /// Returns `true` if [`import`](Self::import) accepts `given` as an alternative id for the
+    /// object with this physical id. Importing the object again under such an alias has no effect.
+    /// Must not block.
     fn is_import_alias(&self, _type_name: &str, _given: &str, _physical_id: &str) -> bool {
         false
     }
 
-    /// Moves exclusive attachments between an object and its replacement. The engine calls this during
-    /// a create, delete or probe of either object.
+    /// Transfers attachments that only one object can hold at a time, such as a server's ports,
+    /// between an object and its replacement. The engine calls this during a create, delete or
+    /// probe of either object.
     async fn hand_over(
         &self,
         _ctx: &CallContext,

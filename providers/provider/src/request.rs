@@ -36,7 +36,7 @@ pub enum ConstraintCheck {
     NotKnown(String),
 }
 
-/// The state of an instance from earlier provider calls.
+/// The stored state of an instance, as returned by earlier provider calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Prior<'a> {
     /// The last applied properties, if the engine still has them. The built-in providers do not
@@ -55,8 +55,8 @@ pub struct Prior<'a> {
 pub struct Signal {
     /// The signal id. A later signal with the same id replaces the earlier signal.
     pub id: String,
-    /// A sequence number, greater than the numbers of all earlier signals and the fencing tokens of
-    /// all earlier assignments.
+    /// The signal's sequence number. It is greater than that of every earlier signal, and greater
+    /// than the fencing token of every earlier assignment.
     pub number: u64,
     /// The payload of the signal.
     pub said: Value,
@@ -93,8 +93,8 @@ pub struct PlanRequest<'a> {
 pub struct Plan {
     /// The action that an apply would take.
     pub action: PlannedAction,
-    /// The attributes that are known before the apply, for the previews of dependents. Missing
-    /// attributes are unknown.
+    /// The attributes that are already known before the apply, used to preview dependent resources.
+    /// Omitted attributes are treated as unknown.
     pub attributes: Values,
 }
 
@@ -172,7 +172,7 @@ pub struct ObjectState {
     pub reference_id: Option<String>,
     /// All attributes of the object.
     pub attributes: Values,
-    /// The names of attributes that are secret in addition to the secret attributes in the schema.
+    /// The names of any attributes that are secret although the schema does not mark them as such.
     pub secret_attributes: Vec<String>,
     /// Opaque provider data, which the engine passes back with every later call.
     pub private: Bytes,
@@ -221,7 +221,7 @@ pub enum Applied {
     },
 }
 
-/// The action that a lost call was running.
+/// The action that a call was performing when its result was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActionKind {
     /// The call was creating the object.
@@ -232,14 +232,14 @@ pub enum ActionKind {
     Delete,
 }
 
-/// The intended outcome of a lost call.
+/// The intended outcome of a call whose result was lost.
 #[derive(Clone, Copy, Debug)]
 pub struct Aim<'a> {
     /// The action of the lost call.
     pub action: ActionKind,
     /// The properties that the call was applying. `None` if they can no longer be evaluated.
     pub properties: Option<&'a Values>,
-    /// The subset of the properties that is still known if `properties` is `None`.
+    /// The properties that are still known when `properties` is `None`.
     pub certain: Option<PartialProperties<'a>>,
 }
 
@@ -254,13 +254,13 @@ impl<'a> Aim<'a> {
     }
 }
 
-/// The properties of a lost call that remain known when values from other resources are no longer
-/// available. They may be sufficient to find the object, but never to create it.
+/// The properties of a lost call that can still be evaluated without values from other resources.
+/// They may be enough to find the object, but never to create it.
 #[derive(Clone, Copy, Debug)]
 pub struct PartialProperties<'a> {
     /// The top-level properties that contain no references.
     pub properties: &'a Values,
-    /// The names of the remaining properties.
+    /// The names of the properties that were omitted from `properties`.
     pub left_out: &'a [String],
 }
 
@@ -292,8 +292,8 @@ pub enum Observed {
 pub struct Found {
     /// The current state of the object, with the observed attributes.
     pub made: ObjectState,
-    /// Whether the object matches the request's aim or, without an aim, the last applied
-    /// properties.
+    /// Whether the object matches the request's `aim`. If the request has none, the object is
+    /// compared with the last applied properties.
     pub as_aimed: bool,
     /// The properties that differ. Empty if `as_aimed` is set.
     pub differences: Vec<PropertyDifference>,

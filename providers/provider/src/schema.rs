@@ -48,14 +48,14 @@ pub struct TypeSchema {
     /// Deleting the old object last would also destroy the new object, so the old object is deleted
     /// first unless the template overrides that.
     pub may_share_name: bool,
-    /// Pairs of a list property and an item key that attach an exclusive resource, such as
-    /// (`networks`, `port`) for a server. If any item sets such a key, the old object is deleted
-    /// before its replacement is created.
+    /// List items that attach a resource exclusively, as `(list property, item key)` pairs. For
+    /// example, a server has (`networks`, `port`). If any item sets such a key, the old object is
+    /// deleted before its replacement is created.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<(String, String)>,
-    /// Whether objects use their dependencies until deleted. If a dependency is deleted before its
-    /// replacement, an object that cannot be updated in place is deleted first and recreated
-    /// afterwards.
+    /// Whether an object keeps its dependencies in use for as long as it exists. If so, when a
+    /// dependency is replaced delete-first, an object that cannot be updated in place is deleted
+    /// before the dependency and recreated afterwards.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub goes_before_used: bool,
     /// Whether objects can be suspended. An object must stay suspended while its [`SUSPENDED`]
@@ -67,8 +67,9 @@ pub struct TypeSchema {
     /// Whether a call can safely be cancelled at any point. If so, a running call is cancelled when
     /// the desired state changes.
     pub cancels_safely: bool,
-    /// Whether resources of this type have no external object, as with values and waits. Every
-    /// other type without a [`source`](Self::source) acts with the privileges of the engine's user.
+    /// Whether resources of this type exist only in Anneal's state, as values and waits do. All
+    /// other types without a [`source`](Self::source) act with the privileges of the user that runs
+    /// the engine.
     #[serde(skip)]
     pub has_no_outside: bool,
     /// Whether external parties can signal resources of this type. Each resource exposes its token
@@ -85,7 +86,7 @@ pub struct TypeSchema {
     /// Whether `external_id` accepts any value even though the type has no external object.
     #[serde(skip)]
     pub stands_for_any: bool,
-    /// The boolean property with which an individual resource declares its calls safe to cancel.
+    /// The name of a boolean property that marks an individual resource's calls as safe to cancel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancels_safely_by: Option<&'static str>,
     /// Rate and concurrency limits for this type, across all engines of a cluster.
@@ -134,7 +135,7 @@ pub enum Reference {
 pub enum Scope {
     /// Any engine can manage the instances.
     ClusterWide,
-    /// An instance is bound to the host of the engine that created the instance.
+    /// Each instance is bound to the host on which it was created.
     HostBound,
     /// An instance is host-bound unless `property` equals `value`.
     HostBoundUnless {
@@ -185,8 +186,9 @@ pub struct Capabilities {
     /// Whether the provider can read an object's state. If not, an operator must resolve an unknown
     /// outcome.
     pub looks: When,
-    /// Whether the provider can find an object whose create was lost before reporting an id. If
-    /// not, an operator must resolve such a create. Objects with a known id are still probed.
+    /// Whether the provider can find an object when its create call was lost before returning an
+    /// id. If not, an operator must resolve such a create. Objects with a known id are still
+    /// probed.
     pub finds: When,
     /// Whether physical ids are names. If so, a create fails with a conflict when the name is in
     /// use, and a delete only removes the instance's own object.
@@ -200,7 +202,7 @@ pub struct Capabilities {
     /// determine the outcome of such a call.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub outlives_engine: bool,
-    /// The maximum time for which the effect of a call may remain invisible to reads.
+    /// The maximum delay before the effect of a call becomes visible to reads.
     #[serde(rename = "lag_ms", serialize_with = "millis")]
     pub lag: Duration,
 }
@@ -223,8 +225,8 @@ impl Capabilities {
     }
 }
 
-/// Limits on the load that a provider puts on an external system. An unset limit leaves only the
-/// capacity of the engines as a bound.
+/// Limits on the load that a provider puts on an external system. If a limit is unset, only the
+/// engines' capacity restricts the load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Limits {
     /// The maximum number of actions started per second. Allows a burst of the same size.
@@ -323,8 +325,8 @@ pub struct PropertySchema {
     pub required: bool,
     /// The value used if the property is not set.
     pub default: Option<Value>,
-    /// The value that an explicit null represents. If `None`, null is equivalent to omitting the
-    /// property.
+    /// The value to use when the property is explicitly null. If `None`, null is equivalent to
+    /// omitting the property.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub null: Option<Value>,
     /// The constraints that the value must satisfy.
@@ -335,8 +337,8 @@ pub struct PropertySchema {
     pub update: OnChange,
     /// Whether the value is secret.
     pub secret: bool,
-    /// The attribute that `get_resource` returns instead of the id when used in this property, if
-    /// the referenced resource has that attribute.
+    /// Makes `get_resource` in this property return the named attribute instead of the id, provided
+    /// that the referenced resource has such an attribute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole: Option<String>,
     /// If set, the property is recognized but unsupported, and is rejected with this message.
@@ -354,8 +356,9 @@ pub struct AttributeSchema {
     pub kind: Kind,
     /// Whether the value is secret.
     pub secret: bool,
-    /// The property from which the attribute is derived without containing the value verbatim, as
-    /// with a digest. The attribute is secret if that property is secret.
+    /// The property that this attribute is derived from, such as the input of a digest. If the
+    /// property is secret, the attribute is too, even though it does not contain the value
+    /// verbatim.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub computed_from: Option<String>,
 }
@@ -426,8 +429,7 @@ impl TypeSchema {
         self.any_attribute || self.attribute(name).is_some()
     }
 
-    /// Returns `true` if the type requires an object with these properties to be deleted before its
-    /// replacement is created.
+    /// Returns `true` if an object with these properties is deleted before its replacement exists.
     pub fn deletes_before_create(&self, properties: &Values) -> bool {
         let holds = |(property, key): &(String, String)| {
             let items = properties.get(property).and_then(Value::as_array);
@@ -437,9 +439,9 @@ impl TypeSchema {
         self.may_share_name || self.holds.iter().any(holds)
     }
 
-    /// Returns `true` if objects of this type are always recreated along with a dependency that is
-    /// deleted before its replacement. This holds if `goes_before_used` is set and every property
-    /// change forces a replacement.
+    /// Returns `true` if objects of this type must always be recreated when one of their
+    /// dependencies is replaced delete-first. This is the case if `goes_before_used` is set and no
+    /// property can be updated in place.
     pub fn is_recreated_with_dependencies(&self) -> bool {
         let mut properties = self.properties.iter();
         self.goes_before_used && properties.all(|it| it.update == OnChange::Replace)
@@ -518,7 +520,7 @@ impl PropertySchema {
         self
     }
 
-    /// Marks the property as unsupported, so that validation rejects the property with `reason`.
+    /// Marks the property as unsupported, so that validation rejects it with `reason`.
     #[must_use]
     pub fn refused(mut self, reason: &str) -> Self {
         self.refused = Some(reason.to_owned());
@@ -569,8 +571,8 @@ impl AttributeSchema {
         }
     }
 
-    /// Marks the attribute as derived from `property`, so that the attribute is secret if the
-    /// property is secret.
+    /// Marks the attribute as derived from `property`, which makes it secret whenever the property
+    /// is.
     #[must_use]
     pub fn computed_from(mut self, property: &str) -> Self {
         self.computed_from = Some(property.to_owned());

@@ -29,8 +29,8 @@ pub(crate) struct SpawnArgs {
     pub(crate) variables: Vec<(String, String)>,
 }
 
-/// Moves the script of an `sh -c` command from the arguments to the environment, and labels the
-/// arguments with the resource name. Other argument lists are returned unchanged.
+/// Moves the script of an `sh -c` command from the arguments to the environment, leaving a label
+/// that identifies the resource in process listings. Other commands are returned unchanged.
 pub(crate) fn hide_script(program: &[String], environment: &[(String, String)]) -> SpawnArgs {
     let (shell, flag, mut rest) = match program {
         [shell, flag, script] if shell == "sh" && flag == "-c" => (shell, flag, script.as_str()),

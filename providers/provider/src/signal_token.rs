@@ -26,8 +26,8 @@ pub fn signal_token(ctx: &CallContext) -> String {
     format!("{TOKEN_PREFIX}{instance}_{secret}")
 }
 
-/// Returns the digest of a token. The digest is not secret, and an instance may expose the digest
-/// instead of the token.
+/// Returns the digest of a token. The digest is not secret, so an instance may expose it in place
+/// of the token.
 pub fn token_digest(token: &str) -> String {
     digest(token.as_bytes())
 }

@@ -1,17 +1,17 @@
-//! Sleeping within a provider call, interrupted by cancellation, the call's deadline or lease
-//! expiry.
+//! Sleeps within a provider call, waking early if the call is cancelled or its deadline or lease
+//! expires.
 
 use std::time::Duration;
 
 use crate::call::{BootTime, CallContext};
 use crate::failure::{Failure, FailureClass};
 
-/// Maximum duration of a single sleep. The clock is rechecked because the lease may be renewed and
-/// timers do not advance during suspend.
+/// Maximum duration of a single sleep. The clock must be rechecked regularly, because the lease may
+/// be renewed and timers stop while the machine is suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Sleeps for `seconds`, or indefinitely if negative. An interruption is reported as having no side
-/// effects, so the caller must not have caused any.
+/// Sleeps for `seconds`, or indefinitely if negative. If interrupted, the failure states that the
+/// call had no side effects, so use this function only before causing any.
 pub(crate) async fn wait_seconds(ctx: &CallContext, seconds: f64) -> Result<(), Failure> {
     if seconds == 0.0 {
         return Ok(());

@@ -251,8 +251,8 @@ impl Client {
         self.apply_in("", key, request).await
     }
 
-    /// Like [`Self::apply`], but also stores the provider's realm with the response. See
-    /// [`Self::realm_of`].
+    /// Like [`Self::apply`], but also stores the provider's realm (its region, project or account)
+    /// with the response. See [`Self::realm_of`].
     pub(crate) async fn apply_in(
         &self,
         realm: &str,

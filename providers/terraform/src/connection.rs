@@ -18,8 +18,8 @@ use tonic::{Request, Response, Status};
 /// are a few tens of MiB.
 pub(crate) const MESSAGE_MAX_BYTES: usize = 256 * 1024 * 1024;
 
-/// Connects to `socket` without ever reconnecting, because a later listener would be a different
-/// process. All calls fail once the connection closes.
+/// Connects to `socket`. The channel never reconnects, because a later listener on the socket would
+/// be a different process, so all calls fail once the connection closes.
 pub(crate) async fn connect(socket: &Path) -> io::Result<Channel> {
     let mut stream = Some(TokioIo::new(UnixStream::connect(socket).await?));
     let once = tower::service_fn(move |_: Uri| {

@@ -19,10 +19,11 @@ const RATE_LIMIT_ERRORS: [&str; 8] = [
     "requestlimitexceeded",
 ];
 
-/// HTTP statuses of rejected credentials.
+/// HTTP status codes that indicate rejected credentials.
 const AUTHENTICATION_STATUSES: [&str; 2] = ["401", "403"];
-/// Fragments of the errors that common APIs return for expired or rejected credentials, in lower case
-/// and without separators. The plugin protocol has no error codes. A false match costs one restart.
+/// Fragments of the errors that common APIs return for expired or rejected credentials, in lower
+/// case and without separators. Messages must be matched because the plugin protocol has no error
+/// codes. A false positive only causes an unnecessary plugin restart.
 const AUTHENTICATION_ERRORS: [&str; 23] = [
     "aadsts",
     "accessdenied",
@@ -119,8 +120,8 @@ pub(crate) fn call_failure(provider: &str, error: &CallError) -> Failure {
     Failure::nothing_done(FailureClass::Transient, format!("{provider}: {error}"))
 }
 
-/// Builds the failure for an apply call without a response. The outcome is unknown unless the
-/// provider never received the request.
+/// Builds the failure for an apply call that got no response. The outcome is unknown, unless the
+/// request never reached the provider.
 pub(crate) fn apply_failure(provider: &str, error: &CallError) -> Failure {
     match error {
         CallError::Gone { begun: false, .. } => call_failure(provider, error),

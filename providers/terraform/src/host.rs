@@ -124,20 +124,22 @@ impl Host {
         Self { timeouts, ..self }
     }
 
-    /// Sets when the plugin processes that this host starts are replaced.
+    /// Sets the limits that determine when plugin processes started by this host are restarted.
     #[must_use]
     pub fn with_lifetime(self, lifetime: Lifetime) -> Self {
         Self { lifetime, ..self }
     }
 
-    /// Connects to a provider plugin, starting the plugin if necessary.
+    /// Connects to a provider plugin, starting it if necessary.
     ///
     /// Callers with the same `config_digest` share a process. Each caller must
     /// [configure](Client::configure) the provider, with the same configuration, before any call
     /// that reaches a remote API.
     ///
     /// # Errors
-    /// Fails if the plugin cannot be started. The message names the provider and suggests a fix.
+    ///
+    /// Returns an error if the plugin cannot be started. The message names the provider and
+    /// suggests a fix.
     pub async fn connect(
         &self,
         executable: &Executable,

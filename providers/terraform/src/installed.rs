@@ -22,15 +22,15 @@ use crate::wire::{v5, v6};
 const CACHE_DIR: &str = "provider-schemas";
 /// Version of the cache format. Increase the version when older cache files become unreadable.
 const CACHE_VERSION: &str = "2";
-/// The configuration digest of an unconfigured plugin, which can only report schemas and validate
-/// properties.
+/// The configuration digest that identifies an unconfigured plugin process. Such a process can only
+/// report schemas and validate properties.
 pub(crate) const NOT_CONFIGURED: &str = "";
 /// Cache file name for the provider configuration schema. No type name starts with `$`.
 const CONFIG: &str = "$config";
 /// Cache file name for the index of type names.
 const NAMES: &str = "$names";
 
-/// Maximum number of cached validation results, roughly ten MiB. Evicted configurations are simply
+/// Maximum number of cached validation results (roughly 10 MiB). Evicted configurations are simply
 /// validated again.
 const VALIDATED_MAX: usize = 100_000;
 
@@ -65,13 +65,12 @@ pub(crate) fn data_source(name: &str) -> String {
     format!("data.{name}")
 }
 
-/// Returns the cache file name of the schema for listing objects of a type.
+/// Returns the cache file name of the schema that describes list requests for a resource type.
 pub(crate) fn list_schema_name(name: &str) -> String {
     format!("$list.{name}")
 }
 
-/// Splits a template type name into the provider's name for the type and a flag that is `true` for
-/// data sources.
+/// Splits a type name from a template into `(the provider's type name, is_data_source)`.
 pub(crate) fn split_type_name(type_name: &str) -> (&str, bool) {
     match type_name.strip_prefix("data.") {
         Some(name) => (name, true),
@@ -83,7 +82,8 @@ impl InstalledPlugin {
     /// Locates the plugin and fills the schema cache if necessary.
     ///
     /// # Errors
-    /// Fails if the executable cannot be obtained or the schemas cannot be loaded.
+    ///
+    /// Returns an error if the executable cannot be obtained or the schemas cannot be loaded.
     pub(crate) async fn load(
         host: &Host,
         host_dir: &Path,
@@ -157,7 +157,7 @@ impl InstalledPlugin {
         accepted.insert(digest);
     }
 
-    /// Returns the template names of all types.
+    /// Returns the names of all resource types and data sources, as written in templates.
     pub(crate) async fn names(&self) -> Vec<String> {
         let names = read_names(&self.folder).await;
         names.map(|names| names.names).unwrap_or_default()
@@ -219,7 +219,7 @@ fn decode_schema(version: Version, bytes: &[u8]) -> Result<Schema, String> {
     }
 }
 
-/// The index and the encoded schemas, by file name, as fetched from a provider.
+/// The schemas fetched from a provider: the index, and `(file name, encoded schema)` pairs.
 type FetchedSchemas = (SchemaIndex, Vec<(String, Vec<u8>)>);
 
 async fn fetch_schemas(client: &Client, provider: &str) -> Result<FetchedSchemas, Failure> {
@@ -262,7 +262,7 @@ async fn fetch_schemas(client: &Client, provider: &str) -> Result<FetchedSchemas
 
 async fn read_names(folder: &Path) -> Option<SchemaIndex> {
     let bytes = tokio::fs::read(folder.join(NAMES)).await.ok()?;
-    // A power failure can leave an empty file, which decodes with protocol 0.
+    // A power failure can leave an empty file. It decodes successfully, but has protocol version 0.
     SchemaIndex::decode(&*bytes)
         .ok()
         .filter(|names| names.protocol > 0)

@@ -36,7 +36,8 @@ pub struct Block {
 /// Parses a whole file.
 ///
 /// # Errors
-/// Returns a syntax error with its line number.
+///
+/// Returns an error if the syntax is invalid. The message includes the line number.
 pub fn read(text: &str) -> Result<Body, String> {
     let mut reader = Reader::new(text);
     let read = reader.body(None, 0);
@@ -254,7 +255,7 @@ impl<'a> Reader<'a> {
         for line in self.rest().split_inclusive('\n') {
             self.at += line.len();
             if line.trim() == end {
-                // Leave the newline unread, because the newline terminates the argument.
+                // Leave the newline unread, because it terminates the argument.
                 self.at -= line.len() - line.trim_end().len();
                 return Ok(());
             }

@@ -1,5 +1,5 @@
-//! The host's side of Terraform planning: builds the proposed state, checks a provider's plans and
-//! results, and diffs values.
+//! Implements Anneal's side of Terraform's planning protocol: builds the proposed state, checks a
+//! provider's plans and results, and diffs values.
 //!
 //! All functions are pure. This module does not call providers or depend on templates.
 

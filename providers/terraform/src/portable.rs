@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json};
 
 use crate::stored::StoredObject;
 
-/// Attributes whose values are globally unique, in any provider that defines them.
+/// Attributes whose values are globally unique, regardless of the provider.
 pub(crate) const UNIQUE_ATTRIBUTES: [&str; 6] =
     ["arn", "node_id", "self_link", "uid", "urn", "uuid"];
 
@@ -57,10 +57,11 @@ impl PortableState {
         }))
     }
 
-    /// Returns a string that distinguishes objects of the same type and id. For example, every
-    /// generated password has the id `none`, and permissions use user-chosen names as ids.
+    /// Returns a key that tells apart objects with the same type and id, or an empty string if the
+    /// id alone is unique.
     ///
-    /// The result is empty if the id alone identifies the object.
+    /// Ids are not always unique: for example, every generated password has the id `none`, and
+    /// permissions use user-chosen names as ids.
     pub(crate) fn identity(&self) -> String {
         let values: Map<String, Json> = serde_json::from_str(&self.attributes).unwrap_or_default();
         let text = |name: &str| values.get(name).and_then(Json::as_str);

@@ -52,11 +52,12 @@ impl TerraformProviders {
         }
     }
 
-    /// Returns the schema for a template type name of a [selected](Hosts::choose) provider, or
-    /// `None` if the provider has no such type.
+    /// Returns the schema of a type in a [selected](Hosts::choose) provider, or `None` if the
+    /// provider has no such type. The type is named as in templates.
     ///
     /// # Errors
-    /// Returns a user-facing message if the schema cannot be loaded.
+    ///
+    /// Returns a user-facing error message if the schema cannot be loaded.
     pub async fn schema(
         &self,
         program: &Json,
@@ -213,7 +214,8 @@ impl PluginProvider {
         let wanted = Realm::from_config(config);
         let realm = stored.and_then(|stored| Realm::parse(&stored.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
-        // The new configuration may only spell out the region that was already in use.
+        // The configuration differs from the stored realm but does not contradict it. For example,
+        // it may now name the region that was already in use. Read the object to find out.
         if realm != wanted
             && !realm.contradicts(&wanted)
             && let Some(stored) = stored.filter(|stored| !stored.state.is_empty())
@@ -332,8 +334,9 @@ impl PluginProvider {
         resource.observe(object, wanted).await
     }
 
-    /// Checks that the current provider configuration can plan a new object. An object that moves to
-    /// another region or account may be deleted before its successor is created.
+    /// Checks that a new object can be planned with the current provider configuration. When an
+    /// object moves to another region or account, it may be deleted before its replacement is
+    /// created, so errors must be caught first.
     async fn check_destination(
         &self,
         ctx: &CallContext,
@@ -473,8 +476,8 @@ impl Provider for PluginProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // Plugin objects cannot carry an ownership tag. A probe asks the supervisor for the call's
-        // result instead.
+        // Objects of provider plugins cannot carry an ownership tag. Instead, a probe asks the
+        // supervisor for the result of the lost call.
         Ok(None)
     }
 
@@ -500,8 +503,8 @@ impl Provider for PluginProvider {
             CallTarget::Resource(resource) => resource,
             CallTarget::DataSource(_) => return Ok(Observed::absent()),
         };
-        // A secret part of the configuration may have changed since the call, so use the realm
-        // recorded with the call.
+        // Use the realm that was recorded with the lost call, because it may come from a secret
+        // that has changed since.
         if let Some(realm) = resource.lost_realm(&ctx.idempotency_key).await? {
             let begun = StoredObject {
                 realm,

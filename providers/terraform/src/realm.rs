@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value as Json};
 
-/// Configuration keys that select the realm, in any provider that defines them.
+/// Provider configuration keys that select the realm, regardless of the provider.
 const REALM_KEYS: [&str; 5] = [
     "region",
     "project",
@@ -24,8 +24,8 @@ pub(crate) struct Realm(Map<String, Json>);
 impl Realm {
     pub(crate) fn from_config(config: &Json) -> Self {
         let entries = REALM_KEYS.iter().filter_map(|key| {
-            // A changed realm replaces every object, so different spellings of a value must compare
-            // equal.
+            // Normalize the value. Changing the realm replaces every object, so different spellings
+            // of the same value must compare equal.
             let value = match config.get(key)? {
                 Json::Null => return None,
                 Json::String(text) if text.is_empty() => return None,
@@ -69,7 +69,8 @@ impl Realm {
     }
 }
 
-/// Azure's subscription and tenant ids are UUIDs, which its tools print in either case.
+/// Returns `true` if `text` is a UUID. Azure uses UUIDs as subscription and tenant ids, and its
+/// tools print them in both upper and lower case.
 fn is_uuid(text: &str) -> bool {
     let is_hex = text.chars().all(|it| it == '-' || it.is_ascii_hexdigit());
     is_hex && text.split('-').map(str::len).eq([8, 4, 4, 4, 12])

@@ -52,7 +52,7 @@ pub(crate) struct Resource<'a> {
     /// The provider's name for the resource type.
     pub(crate) type_name: &'a str,
     pub(crate) schema: Arc<Schema>,
-    /// The implied type of the resource's state.
+    /// The type of the resource's state, derived from its schema.
     pub(crate) state_type: Type,
     /// The instance id, which distinguishes objects that have the same provider-assigned id.
     pub(crate) instance: &'a str,
@@ -67,7 +67,8 @@ pub(crate) struct Resource<'a> {
 /// The decoded state of an existing object, with the provider's private data.
 pub(crate) struct ExistingObject {
     pub(crate) state: Value,
-    /// The state that the object has if its last update took effect despite failing.
+    /// The object's alternative state, assuming that its last update took effect despite returning
+    /// an error.
     unconfirmed: Option<Value>,
     guard: Option<ReplaceGuard>,
     private: Bytes,
@@ -137,7 +138,8 @@ impl Resource<'_> {
         &self,
         stored: &StoredObject,
     ) -> Result<ExistingObject, Failure> {
-        // An older provider silently drops or misreads attributes, and would plan from the result.
+        // Reject states written by a newer provider. An older provider would silently drop or
+        // misread attributes, and then plan from the wrong state.
         if stored.schema_version > self.schema.version {
             return Err(self.refused(&format!(
                 "the state of this {} was written by a newer provider version (schema version {}; \
@@ -183,7 +185,7 @@ impl Resource<'_> {
             )));
         }
         let upgraded = self.read_wire(response.upgraded_state.as_ref())?;
-        // Refreshing a null state would report the object as gone.
+        // Reject a null result, because refreshing it would wrongly report the object as deleted.
         if upgraded.is_null() && state != "null" {
             return Err(self.refused("cannot upgrade the stored state: the provider returned none"));
         }
@@ -264,7 +266,8 @@ impl Resource<'_> {
             return Err(provider_failure(self.provider(), &provider_error));
         }
         let state = self.read_wire(response.planned_state.as_ref())?;
-        // Applying a null state deletes the object, so the legacy SDK's tolerance does not cover it.
+        // Applying a null state would delete the object, so reject it even from legacy SDK
+        // providers, whose other plan violations are tolerated.
         if state.is_null() || response.deferred.is_some() {
             return Err(self.refused("the provider returned no plan"));
         }
@@ -356,7 +359,8 @@ impl Resource<'_> {
     ) -> Result<Applied, Failure> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
-        // A refresh from an inconsistent state may miss the object, which would then be leaked.
+        // Check a tainted object before refreshing it. Its state is inconsistent, so the refresh
+        // could report it as gone and leak it.
         if known.is_tainted {
             self.check_replaceable(&known, &config)?;
         }
@@ -367,7 +371,8 @@ impl Resource<'_> {
         match self.preview(Some(&object), &planned) {
             PlannedAction::Replace { because } => {
                 self.check_replaceable(&object, &planned.config)?;
-                // The old object may be deleted first, so its successor must be plannable.
+                // The old object may be deleted first, so verify now that its replacement can be
+                // planned.
                 if !self.is_moved {
                     self.plan(None, planned.config).await?;
                 }
@@ -385,8 +390,8 @@ impl Resource<'_> {
         }
     }
 
-    /// Loads an object from its stored record. Without a record, as after a manual `resolve`,
-    /// imports the object by id, and returns `None` if no object has that id.
+    /// Loads an object from its stored record. If there is no record, as after a manual `resolve`,
+    /// imports the object by id instead. Returns `None` if no object has that id.
     pub(crate) async fn load_or_import(
         &self,
         stored: Option<&StoredObject>,
@@ -412,7 +417,8 @@ impl Resource<'_> {
             false => None,
         };
         self.check_account(object, refreshed.as_ref())?;
-        // A failed update may have changed an attribute that the provider finds the object by.
+        // After a failed update, delete using the refreshed state, because the update may have
+        // changed an attribute that the provider uses to locate the object.
         let refreshed = refreshed.filter(|_| object.unconfirmed.is_some());
         let object = refreshed.as_ref().unwrap_or(object);
         let mut private = object.private.clone();
@@ -460,8 +466,8 @@ impl Resource<'_> {
             planned_private: planned.private.clone(),
             planned_identity: None,
         };
-        // Any earlier attempt with this key has been probed or has failed, so discard its response
-        // to free the key.
+        // Discard any stored response for this key, so that the supervisor runs the call again.
+        // This is safe because an earlier attempt has already failed or been probed.
         let _ = self.session.client.acknowledge(key).await;
         if self.ctx.is_some_and(|ctx| !ctx.may_act()) {
             let message = "the action was cancelled, timed out or lost its lease before the provider was called";
@@ -508,8 +514,8 @@ impl Resource<'_> {
         })
     }
 
-    /// Reports an object and its differences from `properties`. Without `properties`, only a change
-    /// of realm counts as a difference.
+    /// Reports an object and how it differs from `properties`. If `properties` is `None`, the only
+    /// possible difference is a changed realm (region, project or account).
     pub(crate) async fn observe(
         &self,
         mut object: ExistingObject,

@@ -72,7 +72,8 @@ impl Session {
 pub(crate) struct Sessions {
     companion: Companion,
     warn: fn(&str),
-    /// The settings are read again for every submission; their warning is reported once.
+    /// Ensures that a warning about Terraform's CLI configuration is reported only once, although
+    /// the configuration is reread for every submission.
     warned: Once,
     /// The other cluster members, from which missing plugins are downloaded.
     lenders: OnceLock<Arc<dyn PluginPeers>>,
@@ -135,7 +136,7 @@ impl Sessions {
         let _ = self.lenders.set(lenders);
     }
 
-    /// Loads the sources in which providers are searched.
+    /// Loads the list of directories, peers and servers to search for providers.
     pub(crate) fn places(&self, host_dir: &Path) -> Result<ProviderSources, Error> {
         let places = ProviderSources::of_this_host(host_dir)?;
         if let Some(warning) = places.warning() {
@@ -236,7 +237,8 @@ impl Sessions {
     }
 }
 
-/// Drops a session once it has been idle, because an open connection keeps the plugin running.
+/// Drops a session after it has been idle for a while, because an open connection keeps the plugin
+/// running.
 async fn expire_when_idle(all: Arc<LazyMap<Session>>, session: Weak<Session>) {
     loop {
         tokio::time::sleep(IDLE_TIMEOUT).await;

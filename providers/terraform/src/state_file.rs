@@ -75,7 +75,8 @@ pub struct Resource {
     pub kind: String,
     /// The resource's name in the configuration.
     pub name: String,
-    /// The repetition mode, which only old Terraform releases write.
+    /// Whether the resource uses `count` or `for_each`. Only old Terraform releases write this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each: Option<String>,
     /// The provider configuration, such as `provider["registry.terraform.io/hashicorp/aws"].west`.
@@ -175,8 +176,9 @@ impl StateFile {
     /// Parses a state file.
     ///
     /// # Errors
-    /// Fails if `data` is not a version 4 state. The error identifies common mix-ups, such as a
-    /// plan file.
+    ///
+    /// Returns an error if `data` is not a version 4 state file. The message points out common
+    /// mistakes, such as passing a plan file.
     pub fn read(data: &[u8]) -> Result<Self, InvalidStateFile> {
         let text = detect::text(data)?;
         let read: Result<Self, _> = match detect::check_format(&text) {
@@ -200,7 +202,8 @@ impl StateFile {
 /// Wraps JSON text for use as the attributes of an [`Instance`].
 ///
 /// # Errors
-/// Fails if `json` is not valid JSON.
+///
+/// Returns an error if `json` is not valid JSON.
 pub fn raw(json: String) -> Result<Box<RawValue>, serde_json::Error> {
     RawValue::from_string(json)
 }

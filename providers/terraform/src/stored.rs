@@ -20,24 +20,25 @@ pub(crate) struct StoredObject {
     /// Whether the object must be replaced because its create failed partway.
     #[prost(bool, tag = "4")]
     pub(crate) is_tainted: bool,
-    /// The idempotency key of the call that produced this state. Reading the key back proves that
-    /// the call's response has been persisted.
+    /// The idempotency key of the call that produced this state. When the record is later loaded,
+    /// the key identifies a response that has been persisted and can be acknowledged.
     #[prost(string, tag = "5")]
     pub(crate) key: String,
     /// The provider's [`Realm`](crate::realm::Realm) when this record was written. Empty if
     /// unknown.
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
-    /// The object's state if its last update took effect despite the error. Same format as `state`;
-    /// empty if the outcome of that update is known.
+    /// The object's alternative state, assuming that its last update took effect despite returning
+    /// an error. Same format as `state`. Empty if the outcome of that update is known.
     #[prost(string, tag = "7")]
     pub(crate) unconfirmed: String,
-    /// Set after a failure whose retries must not replace the object.
+    /// Set after a failure, to prevent automatic retries from replacing the object.
     #[prost(message, optional, tag = "8")]
     pub(crate) guard: Option<ReplaceGuard>,
 }
 
-/// Blocks the replacement of an object for as long as a failed request is merely retried.
+/// Prevents an object from being replaced until the configuration or the provider differs from that
+/// of the failed request.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplaceGuard {
     /// The digest of the provider's executable and the resource's configuration.
@@ -52,7 +53,8 @@ impl StoredObject {
     /// Decodes an instance's private data. Returns `None` if `private` is empty.
     ///
     /// # Errors
-    /// Fails if the bytes are not a valid record.
+    ///
+    /// Returns an error if the bytes are not a valid record.
     pub(crate) fn from_private(private: &[u8]) -> Result<Option<Self>, Failure> {
         if private.is_empty() {
             return Ok(None);

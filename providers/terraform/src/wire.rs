@@ -247,7 +247,7 @@ pub struct Deferred {
     pub reason: i32,
 }
 
-/// The resource identity of an object, which stays the same for the object's lifetime.
+/// The attributes that identify an object. They stay the same for its whole lifetime.
 #[derive(Clone, PartialEq, Message)]
 pub struct ResourceIdentityData {
     #[prost(message, optional, tag = "1")]

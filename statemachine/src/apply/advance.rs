@@ -49,8 +49,8 @@ impl ApplyContext<'_> {
         budget
     }
 
-    /// Adds the stack to the set that `Advance` processes, or removes the stack if no queued work
-    /// remains.
+    /// Adds the stack to the set that `Advance` entries process if it has queued work, and removes
+    /// it otherwise.
     pub(crate) fn update_queue_membership(&mut self, id: StackId) {
         let stack = self.state.stack(id);
         match stack.has_pending_changes() || !stack.expired_history.is_empty() {
@@ -123,8 +123,8 @@ impl ApplyContext<'_> {
         {
             let edges = self.set_desired(id, &name, None, revision);
             if abandons && let Some(resource) = self.state.stack(id).names.get(&name) {
-                // A resource that was already removed from the template still has to be
-                // re-evaluated.
+                // When a stack is abandoned, even resources that were already removed from the
+                // template must be re-evaluated.
                 self.enqueue(*resource);
             }
             *budget = budget.saturating_sub(item_cost(edges));
@@ -165,8 +165,8 @@ impl ApplyContext<'_> {
                 if !was_converged || completes {
                     self.emit(Some(id), EventKind::Converged, Message::Converged);
                     if !completes {
-                        // The convergence follows a drift repair or re-expansion, not a user's
-                        // action.
+                        // The stack converged after a drift repair or a template re-expansion, so
+                        // the event does not belong to a user's action.
                         self.set_event_action(None);
                     }
                 }

@@ -17,7 +17,8 @@ use crate::rules::probe::probe_readiness;
 use crate::view::chunk::{check_chunk_follower, is_retained};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The assignments accepted into a chunk so far while applying the current log entry.
+/// Tracks the assignments accepted so far into a chunk (a batch that one engine executes in order)
+/// while the current log entry is applied.
 #[derive(Default)]
 struct ChunkState {
     engine: Option<EngineRef>,
@@ -177,7 +178,8 @@ impl ApplyContext<'_> {
         if chunk_position.is_some() && !traits.is_chunkable() {
             return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
-        // Without its requirers in the chunk, a retained instance waits for them and is then forgotten.
+        // A retained instance must not be deleted as part of a chunk. Ignoring the dependents that
+        // the chunk deletes makes it wait for them, after which it is forgotten.
         let is_spared =
             self.state.has(Feature::ChunksSpareRetained) && is_retained(self.state, owner);
         let covered = |requirer| !is_spared && chunk.deletes.contains(&requirer);

@@ -23,8 +23,8 @@ pub(crate) enum RevisionCause {
 }
 
 impl RevisionCause {
-    /// Returns whether this is an automatic rollback, which undoes the failed revision entirely,
-    /// including resources that the revision protected.
+    /// Returns whether this is an automatic rollback. An automatic rollback undoes the failed
+    /// revision entirely, even for resources that it marked as protected.
     pub(crate) fn is_automatic_rollback(self) -> bool {
         matches!(self, RevisionCause::Rollback(_, true))
     }
@@ -139,8 +139,8 @@ impl ApplyContext<'_> {
         Ok(false)
     }
 
-    /// Handles a resubmission of an unchanged stack by resetting its failures. No revision is
-    /// created, so a paused stack stays paused.
+    /// Resets the stack's failures when it is resubmitted unchanged. No revision is created, so a
+    /// paused stack stays paused.
     fn resubmit_unchanged(&mut self, id: StackId) {
         self.begin_action(id, self.action);
         if self.state.stack(id).converged {
@@ -169,9 +169,8 @@ impl ApplyContext<'_> {
         let row = &self.state.stack(id).row;
         let has_explicit_action = difference.action.is_some();
         if to == row.revision && !row.deleting && failed.is_none() && !has_explicit_action {
-            // The rollback is a no-op, but its outcome must still be recorded. Otherwise a delayed
-            // attempt of the same request could later roll back to a revision that is by then
-            // outdated.
+            // Record the outcome even though the rollback is a no-op. Otherwise a delayed duplicate
+            // of this request could arrive after later changes and undo them.
             self.check_base(id, base)?;
             return Ok(true);
         }

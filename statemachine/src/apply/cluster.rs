@@ -53,16 +53,16 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Shortens the late-effect window of instances in an unknown state.
+    /// Shortens the time for which `Unknown` instances wait in case a call still takes effect.
     ///
-    /// Earlier releases assumed that a declined call could take effect until its deadline, which
-    /// can be an hour away.
+    /// Earlier releases assumed that a call that the engine had declined could take effect until
+    /// its deadline, which can be an hour away.
     fn end_declined_calls(&mut self) {
         let deadline_ms = self.late_effect_deadline_ms();
         let waits = |row: &InstanceRow| {
             let effect = row.effect.as_ref();
-            // Include instances with a probe in flight, which would wait out the window if the
-            // probe finds no object.
+            // Include instances that are being probed. If the probe finds no object, they would
+            // otherwise still wait until the old deadline.
             let flight = row.in_flight();
             let is_idle_or_probing = flight.is_none_or(|flight| flight.action == Action::Probe);
             row.observed == ObservedState::Unknown

@@ -9,7 +9,7 @@ use crate::outcome::Rejection;
 use crate::row::{DesiredRow, StagedRow};
 use crate::state::{ChangeComparison, DeclaredCounts};
 
-/// The state of a resource name after a change.
+/// Describes how a change affects a single resource.
 pub(crate) struct ChangeItem<'a> {
     name: &'a Text,
     /// `true` if the change sets the resource, `false` if the change removes it.

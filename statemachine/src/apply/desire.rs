@@ -95,11 +95,11 @@ impl ApplyContext<'_> {
         dropped + added
     }
 
-    /// Maintains `moved_from` when a resource is declared.
+    /// Updates `moved_from`, which records a rename, when a resource is declared.
     ///
-    /// Only a resource's first declaration sets its previous name. The name is preserved through
-    /// later changes, which may arrive before the instances have moved. Declaring the previous name
-    /// again cancels the move, because the name then refers to a new resource.
+    /// Only a resource's first declaration sets the previous name. Later changes preserve it,
+    /// because they may arrive before the instances have moved. Declaring a resource under the
+    /// previous name again cancels the move, because that name then refers to a new resource.
     fn update_moved_from(&mut self, id: ResourceId, desired: &mut DesiredRow) {
         let resource = self.state.resource(id);
         if resource.definition().is_some() {

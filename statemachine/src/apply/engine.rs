@@ -130,14 +130,13 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Handles an operator's statement that a host is permanently gone.
+    /// Handles an operator's declaration that a host is permanently gone.
     ///
-    /// Instances bound to the host are forgotten and recreated elsewhere. Unbound instances with a
-    /// call lost on the host are probed from another host.
+    /// Instances bound to the host are forgotten and recreated elsewhere. Other instances whose
+    /// call was lost on that host are probed from another host.
     ///
-    /// The work is spread over multiple log entries. Until the work finishes, engines on the host
-    /// receive no assignments, because the instances they would act on may be about to be
-    /// forgotten.
+    /// The work is spread over multiple log entries. Until it finishes, engines on the host receive
+    /// no assignments, because the instances they would act on may be about to be forgotten.
     pub(crate) fn forget_host(&mut self, host: &Text) -> Outcome {
         let on_host = |engine: &&Engine| engine.row.host == *host;
         let engines = &self.state.engines;
@@ -182,8 +181,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Forgets instances bound to `host` and unpins lost calls made from `host`. Returns `true` if
-    /// no instances remain.
+    /// Forgets instances bound to `host`, and lets other hosts probe the calls that were lost on
+    /// it. Returns `true` if no instances remain.
     ///
     /// Each instance costs one unit of `budget`, plus one unit per dependent.
     fn forget_host_batch(&mut self, host: &Text, budget: &mut usize) -> bool {

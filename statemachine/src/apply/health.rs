@@ -1,8 +1,9 @@
-//! Health marks: an operator or a monitor reports that an object is unhealthy although its provider
-//! finds no fault. The object is replaced at once if the stack repairs drift and the mark does not
-//! defer it, and otherwise by the stack's next change.
+//! Health marks, which let an operator or a monitor report an object as unhealthy even though its
+//! provider detects no fault.
 //!
-//! A mark on a nested template or a group applies to every object inside it.
+//! If the stack repairs drift, a marked object is replaced immediately, unless the mark defers the
+//! replacement. Otherwise it is replaced by the stack's next change. A mark on a nested template or
+//! a group applies to every object inside it.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +24,7 @@ pub(crate) struct HealthMark {
     pub(crate) with_next_change: bool,
 }
 
-/// Returns the reason of a mark, or `None` if the operator gave none.
+/// Returns the reason for a mark, or `None` if it is empty.
 fn given(reason: &str) -> Option<Text> {
     (!reason.is_empty()).then(|| reason.into())
 }
@@ -50,7 +51,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instances that a mark on `name` applies to: all of them, or a rejection.
+    /// Validates a mark on `name` and returns the instances that it applies to. The mark is
+    /// accepted or rejected as a whole.
     fn check_mark(
         &self,
         stack: StackId,
@@ -119,8 +121,8 @@ impl ApplyContext<'_> {
         if !drift.is_some_and(ReportedDrift::is_mark) {
             return;
         }
-        // If the instance was already due for replacement, its fingerprint stays cleared, so an
-        // update follows.
+        // If a replacement was already scheduled, the instance's fingerprint has been cleared. It
+        // stays cleared, so the instance is updated instead.
         self.edit_metadata(id, |row| {
             row.drift = None;
             row.marked_healthy = true;

@@ -1,5 +1,5 @@
 //! Expires old revisions, events, request outcomes and tombstones. The leader chooses the cutoff,
-//! and this module protects data that is still needed.
+//! but data that is still needed is kept regardless.
 
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, RequestId, Revision, StackId};

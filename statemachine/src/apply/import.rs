@@ -1,7 +1,7 @@
 //! Imports existing objects into resources.
 //!
-//! The import is stored with the resource. The resource's create action then adopts the object
-//! instead of creating a new object. Until then, the object is neither read nor modified.
+//! A pending import is stored with the resource, whose create action then adopts the object instead
+//! of creating a new one. Until then, the object is neither read nor modified.
 
 use crate::command::{Definition, Difference, ExistingObject, Import, TypeTraits};
 use crate::context::ApplyContext;
@@ -34,7 +34,7 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Validates the imports of a change that target already declared resources.
+    /// Validates those imports in a change whose target resources are already declared.
     pub(crate) fn check_imports(&self, stack: StackId, items: &[Import]) -> Result<(), Rejection> {
         let names = &self.state.stack(stack).names;
         for item in items {
@@ -82,8 +82,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Returns whether an instance already owns `object`. An id with a disambiguating suffix is
-    /// exempt, because the importer has distinguished the object from other objects with the same
+    /// Returns whether an instance already owns `object`. Always `false` if the id has a
+    /// disambiguating suffix, which the importer adds to tell apart distinct objects with the same
     /// id.
     fn is_object_owned(
         &self,
@@ -126,7 +126,7 @@ impl ApplyContext<'_> {
         match checked {
             Ok(id) => self.record_import(stack, id, &item.resource, item.object),
             // Record the import anyway, so that the resource waits for the object instead of
-            // creating a new object.
+            // creating a new one.
             Err(Rejection::PhysicalIdHeld { physical_id }) => {
                 let message = Message::ImportBlocked { physical_id };
                 self.emit(Some(stack), EventKind::Resolved, message);
@@ -161,7 +161,7 @@ impl ApplyContext<'_> {
         let Some(definition) = resource.definition() else {
             return Err(Rejection::ResourceNotFound { name: name() });
         };
-        // A type without an external object can only import provider state.
+        // A type that has no external object can be imported only if provider data is supplied.
         if resource.traits().derived_id && object.private.is_empty() {
             return Err(Rejection::NothingToImport { name: name() });
         }
@@ -170,7 +170,8 @@ impl ApplyContext<'_> {
             if row.in_flight().is_some() {
                 return Err(Rejection::ActionInFlight { name: name() });
             }
-            // A lost action may have created or adopted an object, which the import would leak.
+            // A lost action may have created or adopted an object. Importing a different one now
+            // would leak it.
             if row.is_unknown() && row.traits.can_probe && !row.on_hold {
                 return Err(Rejection::ActionInFlight { name: name() });
             }
@@ -240,8 +241,8 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Returns whether the instance adopts an existing object. An obsolete instance leaves the
-    /// import to its replacement.
+    /// Returns whether the instance adopts an existing object. Always `false` for an obsolete
+    /// instance, because the import applies to its replacement.
     pub(crate) fn is_importing(&self, id: InstanceId) -> bool {
         let row = &self.state.instance(id).row;
         self.state.wanted(id) && self.state.resource(row.resource).row.import.is_some()

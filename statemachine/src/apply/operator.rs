@@ -110,8 +110,8 @@ impl ApplyContext<'_> {
                 || namespace(id) == namespace(holder))
     }
 
-    /// Returns whether an obsolete instance may never get deleted, because its deletion has failed
-    /// (although retries continue) or no engine offers its type.
+    /// Returns whether an obsolete instance may never be deleted, either because its deletion is
+    /// marked as failed (although retries continue) or because no engine supports its type.
     fn is_undeletable(&self, id: InstanceId) -> bool {
         let instance = self.state.instance(id);
         let retry_state = instance.retry_state.as_ref();
@@ -122,8 +122,8 @@ impl ApplyContext<'_> {
             && (retry_state.is_some_and(|retry_state| retry_state.failed) || self.has_no_engine(id))
     }
 
-    /// Returns whether no live engine offers the instance's type. Always `false` for an instance
-    /// that requires a specific host, where the operator must forget the host instead.
+    /// Returns whether no live engine supports the instance's type. Always `false` for an instance
+    /// that requires a specific host, because the operator must forget that host instead.
     fn has_no_engine(&self, id: InstanceId) -> bool {
         let definition = self.state.instance(id).row.definition;
         let type_name = &self.state.catalogue.definition(definition).type_name;
@@ -148,8 +148,9 @@ impl ApplyContext<'_> {
         if let Some(holder) = self.other_holder(id, &physical_id) {
             let message = Message::ResolvedReassigned { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            // The id is a name, and the operator's information is newer than the holder's state. An
-            // action still in flight on the holder will find no object.
+            // The id is a name, and the operator says that it now belongs to this instance, so the
+            // previous holder's state is out of date. Any action still running on the holder will
+            // find no object.
             match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
                 None => self.forget(holder),

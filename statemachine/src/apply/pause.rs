@@ -60,11 +60,12 @@ impl ApplyContext<'_> {
         self.pause_cluster(true)
     }
 
-    /// Unpins all lost calls from their hosts.
+    /// Allows every lost call to be probed from any host, instead of only from the host that made
+    /// it.
     ///
-    /// A host discards a call's result once the cluster has recorded the result, and the old
-    /// cluster may have done so. A missing record on the host therefore no longer proves that the
-    /// call was never made.
+    /// A host discards a call's result once the cluster has recorded it, which the old cluster may
+    /// have done. A missing record on the host therefore no longer proves that the call was never
+    /// made.
     fn unpin_all_calls(&mut self) {
         let all = self.state.instances.iter();
         let pinned = all.filter(|(_, instance)| instance.row.pinned_host().is_some());
@@ -72,8 +73,8 @@ impl ApplyContext<'_> {
         pinned.into_iter().for_each(|id| self.unpin_call(id));
     }
 
-    /// Makes every resource without an object adopt any object that the old cluster created, to
-    /// avoid duplicates.
+    /// Marks each resource that has no object to adopt the one that the old cluster may have
+    /// created for it, so that no duplicates are created.
     fn adopt_leftover_objects(&mut self) {
         let may_have_leftover = |id: ResourceId| {
             let resource = self.state.resource(id);

@@ -26,8 +26,8 @@ impl ApplyContext<'_> {
         for item in items {
             outcomes.push(self.apply_report(item));
             self.reported = ReportedScope::default();
-            // A chunk is reported in dependency order, so the next item may depend on this item
-            // being settled.
+            // The results of a chunk arrive in dependency order, so run the rules now: the next
+            // item may require this one to be settled.
             self.apply_rules();
         }
         Outcome::Reported(outcomes)
@@ -65,8 +65,9 @@ impl ApplyContext<'_> {
         ReportOutcome::Counts
     }
 
-    /// Records the scope of the next report, and stores the scope that the engine computed for an
-    /// unscoped holder of the same id.
+    /// Records the scope in which the physical id of the next report is unique. If another instance
+    /// has the same id but was stored without a scope, also stores the scope that the engine
+    /// computed for it.
     fn accept_scope(&mut self, reported: ReportedScope) {
         if !self.state.has(Feature::IdsAreScoped) {
             return;
@@ -92,7 +93,8 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(id).row;
         let begun = action_start(self.state, id, self.stamp)?;
         let begun = match row.signal_wait {
-            // The start was already reported by the event for the signal wait.
+            // The start was already reported in the event emitted when the instance began waiting
+            // for a signal.
             Some(_) => ActionStart { index: 0, ..begun },
             None => begun,
         };
@@ -226,8 +228,9 @@ impl ApplyContext<'_> {
 
     /// Reverts an assignment that the engine never started.
     ///
-    /// A retry of a lost create stays `Unknown`, because only a probe can resolve that state. Its
-    /// effect is preserved, since the probe needs to know which object to search for.
+    /// If the assignment was a retry of a lost create, the instance stays `Unknown`, because only a
+    /// probe can resolve that state. The record of the intended effect is kept, so that the probe
+    /// knows which object to search for.
     fn on_declined(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: &Text) {
         let first_attempt = |row: &crate::row::InstanceRow| {
             let key = row.effect.as_ref().map(|effect| effect.key);
@@ -282,7 +285,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Names a result for [`Message::UnexpectedResult`]. The names are stored, and must not change.
+/// Returns the name of a result for [`Message::UnexpectedResult`]. These names are persisted and
+/// must not change.
 fn result_name(result: &ActionResult) -> &'static str {
     match result {
         ActionResult::Done(_) => "done",

@@ -6,7 +6,7 @@ use crate::id::RequestId;
 use crate::outcome::{Outcome, Rejection};
 
 impl ApplyContext<'_> {
-    /// Executes a request, unless the request already has a stored outcome or is older than the
+    /// Executes a request, unless it already has a stored outcome or is older than the
     /// deduplication window.
     pub(crate) fn execute_once(
         &mut self,

@@ -103,8 +103,8 @@ impl ApplyContext<'_> {
         false
     }
 
-    /// Starts a drift check. If another stack action is in progress, the check still runs but is
-    /// not recorded as the last action, and the result is `true`.
+    /// Starts a drift check. Returns `true` if another stack action is in progress, in which case
+    /// the check still runs but is not recorded as the last action.
     pub(crate) fn begin_check(&mut self, id: StackId) -> bool {
         let last = self.state.stack(id).row.last_action;
         let is_busy = last.is_some_and(|last| last.result.is_none());
@@ -115,8 +115,8 @@ impl ApplyContext<'_> {
         is_busy
     }
 
-    /// Records the result of a drift check. Returns `true` if the result was ignored because the
-    /// check was never requested or another stack action has superseded the check.
+    /// Records the result of a drift check. Returns `true` if the result was ignored, because the
+    /// check was never requested or was superseded by another stack action.
     pub(crate) fn end_check(
         &mut self,
         id: StackId,
@@ -213,8 +213,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns whether no action is running and only failed work can still start. Engine availability
-/// is ignored, because an engine may register later.
+/// Returns whether the stack can make no progress: no action is running, and all work that could
+/// start has already failed. Engine availability is ignored, because an engine may register later.
 fn is_stuck(stack: &Stack) -> bool {
     let expires_history = stack.row.deleting && !stack.expired_history.is_empty();
     let is_empty = stack.row.deleting && stack.names.is_empty();

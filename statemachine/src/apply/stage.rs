@@ -37,8 +37,9 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(Rejection::DuplicateResource { name });
         }
         let stack_id = part.stack.filter(|id| self.state.stacks.contains_key(id));
-        // Sets and removals are limited separately, so that a change can replace every resource of
-        // a full stack. A stack that exceeds a lowered limit may still change all of its resources.
+        // Set and removed resources are counted separately, so that a stack at the size limit can
+        // still replace all of its resources. If the limit was lowered below the stack's size, the
+        // current size is allowed instead.
         let declared_count = stack_id.map_or(0, |id| self.state.stack(id).declared.names);
         let (sets, removes) = stage.map_or((0, 0), Stage::size);
         let larger = (sets + part.set.len() as u64).max(removes + part.remove.len() as u64);
@@ -205,7 +206,7 @@ impl ApplyContext<'_> {
         self.check_compared(comparison, cause)
     }
 
-    /// Commits a staged change as `revision` and appends the change to the stack's queue.
+    /// Commits a staged change as `revision` and appends it to the stack's queue.
     pub(crate) fn commit_stage(&mut self, id: StackId, stage: RequestId, revision: Revision) {
         self.stage_entry(stage).commit();
         self.touch_stage(stage);

@@ -111,8 +111,8 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Returns whether every submission of the stack affects the resource, through hooks or a
-    /// forced update.
+    /// Returns whether the resource is affected by every submission of the stack, even an unchanged
+    /// one, because it has hooks or a forced update.
     pub(crate) fn reacts_to_submission(&self) -> bool {
         self.always_update || !self.hooks.is_empty()
     }
@@ -136,7 +136,7 @@ pub struct TypeTraits {
     pub derived_id: bool,
     /// Repeating a call with the same idempotency key has no additional effect.
     pub honours_keys: bool,
-    /// After a probe with a fencing token, the provider rejects calls with smaller tokens.
+    /// Once the provider has seen a probe's fencing token, it rejects calls with smaller tokens.
     pub fences: bool,
     /// The provider can determine whether an object exists.
     pub can_probe: bool,
@@ -153,7 +153,8 @@ pub struct TypeTraits {
     /// object is deleted before that replacement and recreated afterwards.
     pub replace_only: bool,
     /// Calls keep running after their engine is lost, and only engines on the same host can
-    /// determine the result. Not for types that are host-bound or honour idempotency keys.
+    /// determine the result. Must not be set for types that are host-bound or honour idempotency
+    /// keys.
     pub outlives_engine: bool,
     /// Identifies the provider's target, such as a region. Equal ids in different realms refer to
     /// different objects. Zero means unspecified.
@@ -178,10 +179,11 @@ impl TypeTraits {
         self.derived_id && self.by_id_only
     }
 
-    /// Returns whether actions on this type may be part of a chunk.
+    /// Returns whether actions on this type may be batched into a chunk, which a single engine
+    /// executes in order.
     ///
-    /// When an engine is lost, even the unstarted actions of its chunks become `Unknown`, so the
-    /// type must be able to recover without an operator.
+    /// When an engine is lost, all actions in its chunks become `Unknown`, even those that never
+    /// started. The type must therefore be able to recover without an operator.
     pub fn is_chunkable(&self) -> bool {
         self.derived_id || (self.can_probe && !self.by_id_only)
     }
@@ -204,8 +206,8 @@ pub struct SetResource {
 /// An object that was created outside this stack and can be imported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExistingObject {
-    /// The provider's id for the object. If empty, the provider adopts any object that a lost
-    /// cluster created for the same resource, or otherwise creates a new object.
+    /// The provider's id for the object. If empty, the provider adopts the object that a lost
+    /// cluster created for the same resource, or creates a new one if none is found.
     pub physical_id: Text,
     /// Private provider data from the tool that previously managed the object, or empty.
     pub private: Bytes,
@@ -240,12 +242,12 @@ pub struct Difference {
     pub parameters: Option<Blob>,
     /// The complete stack options, if changed.
     pub options: Option<StackOptions>,
-    /// Existing objects to import instead of creating new objects.
+    /// Existing objects to import instead of creating new ones.
     pub imports: Vec<Import>,
     /// Overrides the stack action that is reported for this change.
     pub action: Option<StackAction>,
-    /// Set if the cluster re-expanded the existing template with newer information, without a
-    /// user's submission.
+    /// Set if no user submitted this change, and the cluster itself re-expanded the existing
+    /// template with newer information.
     pub automatic: bool,
 }
 
@@ -468,6 +470,7 @@ pub struct CommitStaged {
     pub stage: RequestId,
     /// The total number of parts.
     pub parts: u32,
-    /// A `Create`, `Update` or `Rollback` whose own difference neither sets nor removes resources.
+    /// The `Create`, `Update` or `Rollback` to commit. Its difference must not set or remove
+    /// resources, because those come from the staged parts.
     pub change: ChangeStack,
 }

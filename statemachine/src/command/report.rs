@@ -88,8 +88,7 @@ pub struct Failure {
     pub retry_after_ms: Option<u64>,
     /// The object's id, if known.
     pub physical_id: Option<Text>,
-    /// State of the partially applied object, which the provider may need in order to delete the
-    /// object.
+    /// State of the partially applied object, which the provider may need in order to delete it.
     pub partial_object: Option<Box<PartialObject>>,
 }
 
@@ -124,8 +123,8 @@ pub enum ActionResult {
     NeedsReplace {
         /// Describes the properties that force the replacement.
         reason: Text,
-        /// Set if the old and new objects might have the same name, so that deleting the old object
-        /// could delete the new object.
+        /// Set if the old and new objects might have the same name, in which case deleting the old
+        /// one could destroy the new one.
         may_share_name: bool,
         /// Transitive dependents that, according to their providers, must also be replaced.
         cascade: Vec<InstanceId>,

@@ -3,12 +3,11 @@
 
 use crate::id::InstanceId;
 
-/// The scope in which a physical id identifies a single object. Two instances of the same type and
-/// host that have equal ids refer to the same object only if their scopes
-/// [overlap](Self::overlaps).
+/// The scope within which a physical id is unique. Two instances with the same type, host and id
+/// refer to the same object only if their scopes [overlap](Self::overlaps).
 ///
-/// The default scope covers the whole type. Instances stored below
-/// [`Feature::IdsAreScoped`](crate::level::Feature::IdsAreScoped) have the default scope.
+/// The default scope covers all objects of the type. It applies to instances stored before
+/// [`Feature::IdsAreScoped`](crate::level::Feature::IdsAreScoped) was enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct IdScope {
     /// Digest of the location that issues the ids, such as a REST collection. Zero matches any
@@ -44,10 +43,10 @@ impl IdScope {
 pub struct ReportedScope {
     /// The scope of the reporting instance. The default leaves the stored scope unchanged.
     pub scope: IdScope,
-    /// An equal id in the same scope is not a conflict: both instances are kept, and only the last
-    /// one deletes the object.
+    /// Whether instances in the same scope may share an id without conflict. If so, all of them are
+    /// kept, and only the last one deletes the object.
     pub shared: bool,
-    /// An instance that holds an equal id and was stored without a scope, with the scope that the
-    /// engine computed from that instance's properties.
+    /// Another instance that has the same id but was stored without a scope, paired with the scope
+    /// that the engine computed from its properties.
     pub unscoped_holder: Option<(InstanceId, IdScope)>,
 }

@@ -33,7 +33,7 @@ impl CertificateFiles {
         }
     }
 
-    /// Returns the paths of the pair that already exist, regardless of file type.
+    /// Returns whichever of the two paths already exist, regardless of file type.
     pub(crate) fn existing(&self) -> Vec<&Path> {
         let paths = [self.certificate.as_path(), self.key.as_path()];
         let exists = |path: &&Path| path.symlink_metadata().is_ok();

@@ -1,4 +1,4 @@
-//! The subject of a certificate (a member or a client) and the names that identify the subject.
+//! The subject of a certificate, which is a member or a client, and the names that identify it.
 
 use rcgen::{ExtendedKeyUsagePurpose, SanType, string::Ia5String};
 

@@ -41,8 +41,8 @@ _anneal_names() {
     compadd -a names
 }
 "#;
-/// The default completer in the generated Zsh script, and its replacement for stack and resource
-/// arguments.
+/// Text substitution for the generated Zsh script, which replaces the default completer with name
+/// completion for stack and resource arguments.
 const ZSH_SUBSTITUTION: (&str, &str) = (":_default'", ":_anneal_names'");
 
 /// Fish rule that completes stack and resource names.
@@ -177,8 +177,8 @@ fn next(words: &[String]) -> Option<ExpectedName> {
     let mut words = words.iter();
     while let Some(word) = words.next() {
         if let Some(flag) = flag(command, word) {
-            // These flags select a different cluster or namespace, to which the fetched names would
-            // not apply.
+            // These flags select another cluster or namespace, so names fetched from the current
+            // one would be wrong.
             if matches!(flag.get_id().as_str(), "endpoints" | "namespace") {
                 return None;
             }

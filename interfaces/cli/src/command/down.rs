@@ -77,8 +77,9 @@ impl Down {
             }
             (Some(name), _) => Ok(name.clone()),
             (None, Some(file)) => default_stack_name(Path::new(file)),
-            // The only stack in an embedded cluster belongs to this directory. A remote cluster may
-            // hold other users' stacks, so derive the name from the template.
+            // A remote cluster may hold other users' stacks, so derive the name from the default
+            // template. In an embedded cluster, a sole stack can be assumed to belong to this
+            // directory.
             (None, None) if ctx.has_endpoints() && Path::new(DEFAULT_TEMPLATE).exists() => {
                 default_stack_name(Path::new(DEFAULT_TEMPLATE))
             }

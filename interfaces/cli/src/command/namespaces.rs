@@ -1,7 +1,7 @@
 //! The `--namespace` flag of commands that grant roles.
 //!
 //! Other commands accept a single namespace with a default. Here the flag may be repeated, and
-//! omitting the flag grants the role in all namespaces.
+//! omitting it grants the role in all namespaces.
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};

@@ -115,7 +115,8 @@ fn first_sentence(text: &str) -> &str {
 }
 
 impl Schema {
-    /// Returns a list of types that includes the requested type, if that type exists.
+    /// Fetches the types to display. If the requested type exists, the result includes it, but may
+    /// also include other types.
     async fn types(&self, ctx: &CliContext) -> Outcome<Vec<v1::ProviderType>> {
         match (&self.provider, &self.kind) {
             (Some(requirement), None) => LocalProvider::resolve(requirement).await?.types().await,

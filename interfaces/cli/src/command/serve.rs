@@ -64,8 +64,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "HOST:PORT", value_parser = crate::cli::parse_endpoint)]
     join: Vec<String>,
 
-    /// New address of a member that has moved, for when no reachable member knows the address. May
-    /// be repeated
+    /// New address of a member that has moved, needed if no reachable member knows it. May be
+    /// repeated
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_parser = peer)]
     peers: Vec<(u64, String)>,
 
@@ -97,9 +97,9 @@ pub(crate) struct Serve {
     #[arg(long)]
     open_loopback: bool,
 
-    /// Accept Keystone tokens from this cloud, named as in clouds.yaml. Each user's project is
-    /// their namespace, and their stacks are deployed with their own permissions, delegated to the
-    /// user of the clouds.yaml entry
+    /// Accept Keystone tokens from this cloud, as named in clouds.yaml. A user's project becomes
+    /// their namespace. Stacks are deployed with that user's permissions, which are delegated to
+    /// the account in clouds.yaml
     #[cfg(feature = "openstack")]
     #[arg(long, value_name = "CLOUD")]
     keystone: Option<String>,
@@ -156,7 +156,8 @@ struct BackupArgs {
     backup_keep: u32,
 }
 
-/// Raft log retention. Hidden flags for tests, whose logs are short.
+/// Raft log retention settings. These flags are hidden, and exist for tests, which produce only
+/// short logs.
 #[derive(Debug, Args)]
 struct LogRetentionArgs {
     /// Number of log entries after which a new checkpoint is written
@@ -341,7 +342,7 @@ pub(super) fn tls_files(ctx: &CliContext) -> Outcome<Option<TlsFiles>> {
     }
 }
 
-/// Rejects a path that cannot be a directory because the path or one of its ancestors is a file.
+/// Rejects `path` if it, or one of its ancestors, is a file rather than a directory.
 fn check_directory_path(key: &str, path: &Path) -> Outcome {
     match path.ancestors().find(|part| part.exists()) {
         Some(file) if !file.is_dir() => Err(Failure::new(format!(

@@ -174,8 +174,8 @@ pub(crate) fn hidden_connection_args() -> Vec<Arg> {
         .collect()
 }
 
-/// Rejects the `--tls-*` flags. A user who passes `--tls-ca` here means the signing CA, and
-/// ignoring the flag would issue a certificate from a different CA.
+/// Rejects the `--tls-*` flags. A user who passes `--tls-ca` here intends to select the signing CA,
+/// so silently ignoring the flag would sign with the wrong CA.
 fn reject_tls_flag(_: &str) -> Result<PathBuf, String> {
     Err(
         "this flag applies only to cluster connections; use --ca-cert and --ca-key to select the \

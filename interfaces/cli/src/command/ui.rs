@@ -19,7 +19,7 @@ use crate::output::{self, Out};
 
 /// Program that opens a file or URL in the user's default browser.
 const OPENER: &str = "xdg-open";
-/// Time allowed for a starting browser to read the redirect file before the file is deleted.
+/// How long to keep the redirect file, so that a browser that is still starting can read it.
 const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
 
 /// Arguments of `anneal ui`.
@@ -92,7 +92,7 @@ async fn open(url: &str) {
     }
 }
 
-/// Opens the browser on a temporary file that redirects to `url`. Passing the sign-in URL as an
+/// Opens a temporary file that redirects to `url` in the browser. Passing the sign-in URL as an
 /// argument would let any local user read it from the process list and sign in first.
 async fn try_open(url: &str) -> io::Result<()> {
     let mut page = tempfile::Builder::new()

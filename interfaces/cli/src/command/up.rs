@@ -1,4 +1,4 @@
-//! `anneal up`: creates or updates a stack and waits for the stack to converge.
+//! `anneal up`: creates or updates a stack and waits for it to converge.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -149,7 +149,7 @@ async fn refresh_and_wait(
     refresh_enabled: bool,
     wait_mode: WaitMode,
 ) -> Outcome {
-    // The refresh needs the engine too.
+    // Start the engine now, because the refresh also runs on it.
     session.start_executing();
     let started = Instant::now();
     let goal = Goal::Converged {
@@ -220,7 +220,7 @@ pub(crate) fn is_template(name: &str) -> bool {
     matches!(extension, Some("yaml" | "yml" | "json")) && path.is_file()
 }
 
-/// Returns `true` if a stack called `name` exists although `name` resembles a template path.
+/// Returns `true` if `name` looks like a template path but is the name of an existing stack.
 /// Earlier releases treated such an argument as the stack name and deployed `anneal.yaml`.
 async fn is_legacy_stack_name(ctx: &CliContext, name: &str) -> Outcome<bool> {
     let has_cluster = ctx.has_endpoints() || Embedded::exists();

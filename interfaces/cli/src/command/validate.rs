@@ -102,7 +102,7 @@ impl Validate {
 struct ValidationResult {
     /// Number of resources, or `None` if compilation failed.
     resources: Option<usize>,
-    /// Number of problems beyond the reporting limit.
+    /// Number of problems omitted because the reporting limit was reached.
     unlisted: usize,
 }
 
@@ -188,8 +188,8 @@ fn received(bundle: &TemplateBundle, stack: &str, namespace: &str) -> ReceivedSu
     }
 }
 
-/// Merges `found` into `problems`, sorted by position. Duplicates arise because the template is
-/// parsed twice, the first time to find its included files.
+/// Merges `found` into `problems`, sorted by position and without duplicates. A problem can be
+/// found twice, because the template is parsed once to find its includes and again to compile it.
 fn merge_problems(problems: &mut Vec<v1::Problem>, found: Vec<v1::Problem>) {
     for problem in found {
         if !problems.contains(&problem) {

@@ -44,13 +44,14 @@ pub(crate) struct CommittedChange<'a> {
     pub(crate) id: u64,
     /// The stack's revision after the change.
     pub(crate) revision: u64,
-    /// Log index of the change. Its effects have later indexes.
+    /// Log index of the change itself. The actions that it causes are logged at later indexes.
     pub(crate) index: u64,
     /// `false` if the request was a no-op.
     pub(crate) changed: bool,
     /// Describes the change in the output, such as `created` or `paused`.
     pub(crate) verb: &'static str,
-    /// Whether to refresh the external objects that the change found before reporting convergence.
+    /// Whether to refresh any external objects that the change looked up, before convergence is
+    /// reported.
     pub(crate) refresh_external: bool,
     /// For a deletion, a watch that was opened before the change was submitted.
     pub(crate) deletion_watch: Option<Watch>,
@@ -157,8 +158,8 @@ pub(crate) async fn finish_change(
     finish_with_goal(ctx, session, change, goal, wait_mode).await
 }
 
-/// Whether a stack was being deleted before a resource operation, together with the watch on that
-/// deletion. If so, the goal of the wait is deletion instead of convergence.
+/// Records whether the stack was already being deleted before a resource operation, and holds the
+/// watch on that deletion. If it was, the command waits for deletion instead of convergence.
 pub(crate) struct DeletionState(bool, Option<Watch>);
 
 /// Checks whether the stack is being deleted, and opens a watch if so.
@@ -227,8 +228,8 @@ pub(crate) async fn finish_with_goal(
         &mut tracker,
     )
     .await?;
-    // External objects were found but not yet compared with the template, so refresh before
-    // reporting convergence.
+    // The change looked up external objects without comparing them with the template, so refresh
+    // them before reporting convergence.
     if let WaitResult::Reached(observed) = &mut end
         && tracker.summary.found_external
         && change.refresh_external
@@ -381,10 +382,10 @@ async fn wait_for_goal(
     Ok(end)
 }
 
-/// Processes the events that led to the last observed state of the stack.
+/// Processes the remaining events up to the last observed state of the stack.
 ///
-/// The observed state can be ahead of the event stream, and the missing events determine how the
-/// result is classified. Events after revision `newest` are ignored, and events that are no longer
+/// A stack snapshot can arrive before the events that led to it, and those events are needed to
+/// classify the result. Events after revision `newest` are ignored, and events that are no longer
 /// available are skipped.
 async fn catch_up(
     mut missed: Watch,
@@ -444,7 +445,7 @@ fn classify_result(
         (Ended::Reached(_) | Ended::Failed(_), Some(RevisionEffect::Superseded(by))) => {
             WaitResult::Superseded(by.clone())
         }
-        // The intervening events are no longer available.
+        // The stack has a newer revision, but the events that led to it are no longer available.
         (Ended::Reached(stack) | Ended::Failed(stack), None)
             if change.revision > 0
                 && stack.revision > change.revision.max(tracker.continued_revision) =>

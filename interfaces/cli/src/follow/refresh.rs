@@ -15,7 +15,7 @@ use crate::output::{self, table, text};
 /// Maximum stack size for a foreground refresh. Larger stacks would take too long, and are covered
 /// by background drift checks.
 const MAX_REFRESHED_RESOURCES: u64 = 10_000;
-/// Maximum number of drifted resources, and of unreadable resources, that are listed.
+/// Maximum number of resources listed as drifted. The same limit applies to unreadable resources.
 const MAX_LISTED_RESOURCES: usize = 5;
 /// Delay after which a notice explains that the command is waiting for a refresh.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);

@@ -1,5 +1,5 @@
-//! Reports the result of a change as text with reasons and hints, or as the stack in JSON, and
-//! selects the exit code.
+//! Reports the result of a change and selects the exit code. Text output includes reasons and
+//! hints, and JSON output is the stack itself.
 
 use anneal_client::{Error, Goal, Read, StackName, v1};
 
@@ -12,7 +12,7 @@ use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out, table, text};
 
-/// Reports that the change was committed, without waiting for the change to complete.
+/// Reports a committed change and returns without waiting for convergence.
 pub(super) async fn report_committed(
     ctx: &CliContext,
     session: &Session,
@@ -138,8 +138,8 @@ fn report_deleted(
     out.finish()
 }
 
-/// Prints the summary line. On a terminal, the other progress output disappears with the progress
-/// bar.
+/// Prints the summary line. On a terminal, this is the only record of the change, because the
+/// progress output is cleared.
 fn print_summary(out: &mut Out, summary: &ChangeSummary) -> Outcome {
     match summary.line() {
         line if line.is_empty() => Ok(()),
@@ -208,7 +208,8 @@ pub(crate) async fn report_reached(
                 out.line("\nOutputs:")?;
                 out.text(&table::outputs(&stack.outputs, false))?;
             }
-            // For a converged stack, the reason describes drift that is reported but not repaired.
+            // A converged stack has a reason only if it has drift that was reported but not
+            // repaired.
             if stack.status == "converged" && !stack.reason.is_empty() {
                 output::note(&format!("note: {}", text::indented(&stack.reason, 2)));
             }

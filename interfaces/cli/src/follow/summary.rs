@@ -53,8 +53,8 @@ impl ResourceEffect {
             (Self::Created, Self::Updated) => Self::Created,
             // An import is always followed by an update, which may be a no-op.
             (Self::Imported, Self::Updated) => Self::Imported,
-            // The deletion concerns the successor, which is obsolete once the earlier instance is
-            // reused.
+            // When an earlier instance is reused, its replacement is deleted. That is not a
+            // deletion of the resource.
             (Self::Reused, Self::Deleted) => Self::Reused,
             (_, next) => next,
         }

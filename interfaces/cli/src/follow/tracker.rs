@@ -14,7 +14,7 @@ const MAX_RECORDED_FAILURES: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct ChangeTracker {
     cursor: Cursor,
-    /// Log index of the change itself. That entry may already complete the change.
+    /// Log index of the change itself. The change may complete within that same log entry.
     change_index: u64,
     /// Whether any revision satisfies the goal.
     accepts_any_revision: bool,
@@ -24,7 +24,8 @@ pub(super) struct ChangeTracker {
     halted: Option<String>,
     failures: Vec<(String, String)>,
     newer_revision: Option<RevisionEffect>,
-    /// Latest revision that the cluster created to continue the awaited change, or 0 if none.
+    /// Latest revision that the cluster created on its own to continue the awaited change, or 0 if
+    /// there is none. Such a revision does not supersede the change.
     pub(super) continued_revision: u64,
     pub(super) summary: ChangeSummary,
 }
@@ -123,7 +124,7 @@ impl ChangeTracker {
 /// rollback only in the event text.
 fn is_rollback(event: &v1::Event) -> bool {
     match event.revision {
-        // FROZEN: the text of release `ece02ab`.
+        // FROZEN: this is the exact text that release `ece02ab` sends.
         0 => event.text.contains("back to revision"),
         _ => event.back_to > 0,
     }

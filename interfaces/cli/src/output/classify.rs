@@ -21,7 +21,7 @@ pub(crate) fn has_remark(event: &v1::Event) -> bool {
     }
 }
 
-/// Whether the reason of a failed resource already states that the resource has failed.
+/// Returns whether a failed resource's reason text already says that it failed.
 pub(crate) fn reason_states_failure(resource: &v1::Resource) -> bool {
     resource.phase == "failed"
         && match resource.reason_details.first() {

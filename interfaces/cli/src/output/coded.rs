@@ -1,4 +1,5 @@
-//! Codes and arguments in JSON output. The fields are omitted if the member sent no codes.
+//! JSON output for machine-readable message codes and their arguments. The fields are omitted if
+//! the member sent no codes.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ impl Coded {
     }
 }
 
-/// An entry of an explanation.
+/// One of the reasons why a stack or resource is blocked.
 #[derive(Debug, Serialize)]
 pub(super) struct Reason {
     is_about_stack: bool,

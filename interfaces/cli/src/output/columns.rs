@@ -9,9 +9,9 @@ use super::text::cell;
 
 /// Number of spaces between columns.
 const GAP: u16 = 2;
-/// Minimum width for the last column. With less room, the column moves below its row.
+/// Minimum width of the last column. If less space is left, the last cell is printed below its row.
 const MIN_LAST_COLUMN_WIDTH: usize = 24;
-/// Indentation of a last column that has moved below its row.
+/// Indentation of a last cell that is printed below its row.
 const MARGIN: usize = 4;
 
 /// Column widths in characters, carried across pages so that a long listing stays aligned.

@@ -12,7 +12,8 @@ use super::text::{cell, printable};
 const MAX_VALUE_CHARS: usize = 60;
 /// Characters of context shown before the first difference.
 const CONTEXT_CHARS: usize = 20;
-/// Maximum number of removed lines, and of added lines, shown for a multi-line string.
+/// Maximum number of removed lines shown for a multi-line string. The same limit applies to added
+/// lines.
 const MAX_DIFF_LINES: usize = 8;
 /// Maximum number of lines for a full line diff. For longer strings, only the common prefix and
 /// suffix are removed.

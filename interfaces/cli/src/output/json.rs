@@ -85,7 +85,7 @@ impl Stack {
     }
 }
 
-/// Maps the name of each output without a value to the reason.
+/// Returns the reason why each missing output has no value, keyed by output name.
 fn output_errors(outputs: &[v1::Output]) -> BTreeMap<String, String> {
     let missing = outputs.iter().filter(|output| !output.error.is_empty());
     missing

@@ -12,7 +12,7 @@ const EXCERPT_CHARACTERS: usize = 100;
 /// Characters shown before the caret when a line is cut.
 const BEFORE_CARET: usize = 60;
 
-/// The source text of the submitted documents, keyed by the name that problems use.
+/// The source text of the submitted documents, keyed by the document name that appears in problems.
 #[derive(Debug, Default)]
 pub(crate) struct Sources(BTreeMap<String, String>);
 
@@ -33,7 +33,7 @@ pub(crate) fn show(problems: &[v1::Problem], sources: &Sources) -> String {
     text
 }
 
-/// Counts the problems, as in `2 errors, 1 warning` or `150 errors, the first 100 listed`.
+/// Formats the problem counts, such as `2 errors, 1 warning` or `150 errors, the first 100 listed`.
 pub(crate) fn summarize(problems: &[v1::Problem], unlisted: usize) -> String {
     let warnings = problems.iter().filter(|it| is_warning(it)).count() as u64;
     let listed = problems.len() as u64 - warnings;
@@ -49,7 +49,8 @@ pub(crate) fn summarize(problems: &[v1::Problem], unlisted: usize) -> String {
     }
 }
 
-/// Counts the problems, prefixed with the document's name if all problems are in the same document.
+/// Formats the problem counts, prefixed with the document's name if all problems are in the same
+/// document.
 pub(crate) fn summarize_with_source(problems: &[v1::Problem], unlisted: usize) -> String {
     let sum = summarize(problems, unlisted);
     let source = problems.first().map_or("", |first| &first.source);

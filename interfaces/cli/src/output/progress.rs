@@ -18,13 +18,13 @@ use crate::exit::Outcome;
 
 /// Redraw interval that keeps the bar's elapsed time current when no events arrive.
 const TICK: Duration = Duration::from_millis(200);
-/// Maximum stack size for which piped output has a line per event. Larger stacks print counts
-/// instead.
+/// Largest stack, in resources, for which piped output prints a line per event. Larger stacks print
+/// counts instead.
 const MAX_RESOURCES_FOR_EVENTS: u64 = 1_000;
 /// Maximum number of resources whose last error is cached.
 const MAX_CACHED_ERRORS: usize = 1_000;
-/// Maximum stack size for which running actions are polled, equal to one page of a resource
-/// listing.
+/// Largest stack, in resources, whose running actions are polled. A stack of this size fits in one
+/// page of a resource listing.
 const MAX_RESOURCES_FOR_POLLING: u64 = 1_000;
 
 /// The progress display in use.

@@ -51,7 +51,8 @@ pub(crate) fn action(word: &str) -> &str {
     }
 }
 
-/// Returns the display name of an event kind or a preview action. JSON keeps the released names.
+/// Returns the display name of an event kind or a preview action. JSON output keeps the original
+/// names for compatibility.
 pub(crate) fn display_name(name: &str) -> String {
     match name {
         "take_back" => "reuse".to_owned(),
@@ -88,8 +89,8 @@ pub(crate) fn is_unsafe_char(c: char) -> bool {
     }
 }
 
-/// Returns `true` for the zero-width joiner and non-joiner. Some scripts and emoji need these
-/// characters, but after an ASCII character they are merely invisible.
+/// Returns `true` for the zero-width joiner and non-joiner. Some writing systems and emoji need
+/// these characters, but after an ASCII character they are merely invisible.
 fn is_joiner(c: char) -> bool {
     matches!(c, '\u{200c}' | '\u{200d}')
 }

@@ -1,8 +1,8 @@
 //! Reads the files that a template includes, directly or through other templates.
 //!
-//! Each name is read once, so reading terminates on an ordinary include cycle; the compiler decides
-//! whether that cycle is an error. Symbolic links can give one file any number of names, so only
-//! the limits in this module stop a cycle through links.
+//! Each name is read only once, so an ordinary include cycle cannot cause an endless loop. The
+//! compiler decides whether such a cycle is an error. Symbolic links can give one file any number
+//! of names, so a cycle through links is stopped only by the limits in this module.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -40,7 +40,7 @@ struct PendingDocument {
     text: Text,
     /// The directory against which the document's paths are resolved.
     base: PathBuf,
-    /// That directory as a prefix of the submitted file names.
+    /// The `base` directory, in the form used to prefix the submitted file names.
     folder: String,
     /// Canonical paths of the templates in the include chain, ending with this document.
     chain: Vec<PathBuf>,
@@ -105,7 +105,7 @@ impl<'l> IncludedFiles<'l> {
                     None => message,
                 },
             },
-            // The compiler decides whether the name is meant as a template.
+            // The name may not refer to a template file at all, so leave the error to the compiler.
             Err(_) if file.is_template => return None,
             Ok(None) => format!("the file {} is larger than {limit} bytes", path.display()),
             Err(_) if is_remote(&file.path) => format!(
@@ -133,7 +133,7 @@ impl<'l> IncludedFiles<'l> {
         }
     }
 
-    /// Returns the files, and the problems for files that could not be read.
+    /// Returns the files that were read, and a problem for each file that could not be read.
     pub(super) fn finish(self) -> (Vec<Text>, Vec<v1::Problem>) {
         let files = self.read.into_iter();
         let files = files.map(|(name, content)| Text::new(name, content));

@@ -9,8 +9,8 @@ use anneal_terraform::state_file::{AddressParts, Provider, address};
 use super::ADDRESS_KEY;
 use crate::exit::{Failure, Outcome};
 
-/// Returns the address from the resource's metadata if the type matches, and otherwise derives an
-/// address from the resource's name.
+/// Returns the address declared in the resource's metadata if its type matches `type_name`.
+/// Otherwise derives an address from the resource's name.
 pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> AddressParts {
     let declared = declared.and_then(AddressParts::parse);
     declared

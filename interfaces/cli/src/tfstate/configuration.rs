@@ -33,7 +33,7 @@ pub(crate) struct Configuration {
     versions: BTreeMap<String, String>,
     /// Output expressions, keyed by output name.
     pub(super) outputs: BTreeMap<String, String>,
-    /// The expressions that references are traced through.
+    /// The source expressions, used to trace values back to the resources that they refer to.
     pub(super) sources: Sources,
     /// Whether an environment file may configure the providers.
     pub(crate) has_provider_environment: bool,

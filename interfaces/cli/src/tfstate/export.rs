@@ -14,14 +14,14 @@ use serde_json::{Map, Value as Json, json};
 use super::addresses;
 use crate::exit::{Failure, Outcome};
 
-/// Terraform version recorded in new state files. The version is old so that the state never
-/// appears newer than the release that reads it.
+/// Terraform version recorded in new state files. It is deliberately old, so that no Terraform
+/// release treats the state as coming from a newer version.
 const TERRAFORM_VERSION: &str = "1.0.0";
 /// Terraform's built-in resource type, which has no provider plugin.
 const BUILT_IN_TYPE: &str = "terraform_data";
 
-/// Builds the state file for an exported stack. If `before` is given, the new state succeeds that
-/// state and keeps the entries known only to Terraform.
+/// Builds the state file for an exported stack. If `before` is given, the result is the next
+/// version of that state, and keeps the entries that only Terraform knows about.
 ///
 /// # Errors
 ///
@@ -68,7 +68,8 @@ pub(crate) fn state(
                 && it.module == resource.module
         };
         match state.resources.iter_mut().find(is_same_block) {
-            // The resource is already present because of a deposed object that awaits deletion.
+            // The block already exists in the state, because it has a deposed object that awaits
+            // deletion.
             Some(known) => known.instances.extend(resource.instances),
             None => state.resources.push(resource),
         }
@@ -76,8 +77,8 @@ pub(crate) fn state(
     Ok(state)
 }
 
-/// Returns the reason why the exported stack must not overwrite the state `before`, if Terraform
-/// would lose track of objects.
+/// Checks whether overwriting the state `before` with the exported stack would make Terraform lose
+/// track of objects. If so, returns the reason.
 pub(crate) fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<String> {
     let stack_ids = stack.managed.values();
     let stack_ids = stack_ids.map(|it| (it.parts.address(), it.values()["id"].clone()));
@@ -151,7 +152,8 @@ impl ManagedObject {
     }
 }
 
-/// An exported stack. Maps are keyed by resource name, which is a path inside nested templates.
+/// An exported stack. The maps are keyed by resource name, which is a path for resources in nested
+/// templates.
 #[derive(Default)]
 pub(crate) struct ExportedStack {
     id: String,
@@ -187,7 +189,8 @@ impl ExportedStack {
 
     fn add(&mut self, name: &str, type_name: &str, data: &Json) -> Outcome {
         let info = self.resource_info.get(name);
-        // Terraform would own, and eventually delete, an object that the stack only reads.
+        // Skip objects that the stack only reads. Terraform would otherwise own them, and
+        // eventually delete them.
         if type_name.starts_with("data.") || info.is_some_and(|it| it.external) {
             return Ok(());
         }
@@ -245,7 +248,8 @@ impl ExportedStack {
         let info = self.resource_info.get(name);
         let values = object.values();
         let pointers = info.into_iter().flat_map(|it| &it.sensitive);
-        // Only whole attributes are marked, and write-only ones are not in the state.
+        // Only whole attributes are marked as sensitive. Write-only attributes are skipped, because
+        // they are not in the state.
         let hidden = pointers.filter_map(|pointer| pointer.strip_prefix('/'));
         let hidden = hidden.filter(|name| !values[*name].is_null());
         let hidden = hidden.map(|name| json!([{ "type": "get_attr", "value": name }]));
@@ -306,8 +310,9 @@ impl PreviousState {
         Self { state, sensitive }
     }
 
-    /// Starts the next state. Removes the instances that the stack exports, and keeps data sources,
-    /// `terraform_data` resources and deposed objects.
+    /// Converts this state into the starting point for the next one. Instances that the stack
+    /// exports are removed, whereas data sources, `terraform_data` resources and deposed objects
+    /// are kept.
     fn into_next_state(self, lineage: String) -> StateFile {
         let Some(mut state) = self.state else {
             return StateFile::new(TERRAFORM_VERSION, lineage, 1);

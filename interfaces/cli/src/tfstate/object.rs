@@ -176,7 +176,8 @@ async fn object(
     let (mut included, possible_defaults) =
         initial_properties(&schema, &values, configured.map(|it| &it.arguments));
     let ignored = configured.map(|it| it.ignored.clone()).unwrap_or_default();
-    // Omit ignored, computed attributes, so that the provider keeps control of their values.
+    // Omit computed attributes that are listed in `ignore_changes`, so that the provider keeps
+    // control of their values.
     included.retain(|name, _| {
         let attribute = schema.block.attributes.get(name);
         !(ignored.contains(name) && attribute.is_some_and(|it| it.computed && !it.required))
@@ -217,11 +218,12 @@ async fn object(
     })
 }
 
-/// Selects the initial properties, before any preview.
+/// Selects the properties for the first draft of the template, before any preview.
 ///
-/// With a configuration, these are the configured arguments. Without a configuration, they are the
-/// required attributes and the computed attributes that the provider would otherwise choose. The
-/// latter are also returned as possible provider defaults.
+/// If the Terraform configuration is available, these are the arguments that it sets. Otherwise
+/// they are the required attributes, plus the computed attributes whose values the provider would
+/// choose if they were omitted. The computed attributes are also returned separately, as possible
+/// provider defaults.
 fn initial_properties(
     schema: &Schema,
     values: &Map<String, Json>,
@@ -293,8 +295,8 @@ impl ImportedObject {
         included.map(String::as_str).collect()
     }
 
-    /// Includes `properties`, which the provider would otherwise change. Returns `true` if the
-    /// template gains any values.
+    /// Adds `properties` to the template, because the provider would change them if they were
+    /// omitted. Returns `true` if any value was added.
     pub(crate) fn include(&mut self, properties: &[String]) -> bool {
         let mut changed = false;
         for name in properties {
@@ -318,8 +320,8 @@ impl ImportedObject {
         changed
     }
 
-    /// Includes all non-empty properties after the provider has rejected a subset. Returns `true`
-    /// if any property was added.
+    /// Adds all non-empty properties to the template, as a fallback when the provider rejects a
+    /// smaller set. Returns `true` if any property was added.
     pub(crate) fn include_all(&mut self) -> bool {
         let block = &self.schema.block;
         let names = block.attributes.keys().chain(block.blocks.keys());

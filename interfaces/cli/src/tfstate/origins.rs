@@ -1,8 +1,8 @@
-//! Traces a value in the `.tf` source back to the resource attributes that it can come from.
+//! Traces a value in the `.tf` source back to the resource attributes that it may come from.
 //!
-//! The trace follows locals, module inputs and outputs, `for_each`, and functions that only select or
-//! rearrange values. The state then decides among the candidates. Equal strings alone never prove a
-//! reference.
+//! The trace follows locals, module inputs and outputs, `for_each`, and functions that only select
+//! or rearrange values. The values in the state are then used to choose among the candidates. Two
+//! strings being equal is never enough to infer a reference.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use super::variables::Values;
 
 /// Maximum nesting depth of a trace. Stops cycles among locals without exhausting the stack.
 const DEPTH_MAX: usize = 128;
-/// Maximum number of expressions visited for a value. Locals that use each other twice grow
-/// exponentially.
+/// Maximum number of expressions visited per value. Without a limit, a chain of locals that each
+/// use the next one twice would take exponential time.
 const VISITS_MAX: usize = 100_000;
-/// Levels of nested lists that `flatten` is assumed to remove at most.
+/// Maximum number of list nesting levels that `flatten` is assumed to remove.
 const FLATTEN_LEVELS: usize = 3;
 
 /// A step in the path from a value to a nested value.
@@ -36,7 +36,7 @@ pub(super) struct Target {
     /// The instance key, if the source selects a known instance.
     pub(super) key: Option<Json>,
     pub(super) attribute: String,
-    /// The string may also come from an expression whose value is not known.
+    /// Whether the string could also come from an expression whose value is unknown.
     pub(super) has_unknown_alternative: bool,
 }
 
@@ -91,8 +91,9 @@ impl Sources {
         }
     }
 
-    /// Returns the attributes that the string `text` at `path` of a resource instance may refer to.
-    /// `resource` is the block's address, and `key` is the `count` index or `for_each` key.
+    /// Finds the attributes that a string in a resource's arguments may refer to. `text` is the
+    /// string and `path` is its location. `resource` is the block's address, and `key` is the
+    /// instance's `count` index or `for_each` key.
     pub(super) fn of_argument(
         &self,
         resource: &str,
@@ -119,7 +120,8 @@ impl Sources {
         self.trace(block, scope, path, text)
     }
 
-    /// Returns the attributes that the string `text` at `path` of a root output may refer to.
+    /// Finds the attributes that a string in the root output `name` may refer to. `text` is the
+    /// string and `path` is its location.
     pub(super) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Vec<Target> {
         let output = self.0.get("").and_then(|root| root.outputs.get(name));
         self.trace(output, Scope::of(""), path, text)
@@ -255,16 +257,17 @@ struct Trace<'a> {
     sources: &'a Sources,
     text: &'a str,
     targets: Vec<Target>,
-    /// The string may be a literal after all, or the trace reached a limit.
+    /// Whether the string could be a literal rather than a reference, or the trace hit a limit.
     is_ambiguous: bool,
-    /// The trace reached a computed value, a data source, a key, or a variable without a known value.
+    /// Whether the trace reached a computed value, a data source, a key, or a variable without a
+    /// known value.
     has_unknown_alternative: bool,
     depth: usize,
     visits: usize,
 }
 
 impl Trace<'_> {
-    /// Finds the origins of the part at `path` of the value of `expression`.
+    /// Traces the value at `path` within `expression` back to its origins.
     fn follow(&mut self, expression: &Expression, scope: Scope<'_>, path: &[Step]) {
         self.visits += 1;
         self.is_ambiguous |= self.visits > VISITS_MAX || self.depth > DEPTH_MAX;
@@ -418,9 +421,9 @@ impl Trace<'_> {
         });
     }
 
-    /// Follows the functions that return parts of their arguments unchanged.
+    /// Traces through a call to a function that returns parts of its arguments unchanged.
     fn call(&mut self, name: &str, arguments: &[Expression], scope: Scope<'_>, path: &[Step]) {
-        // These functions may reorder lists.
+        // These functions may reorder lists, so forget which index was selected.
         let mut path = path.to_vec();
         if let Some(Step::Element(index @ Some(Json::Number(_)))) = path.first_mut() {
             *index = None;

@@ -31,7 +31,8 @@ type ConvertNested<'f, S> = dyn Fn(&mut S, &str, &Map<String, Json>) -> Map<Stri
 pub(super) struct PropertyWriter<'a> {
     /// The resource's name, used as the prefix of parameter names.
     pub(super) name: &'a str,
-    /// Returns the reference that the source has for the string at a path, if any.
+    /// Looks up the reference, if any, that the Terraform source uses for the string at a given
+    /// path.
     pub(super) find_reference: &'a dyn Fn(&[Step], &str) -> Option<Json>,
     /// The path from the resource to the value being written.
     pub(super) steps: Vec<Step>,
@@ -63,7 +64,7 @@ impl PropertyWriter<'_> {
         }
     }
 
-    /// Runs `write` for the part of the current value that `step` selects.
+    /// Runs `write` with `step` appended to the current path.
     fn at<T>(&mut self, step: Step, write: impl FnOnce(&mut Self) -> T) -> T {
         self.steps.push(step);
         let written = write(self);
@@ -148,7 +149,7 @@ impl PropertyWriter<'_> {
         };
         let write = |it: &mut Self| it.items(path, nested.nesting, value, &convert);
         let converted = match nested.nesting {
-            // The source has a list of blocks even where the state has a single object.
+            // The source represents blocks as a list, even where the state has a single object.
             Nesting::Single | Nesting::Group => self.at(Step::Element(None), write),
             _ => write(self),
         };

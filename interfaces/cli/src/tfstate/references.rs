@@ -1,6 +1,8 @@
-//! Decides which values of an imported object become references, and which dependencies remain.
+//! Decides which values of an imported object become references, and which dependencies need an
+//! explicit `depends_on`.
 //!
-//! A value becomes a reference only if the `.tf` source has that reference and the state agrees.
+//! A value becomes a reference only if the `.tf` source contains that reference and the value in
+//! the state matches its target.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -38,8 +40,8 @@ impl<'a> References<'a> {
         required.flatten().copied().filter(|it| *it != at).collect()
     }
 
-    /// Returns the object that the string `text` at `path` of object `at` refers to, with the
-    /// reference in template syntax.
+    /// Resolves the string `text`, located at `path` in object `at`, to a reference. Returns the
+    /// index of the referenced object and the reference in template syntax.
     pub(super) fn of_argument(
         &self,
         at: usize,
@@ -47,7 +49,8 @@ impl<'a> References<'a> {
         text: &str,
     ) -> Option<(usize, Json)> {
         let object = self.objects.get(at)?;
-        // Terraform does not follow the reference of an ignored argument when its target changes.
+        // Keep an argument in `ignore_changes` as a literal, because Terraform does not update it
+        // when the referenced value changes.
         let is_ignored =
             |name: &String| name == "all" || path.first() == Some(&Step::Name(name.clone()));
         if object.ignored.iter().any(is_ignored) {
@@ -55,21 +58,26 @@ impl<'a> References<'a> {
         }
         let key = object.key.as_ref();
         let mut targets = self.sources.of_argument(&object.resource, key, path, text);
-        // A reference that is missing from the state's dependencies has not been applied yet.
+        // Drop references that are missing from the state's dependencies, because Terraform has not
+        // applied them yet.
         targets.retain(|it| {
             it.resource != object.resource && object.dependencies.contains(&it.resource)
         });
         self.resolve(&targets, object.module.as_deref(), text)
     }
 
-    /// Returns the reference, in template syntax, for the string `text` at `path` of an output.
+    /// Resolves the string `text`, located at `path` in the output `name`, to a reference in
+    /// template syntax.
     pub(super) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Option<Json> {
         let targets = self.sources.of_output(name, path, text);
         Some(self.resolve(&targets, None, text)?.1)
     }
 
-    /// Returns the only object among `targets` that has the value `text`. Instances of a module
-    /// share their source, so objects in the referrer's own instance `module` take precedence.
+    /// Finds the object among `targets` whose attribute equals `text`. Returns `None` unless
+    /// exactly one object matches.
+    ///
+    /// All instances of a module share the same source, so matches in the referring object's own
+    /// module instance, `module`, take precedence.
     fn resolve(
         &self,
         targets: &[Target],
@@ -124,13 +132,13 @@ impl<'a> References<'a> {
                 continue;
             };
             let mut all = reach(edges, &reached);
-            // If the object already reaches an instance of a block, ignore the block's other
+            // If the object already depends on one instance of a block, ignore the block's other
             // instances.
             let block = |it: &usize| self.objects.get(*it).map(|object| object.resource.as_str());
             let blocks: BTreeSet<_> = all.iter().map(block).collect();
             required.retain(|it| !blocks.contains(&block(it)));
-            // Add the dependencies with the most transitive dependencies first, because they may
-            // imply the rest.
+            // Start with the dependencies that themselves depend on the most objects, because they
+            // may make the rest redundant.
             required.sort_by_key(|it| std::cmp::Reverse(reached.get(*it).map_or(0, BTreeSet::len)));
             for dependency in required {
                 if !all.contains(&dependency) {

@@ -19,7 +19,7 @@ use crate::exit::{Failure, Outcome};
 /// Marker key that is replaced with a YAML comment after the template has been rendered.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
 const DEFAULTS_COMMENT: &str =
-    "# The values below may be provider defaults. Removing them changes nothing at present.";
+    "# Possibly a provider default: removing it changes nothing at present.";
 
 /// A generated template with its secrets and notes.
 #[derive(Debug, Default)]
@@ -278,8 +278,8 @@ fn outputs(
         let expression = configuration.outputs.get(name);
         let reference = expression.and_then(|it| expression_to_reference(it, objects));
         match reference.or_else(|| replace_with_references(&output.value, name, &[], references)) {
-            // A template output is secret only if its source attribute is, so omit outputs that
-            // would expose a sensitive value.
+            // A template output is masked only if its source attribute is sensitive. Omit any other
+            // sensitive output, because the template would expose it.
             Some(value) if output.sensitive && !is_secret(&value, objects) => {
                 hidden.push(name.as_str());
             }
@@ -324,8 +324,8 @@ fn expression_to_reference(expression: &str, objects: &[ImportedObject]) -> Opti
     })
 }
 
-/// Replaces each string in the value at `path` of the output `name` with its reference. Returns
-/// `None` if any part is not a reference.
+/// Replaces each string at or below `path` in the output `name` with a reference. Returns `None` if
+/// any part of the value is not a reference.
 fn replace_with_references(
     value: &Json,
     name: &str,

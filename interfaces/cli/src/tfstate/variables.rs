@@ -1,5 +1,5 @@
-//! Resolves the variables and locals that have literal values in the sources that Terraform loads
-//! automatically.
+//! Resolves the Terraform variables and locals that have literal values, using the sources that
+//! Terraform loads automatically.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -47,8 +47,8 @@ fn flags_override_variables_and_variables_override_file() {
     serve.args(["serve", "--config", "anneal.toml"]);
     serve.env("ANNEAL_DATA_DIR", "of-the-variable");
     serve.env("ANNEAL_LISTEN", "192.0.2.2:1");
-    // The addresses from the file and the environment cannot be bound, so startup shows that the
-    // flag takes precedence.
+    // The addresses in the file and the environment cannot be bound, so a successful start proves
+    // that the flag takes precedence.
     let member = Member::spawn(serve.current_dir(directory.path()));
     assert!(member.address.starts_with("127.0.0.1:"));
     assert!(directory.path().join("of-the-variable").is_dir());
@@ -179,7 +179,7 @@ fn json_log_format_emits_only_json() {
         let mut member = started.expect("the binary starts");
         let mut first = String::new();
         let read = BufReader::new(member.stderr.take().expect("a pipe")).read_line(&mut first);
-        // A member with an invalid configuration has already exited.
+        // Ignore the error: if the configuration is invalid, the member has already exited.
         let _ = member.kill();
         assert_eq!(
             member.wait_with_output().expect("the process exits").stdout,

@@ -49,7 +49,7 @@ fn wait_for_output(child: Child) -> CliOutput {
     child.wait_with_output().expect("the process exits").into()
 }
 
-/// Runs a command as a second user, against the embedded member of the `up` that is running in
+/// Runs a command as a second user, connected to the embedded member that `anneal up` is running in
 /// `dir`.
 fn run_as_second_user(dir: &Path, arguments: &[&str]) -> CliOutput {
     let address = fs::read_to_string(dir.join(".anneal/address")).expect("the address file exists");
@@ -209,7 +209,8 @@ fn json_output_contains_only_the_stack() {
     assert_eq!(stack["status"], "converged");
 }
 
-/// Runs a command that blocks on the gate, and opens the gate once `expected` appears on stderr.
+/// Runs a command that blocks until the file `go` exists, and creates that file once `expected`
+/// appears on stderr.
 fn run_until_stderr_contains(dir: &Path, arguments: &[&str], expected: &str) -> CliOutput {
     let mut child = start(dir, arguments);
     let stderr = child.stderr.take().expect("a pipe");

@@ -7,8 +7,8 @@ use std::path::Path;
 use crate::program::Member;
 use anneal_test_support::{Observation as _, TEST_TIMEOUT, eventually};
 
-/// Template with two commands that record their PID, wait for the gate, and then append the
-/// parameter `who` to a file.
+/// Template with two commands that record their PID, block until the test releases them, and then
+/// append the parameter `who` to a file.
 const STACK: &str = "heat_template_version: 2021-04-16
 parameters:
   who: { type: string }

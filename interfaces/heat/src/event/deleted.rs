@@ -12,7 +12,8 @@ impl Call {
     /// `nested_id`.
     ///
     /// # Errors
-    /// Fails if the caller may not read the events.
+    ///
+    /// Returns an error if the caller may not read the events.
     pub(crate) async fn find_deleted_nested(
         &self,
         root: &HeatStack,

@@ -27,7 +27,8 @@ pub(super) fn expand_events(events: Vec<v1::Event>) -> Vec<HeatEvent> {
     }
     let mut translated = expander.output;
     translated.sort_by_key(|heat_event| heat_event.position);
-    // An action that has just finished may also have been listed as in progress.
+    // Remove duplicates, because an action that has just finished may also have been listed as in
+    // progress.
     translated.dedup_by_key(|heat_event| heat_event.position);
     translated
 }

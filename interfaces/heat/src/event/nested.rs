@@ -1,8 +1,8 @@
 //! Synthesizes the events of nested stacks.
 //!
 //! The cluster flattens nested stacks into a single graph, so they have no events of their own. An
-//! action on a nested stack is taken to start with the first event of its resources and to end
-//! after the last.
+//! action on a nested stack is considered to start with the first event of any of its resources,
+//! and to end after the last such event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,8 +59,8 @@ fn is_within(stack: &HeatStack, resource: &str, depth: usize) -> bool {
     }
 }
 
-/// Returns whether the request covers events of the nested stack at `path`, or of the corresponding
-/// resource in its parent.
+/// Returns whether the request covers the nested stack at `path`, or the resource that represents
+/// it in its parent stack.
 fn is_in_scope(stack: &HeatStack, scope: &EventScope, path: &str, depth: usize) -> bool {
     let resource = path.trim_end_matches('/');
     match scope {
@@ -69,7 +69,8 @@ fn is_in_scope(stack: &HeatStack, scope: &EventScope, path: &str, depth: usize) 
     }
 }
 
-/// Returns the nested stacks on the same levels as `paths` that have no action in progress.
+/// Returns the nested stacks that have no action in progress, considering `paths` and their
+/// siblings.
 async fn idle_nested_stacks(
     call: &Call,
     stack: &HeatStack,
@@ -113,8 +114,8 @@ struct NestedEventBuilder {
     first_failure: Option<String>,
     /// Unfinished actions, by nested stack path such as `group/`.
     in_progress: BTreeMap<String, NestedAction>,
-    /// Paths of the nested stacks seen so far. The events of their parent resources are synthesized
-    /// instead of copied.
+    /// Paths of the nested stacks seen so far. For the resources that represent these stacks in
+    /// their parents, events are synthesized instead of copied.
     nested_paths: BTreeSet<String>,
     /// Resources that have had at least one event.
     resources: BTreeSet<String>,
@@ -258,7 +259,8 @@ impl NestedEventBuilder {
             state: state.clone(),
             reason,
         };
-        // The parent's resource starts before the nested stack and finishes after it.
+        // The resource in the parent stack starts before its nested stack does, and finishes after
+        // it.
         let (outer, inner) = match state.is_in_progress() {
             true => (first_slot, first_slot + 1),
             false => (first_slot + 1, first_slot),

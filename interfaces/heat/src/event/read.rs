@@ -29,8 +29,8 @@ pub(super) async fn fetch_all(
     loop {
         let page = call.member.events().list(request.clone()).await;
         let page = page.map_err(ApiError::for_stack(&stack.name))?.into_inner();
-        // Keep the first page's list: an action that ends during pagination is then duplicated
-        // rather than lost.
+        // Use the in-progress actions from the first page, so that an action that ends during
+        // pagination is duplicated rather than lost.
         in_progress.get_or_insert(page.under_way);
         all.extend(page.events);
         if page.next_page_token.is_empty() {
@@ -43,9 +43,10 @@ pub(super) async fn fetch_all(
 
 /// Specifies how far back in the history a listing must reach.
 pub(super) enum Lookback<'a> {
-    /// Back to this position.
+    /// Go back to this position.
     To(EventPosition),
-    /// Until this many events match the predicate, starting before the optional position.
+    /// Go back until this many events match the predicate. If a position is given, only events
+    /// before it are counted.
     Count(
         usize,
         Option<EventPosition>,
@@ -79,7 +80,7 @@ pub(super) async fn fetch_recent(
             return Ok(None);
         }
         let is_last_page = page.next_page_token.is_empty();
-        // The last log entry may have more events on the next page.
+        // The page may end in the middle of a log entry, so treat its last entry as incomplete.
         let since = match events.last() {
             Some(last) if !is_last_page => last.index + 1,
             _ => 0,
@@ -106,8 +107,8 @@ pub(super) async fn fetch_recent(
     }
 }
 
-/// Translates `events`, which are newest first, and drops the results before log index `since` as
-/// possibly incomplete.
+/// Translates `events`, which must be newest first. Results before log index `since` are dropped,
+/// because they may be incomplete.
 fn translate_since(events: &[v1::Event], since: u64) -> Vec<HeatEvent> {
     let mut translated = fan_out::expand_events(events.iter().rev().cloned().collect());
     translated.retain(|heat_event| heat_event.position.0 >= since);

@@ -26,8 +26,8 @@ impl HeatEvent {
 /// numbers, so each must fit in 48 bits.
 pub(super) type EventPosition = (u64, u64);
 
-/// Number of slots reserved per event, for the event itself and the events of its enclosing nested
-/// stacks.
+/// Number of sort positions (slots) reserved for each event. The extra slots hold the events
+/// synthesized for its enclosing nested stacks.
 pub(super) const SLOTS_PER_EVENT: u64 = 256;
 /// The slot of the event itself, midway between the start and end events of its nested stacks.
 pub(super) const BASE_SLOT: u64 = SLOTS_PER_EVENT / 2;
@@ -145,8 +145,8 @@ fn status_reason(event: &v1::Event, state: &HeatState) -> String {
     }
 }
 
-/// Returns the state reported while a resource waits at a hook, which is its state before the
-/// action.
+/// Returns the state to report for a resource that is waiting at a hook. This is the state that it
+/// had before the action.
 fn state_at_hook(event: &v1::Event) -> HeatState {
     match event.argument("hook") == Some("pre-create") {
         true => HeatState::new("init", "complete"),

@@ -44,7 +44,8 @@ fn heat_text(problem: &Problem) -> Option<String> {
     })
 }
 
-/// Converts the path of a reference to Heat's notation, which omits the function.
+/// Converts the field path of a reference to Heat's notation, which omits the trailing function
+/// name, such as `get_attr`.
 fn reference_place(field: &str) -> String {
     let place = field.strip_prefix("resources.").unwrap_or(field);
     let function = place.rsplit('.').next().unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Handlers for software configs: scripts or documents for servers, with declared inputs and
-//! outputs.
+//! Handlers for software configs. A software config is a script or document that is deployed to a
+//! server, and declares its inputs and outputs.
 
 use anneal_client::RequestId;
 use serde_json::{Value, json};
@@ -13,7 +13,8 @@ use crate::{
 };
 
 const ENTITY_NAME: &str = "Software Config";
-/// Fields that every input or output reports, as (list, field, default value).
+/// Fields that are added to every input or output that omits them, as `(list name, field, default
+/// value)`.
 const IO_DEFAULTS: [(&str, &str, Value); 2] = [
     ("inputs", "default", Value::Null),
     ("outputs", "error_output", Value::Bool(false)),

@@ -113,7 +113,7 @@ async fn merge_into_spec(
         let previous = field_or(spec, name, default);
         spec.insert(name.to_owned(), field_or(body, name, previous));
     }
-    // The reason for a final status is sent with the signal instead.
+    // If the status is final, its reason is sent with the signal and is not stored in the spec.
     let reason = body
         .get(REASON)
         .filter(|_| !has_final_status(body))
@@ -314,7 +314,8 @@ impl Software {
         })))
     }
 
-    /// Reconstructs the equivalent request for a deployment that belongs to a regular stack.
+    /// Builds a spec for a deployment that belongs to a regular stack, in the form that a client
+    /// would have sent to create a standalone deployment.
     fn equivalent_spec(&self) -> JsonObject {
         let mut action = Value::from("CREATE");
         let mut values = JsonObject::new();
@@ -340,7 +341,8 @@ impl Software {
             Err(status) if status.code() == tonic::Code::PermissionDenied => JsonObject::new(),
             Err(status) => return Err(status.into()),
         };
-        // Signals without an explicit id are numbered sequentially.
+        // Signals without an explicit id are numbered sequentially, so the highest number is the
+        // latest.
         let numbered = signals
             .into_iter()
             .filter_map(|(id, payload)| Some((id.parse::<u64>().ok()?, payload)));

@@ -42,13 +42,13 @@ const DEPLOYMENT_GROUP_TYPES: [&str; 2] = [
     "OS::Heat::SoftwareDeploymentGroup",
     "OS::Heat::StructuredDeploymentGroup",
 ];
-/// Tag of a stack that holds a standalone config or deployment, and the name of that stack's only
-/// resource.
+/// Used both as the tag of a stack that holds a standalone config or deployment, and as the name of
+/// its only resource.
 const STANDALONE: &str = "software";
 /// The parameter of a standalone stack that stores the client's request.
 const SPEC_PARAMETER: &str = "asked";
-/// The hidden parameter that stores a deployment's config if the config contains secrets. Viewers
-/// can read [`SPEC_PARAMETER`], which then contains only the config's name.
+/// The hidden parameter that stores a deployment's config if the config contains secrets. In that
+/// case [`SPEC_PARAMETER`] holds only the config's name, because viewers can read it.
 const SECRET_CONFIG: &str = "secret_config";
 
 /// Returns whether the deployment's config is stored in [`SECRET_CONFIG`].

@@ -34,7 +34,8 @@ pub(crate) async fn create(call: Call) -> ApiResult {
 /// Returns the `stack_name` field of a request body.
 ///
 /// # Errors
-/// Fails if the field is missing or empty.
+///
+/// Returns an error if the field is missing or empty.
 pub(crate) fn stack_name(body: &crate::call::JsonObject) -> Result<String, ApiError> {
     let name = body.get("stack_name").and_then(|name| name.as_str());
     let name = name.filter(|name| !name.is_empty());

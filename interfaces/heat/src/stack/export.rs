@@ -18,8 +18,9 @@ pub(super) fn nest(uids: UuidCodec, stack: &HeatStack, resources: JsonObject) ->
     nested
 }
 
-/// Inserts a resource into the tree. A nested stack's own entry sorts before its children, and
-/// keeps only its type because it has no object to adopt.
+/// Inserts a resource into the tree. The entry for a nested stack is inserted before its children
+/// because of the sort order. That entry is reduced to its type, since a nested stack has no
+/// physical object to adopt.
 fn insert_resource(level: &mut JsonObject, path: &str, mut resource: Value) {
     let Some((first, rest)) = path.split_once('/') else {
         if !level.contains_key(path) {

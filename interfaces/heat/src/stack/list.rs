@@ -184,7 +184,8 @@ impl StackFilter {
                 "id" => *value == stack.uid,
                 "name" => *value == stack.name,
                 "action" => *value == state.action,
-                // Clients send both forms, such as `COMPLETE` and `CREATE_COMPLETE`.
+                // Clients may filter by the bare status (`COMPLETE`) or by action and status
+                // (`CREATE_COMPLETE`).
                 _ => *value == state.status || *value == state.label(),
             })
         })

@@ -49,8 +49,8 @@ fn member_definition(group: &Value, name: &str) -> Option<Value> {
     })
 }
 
-/// Returns the template that `resource` expands to, and updates `folder` to the directory from
-/// which that template resolves file names.
+/// Returns the nested template that `resource` expands to. Also sets `folder` to the base directory
+/// for relative file names in that template.
 fn resolve_template(export: &Value, resource: &Value, folder: &mut String) -> Option<Value> {
     let type_name = resource["type"].as_str()?;
     let alias = export["environment"]["resource_registry"][type_name].as_str();

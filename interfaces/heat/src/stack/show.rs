@@ -59,7 +59,7 @@ async fn status_reason(call: &Call, stack: &HeatStack) -> Result<String, ApiErro
     })
 }
 
-/// Returns the reason that follows from the stack alone, without reading its resources.
+/// Derives the status reason from the stack itself, without fetching its resources.
 fn own_reason(stack: &HeatStack) -> String {
     let code = formatting::last_code(&stack.reason_details);
     formatting::coded_stack_reason(&stack.state, code, &stack.reason)
@@ -79,7 +79,8 @@ async fn first_nested_failure(
 /// Returns the failed action of a resource and the reason for the failure.
 fn failure_of(stack: &HeatStack, resource: &v1::Resource) -> (HeatState, String) {
     let state = resource_state(resource);
-    // A restricted resource keeps its previous state, so use the stack's action instead.
+    // A resource whose action was forbidden by `restricted_actions` keeps its previous state, so
+    // report the stack's action as the one that failed.
     let state = match state.has_failed() {
         true => state,
         false => HeatState::new(&stack.state.action, "failed"),

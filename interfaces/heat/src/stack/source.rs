@@ -14,7 +14,8 @@ use crate::{
     nested::HeatStack,
 };
 
-/// Maximum number of attempts to read a document from a stack that keeps changing.
+/// Maximum number of attempts to read a document. An attempt fails if the stack changes during the
+/// read.
 const MAX_READ_ATTEMPTS: u32 = 5;
 
 /// Handles `GET /stacks/{stack}/{id}/template`.
@@ -44,8 +45,8 @@ pub(crate) async fn template(call: Call) -> ApiResult {
     ))
 }
 
-/// Reads a chunked document, with retries. The member aborts the stream if the stack changes during
-/// the read, and Heat clients do not retry.
+/// Reads a chunked document, retrying if the stream is aborted because the stack changed. The retry
+/// happens here because Heat clients do not retry.
 async fn read_with_retries<Chunks>(open_stream: impl Fn() -> Chunks) -> Result<Vec<u8>, Status>
 where
     Chunks: Future<Output = Result<Response<Streaming<v1::TextChunk>>, Status>>,
@@ -183,7 +184,8 @@ async fn export_with_secrets(call: &Call) -> Result<Value, ApiError> {
 /// Exports the stack at `revision`, without secrets. Revision 0 means the current revision.
 ///
 /// # Errors
-/// Fails if the revision is no longer retained or the caller may not read the stack.
+///
+/// Returns an error if the revision is no longer retained or the caller may not read the stack.
 pub(super) async fn export_revision(
     call: &Call,
     stack: &HeatStack,

@@ -13,7 +13,8 @@ use crate::{
     failure::ApiError,
 };
 
-/// Body key of the template, also used as its file name in error messages.
+/// The request body field that holds the template. Also used as the template's file name in error
+/// messages.
 pub(crate) const TEMPLATE: &str = "template";
 const ENVIRONMENT: &str = "environment";
 /// Heat's default stack timeout, in milliseconds.
@@ -41,7 +42,8 @@ impl Submission {
     /// Parses a request body into a submission for the stack `name`.
     ///
     /// # Errors
-    /// Fails if the body is not a valid Heat request.
+    ///
+    /// Returns an error if the body is not a valid Heat request.
     pub(crate) fn from_body(
         call: &Call,
         mut body: JsonObject,
@@ -135,7 +137,7 @@ pub(crate) fn take_files(body: &mut JsonObject) -> Result<Vec<Text>, ApiError> {
     Ok(texts.collect())
 }
 
-/// Extracts the environments from the body. Later environments override earlier environments.
+/// Extracts the environments from the body, in order of increasing precedence.
 pub(crate) fn take_environments(
     body: &mut JsonObject,
     files: &[Text],

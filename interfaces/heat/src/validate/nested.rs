@@ -39,12 +39,12 @@ pub(super) struct NestedDescriber {
     parsed: RefCell<BTreeMap<String, Option<Rc<Value>>>>,
     /// Paths of the templates that enclose the current resource.
     enclosing: RefCell<Vec<String>>,
-    /// Remaining share of [`DESCRIPTION_BYTES`], or `None` once the limit is exceeded.
+    /// Bytes left out of [`DESCRIPTION_BYTES`], or `None` once the limit is exceeded.
     bytes_left: Cell<Option<usize>>,
 }
 
 impl NestedDescriber {
-    /// Creates a describer. Later `environments` override earlier environments.
+    /// Creates a describer. `environments` are in order of increasing precedence.
     pub(super) fn new(files: &[Text], environments: &[Value]) -> Self {
         let file = |file: &Text| {
             let text = String::from_utf8_lossy(&file.data).into_owned();
@@ -140,7 +140,8 @@ impl NestedDescriber {
             self.charge(ENTRY_BYTES + json_bytes(&parameter))?;
             parameters.insert(name.clone(), parameter);
         }
-        // A condition may end the recursion, so only the compiler reports include cycles.
+        // A template may include itself if a condition ends the recursion, so leave it to the
+        // compiler to report include cycles.
         let mut inner = JsonObject::new();
         if !self.enclosing.borrow().contains(&path) {
             self.enclosing.borrow_mut().push(path.clone());

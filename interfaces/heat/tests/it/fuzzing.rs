@@ -1,17 +1,18 @@
-//! Runs the harnesses of `fuzz/` on their seeds and on a fixed sequence of mutations, under a memory
-//! cap. They live in this crate because it is the smallest one that has all three parsers.
+//! Runs the fuzz harnesses in `fuzz/` on their seed inputs and on a fixed sequence of mutations,
+//! under a memory limit. The tests live here because this is the smallest crate that includes all
+//! three parsers.
 
 use std::{env, fs, panic::catch_unwind, path::Path, process::Command, thread};
 
 use crate::{heat_harness, template_harness};
 
-/// Mutated inputs for each harness.
+/// Number of mutated inputs per harness.
 const RUNS: usize = 1_500;
-/// Cap on the heap of a run, in bytes.
+/// Heap limit for a fuzzing run, in bytes.
 const MEMORY_CAP_BYTES: usize = 1 << 30;
-/// Set in the child process that runs under the cap.
+/// Environment variable that marks the memory-limited child process.
 const CAPPED: &str = "ANNEAL_TEST_CAPPED";
-/// Replacements for numbers.
+/// Values that a mutation substitutes for numbers in the input.
 const NUMBERS: [&str; 7] = [
     "0",
     "-1",
@@ -38,7 +39,8 @@ impl Random {
     }
 }
 
-/// Splits an input into words and single other bytes. Mutating whole words keeps more inputs valid.
+/// Splits an input into tokens, each either a word or a single non-word byte. Mutating whole words
+/// keeps more inputs valid.
 fn tokens(input: &[u8]) -> Vec<&[u8]> {
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     input.chunk_by(|a, b| is_word(a) && is_word(b)).collect()
@@ -105,7 +107,7 @@ fn fuzz(target: &str, harness: fn(&[u8]) -> bool) {
         let result = result.unwrap_or_else(|_| panic!("input: {}", input.escape_ascii()));
         accepted += usize::from(result);
     }
-    // Inputs that are all rejected by the first check would test nothing else.
+    // Make sure that enough inputs are valid to exercise the code beyond the first check.
     assert!(accepted > RUNS / 50, "only {accepted} inputs were valid");
 }
 

@@ -1,4 +1,5 @@
-//! Requests that would exhaust a member's memory, or block other projects.
+//! Tests the limits that stop a request from exhausting a member's memory or blocking other
+//! projects.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -84,7 +85,7 @@ async fn stalled_uploads_do_not_block_another_project() {
         let stalled = futures_util::stream::pending::<Result<Bytes, Infallible>>();
         tokio::spawn(validate(api.clone(), "slow", Body::from_stream(stalled)));
     }
-    // The runtime has one thread, so the uploads take their slots now.
+    // The runtime is single-threaded, so yielding lets the uploads acquire their slots.
     tokio::task::yield_now().await;
     let large = json!({ "template": {}, "files": { "x": "x".repeat(2 << 20) } });
     let other = validate(api, "other", large.to_string().into());

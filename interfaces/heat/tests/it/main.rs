@@ -1,4 +1,4 @@
-//! Integration tests of Heat's API in front of a fake member, and the short fuzzing runs.
+//! Integration tests that run the Heat API against a fake cluster member, plus short fuzzing runs.
 
 mod fuzzing;
 #[path = "../../../../fuzz/harness/heat.rs"]

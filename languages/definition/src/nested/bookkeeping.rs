@@ -1,5 +1,6 @@
-//! Maintains the internal state that the cluster stores among a stack's parameter values: resolved
-//! deferred properties and processed scaling signals.
+//! Maintains the internal state that is stored in a stack's hidden parameters: processed scaling
+//! signals, and the resolved values of deferred properties. A property of a nested template or
+//! group is deferred if it determines the contents but depends on another resource.
 
 use serde_json::{Value as Json, json};
 
@@ -10,9 +11,9 @@ use crate::value::Value;
 /// The key under which a map of resolved properties lists those that are sensitive.
 const SENSITIVE: &str = "$sensitive";
 
-/// Records which of the resolved properties in `known` are sensitive, so that they keep their mark
-/// when the stack is compiled with them. `pointers` lists the sensitive properties of the resource
-/// that resolved them, as JSON pointers.
+/// Records which of the resolved properties in `known` are sensitive, so that they stay masked when
+/// the stack is recompiled with them. `pointers` holds JSON pointers to the sensitive properties of
+/// the helper resource that resolved them.
 pub fn mark_sensitive_properties(mut known: Json, pointers: &[String]) -> Json {
     let Some(properties) = known.as_object_mut() else {
         return known;
@@ -49,8 +50,9 @@ pub fn with_marks(known: &Json) -> Value {
     Value::Map(marked.collect())
 }
 
-/// Compares resolved properties without their marks. Values that an earlier release stored have no
-/// marks, and adding them would change the definitions of an unchanged stack.
+/// Compares resolved properties, ignoring sensitivity marks. Earlier releases stored these values
+/// without marks, and treating that as a difference would change the definitions of an unchanged
+/// stack.
 fn has_same_values(one: &Json, other: &Json) -> bool {
     with_marks(one).to_json() == with_marks(other).to_json()
 }
@@ -82,7 +84,7 @@ pub fn store_resolved(values: &mut ParameterValues, resource: &str, known: Json)
     true
 }
 
-/// Records that the values resolved by the helper `resource` were rejected, and the reason.
+/// Records that the values resolved by the helper `resource` were rejected for `reason`.
 pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json, reason: &str) {
     if let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) {
         let value = ParameterValue {
@@ -94,8 +96,8 @@ pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json
     }
 }
 
-/// Marks the deferred properties of a failed revision (`now`) as rejected in the values of the
-/// rollback target. Returns the paths of the affected composites.
+/// Records in the rollback target's `values` that the deferred properties of the failed revision
+/// (`now`) were rejected. Returns the paths of the affected nested templates and groups.
 pub fn reject_on_rollback(
     values: &mut ParameterValues,
     now: &ParameterValues,

@@ -1,11 +1,12 @@
-//! The state of deployed group members, as far as it decides which members a group keeps. The
-//! compiler does no I/O, so the caller supplies this state on request.
+//! Information about deployed group members, used to decide which members a group keeps. The
+//! compiler performs no I/O, so the caller supplies the information on demand.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-/// The health of a group member. A shrinking group removes the lowest variant first.
+/// The health of a group member, ordered from worst to best. A shrinking group removes its least
+/// healthy members first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemberHealth {
     /// The member is marked unhealthy, has vanished, or could not be created.
@@ -18,10 +19,11 @@ pub enum MemberHealth {
     Healthy,
 }
 
-/// The references by which `removal_policies` can name the members of a deployed group.
+/// The identifiers that `removal_policies` can use to refer to the members of a deployed group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberReferences {
-    /// Member names by reference: the values of `refs_map`, physical ids, and paths.
+    /// Maps each identifier to a member name. An identifier is a `refs_map` value, a physical id or
+    /// a path.
     pub members: BTreeMap<String, String>,
     /// The entries of `removal_policies` in the deployed revision.
     pub listed: BTreeSet<String>,
@@ -32,14 +34,17 @@ pub trait DeployedGroups {
     /// Returns the health of each member, by name. Called only for a group that shrinks.
     fn health(&self, group: &str) -> BTreeMap<String, MemberHealth>;
 
-    /// Returns the references of `members`. Called only for an entry that is not a member name.
+    /// Returns the identifiers of `members`. Called only if `removal_policies` has an entry that is
+    /// not a member name.
     fn references(&self, group: &str, members: &[String]) -> MemberReferences;
 
-    /// Whether every cluster member can read a scaling group whose numbers are not consecutive.
+    /// Returns whether all members of the cluster support scaling groups with gaps in their
+    /// numbering.
     fn allows_gaps(&self) -> bool;
 }
 
-/// Returns the string by which entries and references are compared, or `None` for an empty value.
+/// Converts a `removal_policies` entry or a member identifier to a string for comparison. Returns
+/// `None` for an empty value.
 pub fn reference_text(value: &Json) -> Option<String> {
     match value {
         Json::Null => None,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::definition::CompiledOutput;
 
-/// Selects all groups in [`inside`](crate::Frontend::inside), in place of a resource name. The result has
-/// one output per group: its `refs_map`, named by the group's path.
+/// A special resource name that makes [`inside`](crate::Frontend::inside) select all groups. The
+/// result has one output per group, which is named after the group's path and holds its `refs_map`.
 pub const ALL_GROUPS: &str = "//";
 
 /// The parameters, outputs and members of a nested template or group.
@@ -14,8 +14,7 @@ pub const ALL_GROUPS: &str = "//";
 pub struct NestedView {
     /// The template's `description`.
     pub description: String,
-    /// The template's parameter values, which are evaluated like outputs, each with its `hidden`
-    /// flag.
+    /// The template's parameters as `(value, hidden)` pairs. The values are evaluated like outputs.
     pub parameters: Vec<(CompiledOutput, bool)>,
     /// The outputs of a template, or the attributes of a group.
     pub outputs: Vec<CompiledOutput>,
@@ -23,6 +22,6 @@ pub struct NestedView {
     pub members: Vec<CompiledOutput>,
     /// The entries of each group's `removal_policies`, by path. Only set for [`ALL_GROUPS`].
     pub removal_entries: BTreeMap<String, BTreeSet<String>>,
-    /// The bodies of the stack's composite resources, by name.
+    /// The bodies of the stack's nested templates and groups, by resource name.
     pub composites: BTreeMap<String, Vec<u8>>,
 }

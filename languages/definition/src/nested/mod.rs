@@ -25,17 +25,20 @@ pub const NESTED: &str = "$nested";
 /// Prefix of the hidden parameters that store the state of groups.
 pub const GROUP_STATE_PREFIX: &str = "$group.";
 
-/// Prefix of the hidden parameters that store resolved deferred properties, which are attribute
-/// values that determine the contents of a composite. The helper resources that resolve these
-/// properties are registered as users of a parameter with this name.
+/// Prefix of the hidden parameters that store the resolved values of deferred properties. A
+/// deferred property determines the contents of a nested template or group, but depends on another
+/// resource's attribute.
+///
+/// The helper resources that resolve these properties are recorded as using a parameter with
+/// exactly this name.
 pub const RESOLVED_PREFIX: &str = "$known.";
 
 /// Suffix of the helper resources that resolve deferred properties. User-defined names cannot
 /// contain `/`, so they cannot collide.
 pub const RESOLVER_SUFFIX: &str = "//known";
 
-/// The resource type whose signals scale groups. Its resources are also registered as users of
-/// [`RESOLVED_PREFIX`].
+/// The resource type that scales a group when signalled. Resources of this type are also recorded
+/// as using the parameter [`RESOLVED_PREFIX`].
 pub const SCALING_POLICY: &str = "OS::Heat::ScalingPolicy";
 
 /// Prefix of the hidden parameters that store the log index of the last processed signal of each

@@ -7,13 +7,14 @@ use serde_json::{Map, Value as Json, json};
 use super::GROUP_STATE_PREFIX;
 use crate::definition::ParameterValues;
 
-/// The key of the size that a policy requests. The next compilation consumes it.
+/// The state key for the size that a scaling policy has requested. The next compilation consumes
+/// the value.
 pub const SCALED_TO: &str = "scaled_to";
-/// The key of [`Scale::scaled_ms`].
+/// The state key for [`Scale::scaled_ms`].
 pub const SCALED_MS: &str = "scaled_ms";
-/// The key of the [`LastScaling`].
+/// The state key for the [`LastScaling`] record.
 pub const LAST_SCALING: &str = "last_scaling";
-/// The key of [`LastScaling::group_cooldown`].
+/// The state key for [`LastScaling::group_cooldown`].
 pub const GROUP_COOLDOWN: &str = "group_cooldown";
 
 /// The size and bounds of a group.
@@ -25,12 +26,12 @@ pub struct Scale {
     pub min: u64,
     /// The group's `max_size`.
     pub max: u64,
-    /// The arrival of the last signal that changed the size, in milliseconds since 1970.
+    /// Arrival time of the last signal that changed the size, in milliseconds since the Unix epoch.
     pub scaled_ms: Option<u64>,
 }
 
 impl Scale {
-    /// Reads the scale of `group`. Returns `None` if that is not an `AutoScalingGroup`.
+    /// Reads the size and bounds of `group`. Returns `None` if it is not an `AutoScalingGroup`.
     pub fn of(values: &ParameterValues, group: &str) -> Option<Self> {
         let state = &values.get(&format!("{GROUP_STATE_PREFIX}{group}"))?.value;
         let number = |name: &str| state.get(name).and_then(Json::as_u64);
@@ -42,7 +43,7 @@ impl Scale {
         })
     }
 
-    /// Requests this size from the next compilation.
+    /// Stores this size in `values`, so that the next compilation resizes `group`.
     pub fn put(self, values: &mut ParameterValues, group: &str) {
         if let Some(state) = state_mut(values, group) {
             state.insert(SCALED_TO.to_owned(), self.size.into());
@@ -51,8 +52,10 @@ impl Scale {
     }
 }
 
-/// The last resize by a policy, with the cooldowns that were declared then. A later template
-/// cannot shorten them, so a signal that was ignored stays ignored.
+/// A record of the last time a scaling policy resized the group.
+///
+/// The record includes the cooldowns that applied at the time. A later template therefore cannot
+/// shorten them and make an ignored signal take effect.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LastScaling {
     /// The policy that was signalled.
@@ -61,14 +64,14 @@ pub struct LastScaling {
     pub index: u64,
     /// The revision that resized the group.
     pub revision: u64,
-    /// The `cooldown` of each of the group's policies that sets one, in seconds.
+    /// The `cooldown` in seconds, by policy. Policies that set no cooldown are omitted.
     pub policy_cooldowns: BTreeMap<String, f64>,
-    /// The group's own `cooldown` in seconds. The compilation that resizes the group sets it.
+    /// The group's own `cooldown` in seconds. Set by the compilation that resizes the group.
     pub group_cooldown: f64,
 }
 
 impl LastScaling {
-    /// Reads the record of `group`. Returns `None` if no resize is recorded.
+    /// Reads the last resize of `group`. Returns `None` if none is recorded.
     pub fn of(values: &ParameterValues, group: &str) -> Option<Self> {
         let state = &values.get(&format!("{GROUP_STATE_PREFIX}{group}"))?.value;
         let last = state.get(LAST_SCALING)?;
@@ -84,7 +87,7 @@ impl LastScaling {
         })
     }
 
-    /// Stores the record with `group`.
+    /// Writes this record into the stored state of `group`.
     pub fn put(&self, values: &mut ParameterValues, group: &str) {
         let last = json!({
             "policy": self.policy, "index": self.index, "revision": self.revision,
@@ -95,8 +98,8 @@ impl LastScaling {
         }
     }
 
-    /// Returns the seconds after this resize in which signals to `policy` are ignored: the cooldown
-    /// of the policy that resized the group, or that of `policy` if it is longer.
+    /// Returns for how many seconds after this resize signals to `policy` are ignored. This is the
+    /// longer of two cooldowns: that of `policy`, and that of the policy that resized the group.
     pub fn cooldown_of(&self, policy: &str) -> f64 {
         let of = |policy: &str| {
             let own = self.policy_cooldowns.get(policy);

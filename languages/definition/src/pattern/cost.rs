@@ -1,6 +1,7 @@
-//! Compiles regular expressions on the [`budget`], and estimates the cost of searches.
+//! Compiles regular expressions, and charges the estimated cost of compiling and searching to the
+//! [`budget`].
 //!
-//! Neither compiling nor searching can be interrupted, so both are charged in advance.
+//! Neither operation can be interrupted, so both are charged in advance.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -11,12 +12,12 @@ use regex::{Regex, RegexBuilder};
 use super::Pattern;
 use crate::budget::{self, ChargeResult, Exhausted};
 
-/// Size limits that are tried in turn, in bytes, because the `regex` crate does not report the size
-/// of a compiled pattern. The last limit is that crate's default.
+/// Size limits for a compiled pattern, in bytes. The `regex` crate does not report a pattern's
+/// size, so it is estimated by trying each limit in turn. The last limit is that crate's default.
 const SIZE_CLASSES: [usize; 4] = [8 << 10, 128 << 10, 1 << 20, 10 << 20];
-/// Bytes of a compiled pattern that are built in one step.
+/// Number of bytes of a compiled pattern that cost one budget step to build.
 pub(super) const COMPILED_BYTES_PER_STEP: usize = 16;
-/// Bytes of one state of a compiled pattern.
+/// Size of one automaton state in a compiled pattern, in bytes.
 const STATE_BYTES: usize = 32;
 /// Parser memory for each byte of a pattern, in bytes.
 const SYNTAX_BYTES: usize = 256;
@@ -24,11 +25,11 @@ const SYNTAX_BYTES: usize = 256;
 const CLASS_BYTES: usize = 8 << 10;
 /// Number of state transitions that a search performs per budget step.
 const TRANSITIONS_PER_STEP: usize = 64;
-/// Total size of the cached patterns at which the cache is emptied, in bytes.
+/// Maximum total size of the cached patterns, in bytes. The cache is cleared when it is full.
 const CACHE_BYTES: usize = 64 << 20;
 
-/// Patterns that were compiled on one budget. A pattern in a nested template or a resource type is
-/// used by every instance.
+/// A cache of compiled patterns that lives as long as the budget. It avoids recompiling a pattern
+/// for every instance of a nested template or resource type.
 #[derive(Debug, Default)]
 pub(super) struct PatternCache {
     pub(super) searching: BTreeMap<String, Arc<Linear>>,
@@ -50,7 +51,7 @@ impl PatternCache {
 #[derive(Debug)]
 pub struct Linear {
     regex: Regex,
-    /// Upper bound of the memory of the pattern and its capture groups, in bytes.
+    /// Upper bound on the memory used by the pattern and its capture groups, in bytes.
     pub bytes: usize,
     /// Estimate of the number of states that can be active at the same time.
     width: usize,
@@ -88,7 +89,7 @@ impl Linear {
         })
     }
 
-    /// Charges one search through `text`.
+    /// Charges the budget for one search through `text`.
     pub fn charge_search(&self, text: &str) -> ChargeResult {
         let reachable = text.len().saturating_mul(self.as_str().len());
         let transitions = text.len().saturating_mul(self.width.min(reachable));

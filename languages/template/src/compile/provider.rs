@@ -37,7 +37,8 @@ use plugin::{Versions, is_address, versions};
 pub use secrets::carry_provider_secrets;
 
 const KEYS: &[&str] = &["source", "version", "config"];
-/// Number of hex digits of the digest in the name of such a parameter.
+/// Number of hex digits of the digest in the name of the hidden parameter that stores a provider's
+/// secrets.
 const DIGEST_CHARACTERS: usize = 32;
 /// The provider source that supports regions. `REGION` is its configuration key for the region.
 const CLOUD: &str = "openstack";
@@ -80,7 +81,7 @@ pub(crate) struct ConfiguredProvider {
     public: Value,
     /// The encoded configuration, which is embedded in resource bodies.
     pub(crate) body: String,
-    /// The name of the hidden parameter that stores the secrets, and the secrets.
+    /// The provider's secrets as `(hidden parameter name, secrets)`.
     secrets: Option<(String, Json)>,
     /// The parameters that the configuration uses.
     pub(crate) parameters: BTreeSet<String>,

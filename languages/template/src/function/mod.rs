@@ -201,8 +201,8 @@ pub(crate) fn replacement_hint(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns the function name that `name` is almost certainly a typo of. The match is conservative
-/// because users may choose arbitrary map keys.
+/// Returns the intended function name if `name` is almost certainly a typo. The match is
+/// conservative because users may choose arbitrary map keys.
 pub(crate) fn suggest_for_typo(name: &str) -> Option<&'static str> {
     /// Minimum name length. Shorter names produce too many false matches.
     const MIN_NAME_LEN: usize = 7;
@@ -274,7 +274,8 @@ pub(crate) fn apply(
     }
 }
 
-/// Charges a function result of `bytes`. `gathered` is the size of all results in the definition.
+/// Charges the budget for a function result of size `bytes`. `gathered` is the total size of all
+/// function results in the definition.
 pub(crate) fn charge_result(bytes: usize, gathered: usize) -> ChargeResult {
     /// Each result is also copied into the enclosing function's result and the encoded definition.
     const COPIES: usize = 3;
@@ -285,7 +286,8 @@ pub(crate) fn charge_result(bytes: usize, gathered: usize) -> ChargeResult {
 /// Rejects a function result that is nested too deeply. Functions can nest values, and every
 /// operation on a value is recursive.
 pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String> {
-    /// Twice the depth of a definition, because an outer function may select a part of the result.
+    /// Twice the maximum depth of a definition. An intermediate result may be deeper than the
+    /// definition, because an outer function may select only part of it.
     const MAX_LEVELS: usize = 256;
     let limit = limits.nesting.max(MAX_LEVELS);
     match body::encoded_depth(result) > limit {
@@ -294,7 +296,8 @@ pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String>
     }
 }
 
-/// Accounts for a result that can be larger than the arguments, before its parts are allocated.
+/// Tracks the size of a result that can outgrow its arguments, so that limits are checked before
+/// each part is allocated.
 struct ResultSize {
     bytes: usize,
     limit: usize,

@@ -18,7 +18,7 @@ pub(crate) fn select_parameter(value: &Value, path: &[Value]) -> Value {
 
 /// Evaluates `get_param` for a parameter whose value comes from a resource.
 ///
-/// `parts` is either a list of the value followed by a path, or a map of the value and the
+/// `parts` has one of two forms: a list `[value, path…]`, or a map that holds the value and the
 /// parameter type to coerce it to.
 pub(crate) fn get_deferred_param(parts: &Value) -> Result<Value, String> {
     match parts.unmarked().0 {

@@ -203,7 +203,8 @@ impl RepeatExpander<'_> {
                 0 => String::new(),
                 _ => item_text(value),
             };
-            // Checked first, because the result can be as long as the product of both lengths.
+            // Check the length before replacing, because the result can be as long as the template
+            // length times the item length.
             let unchanged_len = replaced.len() - count * name.len();
             if unchanged_len.saturating_add(count.saturating_mul(item.len()))
                 > self.limits.scalar_bytes

@@ -15,15 +15,17 @@ use selector::PropertySelector;
 
 pub(crate) use selector::Bodies;
 
-/// Memory of a dependency in bytes, excluding its name.
+/// Estimated memory usage of a dependency in bytes, excluding its name.
 const DEPENDENCY_BYTES: usize = 64;
 
 /// The implicit dependency rules of a set of resource types.
 #[derive(Debug, Default)]
 pub(crate) struct ImplicitRules {
-    /// By type of the dependent: the path to compare, and the id of the matching path in `first`.
+    /// The dependent side of the rules, by resource type. Each entry holds the property path to
+    /// compare and the id of its counterpart in `first`.
     after: BTreeMap<String, Vec<(PropertySelector, usize)>>,
-    /// By type of the dependency: the paths to compare, each with its id.
+    /// The dependency side of the rules, by resource type. Each entry holds the property path to
+    /// compare and its id.
     first: BTreeMap<String, Vec<(PropertySelector, usize)>>,
 }
 
@@ -99,7 +101,8 @@ impl ImplicitRules {
         self.first.contains_key(type_name)
     }
 
-    /// Returns the largest number of resources that a path on the dependency side traverses.
+    /// Returns the maximum number of resources traversed by any property path on the dependency
+    /// side of a rule.
     pub(crate) fn max_hops(&self) -> usize {
         let selectors = self.first.values().flatten();
         selectors
@@ -108,7 +111,8 @@ impl ImplicitRules {
             .unwrap_or(0)
     }
 
-    /// Returns the values of `resource` that are compared with its potential dependencies.
+    /// Returns the property values of `resource` that the rules compare against potential
+    /// dependencies.
     pub(crate) fn compared_values(
         &self,
         resource: Resource<'_>,
@@ -120,8 +124,8 @@ impl ImplicitRules {
             .collect()
     }
 
-    /// Returns the sorted, distinct pairs of a resource in `after` and an implicit dependency in
-    /// `first`. Fails after `limit` steps.
+    /// Finds implicit dependencies of the resources in `after` on the resources in `first`. Returns
+    /// sorted, deduplicated `(dependent, dependency)` pairs, or an error after `limit` steps.
     pub(crate) fn pairs<'x>(
         &self,
         after: impl Iterator<Item = Resource<'x>>,
@@ -228,7 +232,7 @@ pub(crate) fn add(
     Ok(())
 }
 
-/// Adds dependencies, given as pairs of the dependent's index and the dependency's name.
+/// Adds dependencies, given as `(dependent index, dependency name)` pairs.
 pub(crate) fn add_dependencies(resources: &mut [CompiledResource], found: Vec<(usize, String)>) {
     let mut changed = BTreeSet::new();
     for (at, name) in found {

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 
 /// Maximum size of a compared value, in bytes. Ids, names and resource references are shorter.
 const MAX_VALUE_BYTES: usize = 4096;
-/// Number of body bytes that can be parsed in the time of a lookup.
+/// Number of body bytes whose parsing costs about as much as one lookup.
 const BYTES_PER_STEP: usize = 64;
 
 /// Looks up a body by resource name. Returns `None` if the resource has no definition.
@@ -24,7 +24,7 @@ pub(crate) struct PropertySelector {
 struct Step {
     /// Alternative names of the key. The first name with a non-null value is used.
     names: Vec<String>,
-    /// Whether the value is a list whose items are each followed.
+    /// Whether the value is a list, in which case the rest of the path applies to each item.
     each: bool,
 }
 

@@ -53,7 +53,7 @@ const PARAMETER_TYPES: KeyMapping = &[
     ("Json", "json"),
     ("Boolean", "boolean"),
 ];
-/// A HOT constraint name, and the CloudFormation key and HOT key of each of its bounds.
+/// A HOT constraint name, with a `(CloudFormation key, HOT key)` pair for each of its bounds.
 type Constraint = (&'static str, &'static [(&'static str, &'static str)]);
 const CONSTRAINTS: &[Constraint] = &[
     ("length", &[("MinLength", "min"), ("MaxLength", "max")]),

@@ -103,7 +103,7 @@ impl Parameters {
         self.values.insert(name, value);
     }
 
-    /// Estimates the memory of all values, in bytes.
+    /// Estimates the memory usage of all values, in bytes.
     pub(crate) fn weight(&self) -> usize {
         let known = self.values.values().flatten();
         let known = known.map(|known| json_weight(&known.value));

@@ -1,5 +1,6 @@
-//! Detects dependency cycles that a patch closes through stored resources. Only new edges are
-//! checked, with a bidirectional search whose cost is bounded by the smaller side.
+//! Detects dependency cycles that a patch creates together with stored resources. Only new edges
+//! are checked. The search runs from both ends of an edge, so its cost is bounded by the side that
+//! reaches fewer resources.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,7 +10,7 @@ use anneal_definition::{CompiledResource, Position, StackView};
 
 use crate::tree::NodeRef;
 
-/// Reports the first cycle that a new edge of the compiled resources closes.
+/// Reports the first cycle created by a new dependency of the compiled resources.
 pub(super) fn find(
     resources: &[CompiledResource],
     removed: &BTreeMap<&str, NodeRef<'_>>,
@@ -118,7 +119,7 @@ impl<'x> Edges<'x> {
     }
 }
 
-/// The state of a bidirectional search in a single direction.
+/// The state of one direction of a bidirectional search.
 struct SearchFrontier {
     /// The predecessor of each visited resource. The start is its own predecessor.
     came_from: BTreeMap<String, String>,

@@ -1,5 +1,6 @@
-//! Finds the implicit dependencies of the resources that a patch compiles. Only nearby stored
-//! resources are considered, to avoid scanning the whole stack.
+//! Finds the implicit dependencies of the resources that a patch compiles. To avoid scanning the
+//! whole stack, only stored resources that are close to them in the dependency graph are
+//! considered.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ pub(super) fn add(
     Ok(())
 }
 
-/// Returns the implicit dependencies as pairs of the dependent's index and the dependency's name.
+/// Returns the implicit dependencies as `(dependent index, dependency name)` pairs.
 fn find(
     stack: &PatchedStack<'_>,
     resources: &[CompiledResource],
@@ -139,8 +140,8 @@ impl<'x> Candidates<'x> {
         candidates
     }
 
-    /// Adds the transitive dependents of `name`, up to the longest rule path and at most
-    /// [`MAX_CANDIDATES`] resources.
+    /// Adds the transitive dependents of `name` as candidates. The search goes only as deep as the
+    /// longest property path of any rule, and adds at most [`MAX_CANDIDATES`] resources.
     fn add_users(&mut self, name: String) {
         let mut left = MAX_CANDIDATES;
         let mut last = vec![name];

@@ -1,6 +1,6 @@
-//! Finds the stored resources that a patch forces to be recompiled: users of changed parameters,
-//! dependents of a resource that changes type or becomes disabled, and possible implicit dependents
-//! of a removed resource.
+//! Finds the stored resources that must be recompiled because of a patch. These are resources that
+//! use a changed parameter, depend on a resource that changes type or becomes disabled, or may
+//! depend implicitly on a removed resource.
 
 use std::collections::BTreeSet;
 
@@ -116,7 +116,7 @@ impl AffectedResources {
     }
 }
 
-/// Returns whether the resource's new state can invalidate references to the resource.
+/// Returns whether the resource's new state can invalidate references to it.
 fn changes_dependents(stack: &PatchedStack<'_>, name: &str, state: &ResourceKind<'_>) -> bool {
     let Some(before) = stack.input.view.type_of(name) else {
         return false;

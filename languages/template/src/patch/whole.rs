@@ -56,7 +56,7 @@ pub fn needs_full_compile(
 ///
 /// # Errors
 ///
-/// Fails if the patch document is invalid.
+/// Returns an error if the patch document is invalid.
 pub fn merge_patch(
     stored: StoredText<'_>,
     patch: SourceText<'_>,

@@ -16,7 +16,8 @@ const MAX_KEYS_FOR_LINEAR_SCAN: usize = 8;
 /// Initial capacity of a node array.
 const INITIAL_NODE_CAPACITY: usize = 64;
 
-/// Nodes that are parsed between two charges to the budget, which also notice cancellation.
+/// Number of nodes to parse between charges to the budget. Each charge also checks for
+/// cancellation.
 const NODES_PER_CHARGE: usize = 256;
 
 fn check_budget(result: ChargeResult, position: Position) -> Result<(), SyntaxError> {
@@ -345,7 +346,7 @@ impl<'l> TreeBuilder<'l> {
         }
     }
 
-    /// Records an error that obscures which scalars are keys and which are values.
+    /// Records an error after which keys can no longer be told apart from values.
     pub(super) fn add_structural_error(&mut self, position: Position, message: String) {
         self.tree.is_malformed = true;
         self.add_error(position, message);

@@ -15,8 +15,8 @@ pub(super) const MAX_FLOW_STYLE_BYTES: usize = 1 << 20;
 /// An error from the JSON parser.
 #[derive(Debug)]
 pub(super) enum JsonError {
-    /// An error that must not be retried as YAML, which would accept the input as a string against
-    /// the author's likely intent.
+    /// An error after which the document must not be retried as YAML. YAML would accept the invalid
+    /// input as a string, which the author is unlikely to intend.
     Fatal(SyntaxError),
     Other(SyntaxError),
 }

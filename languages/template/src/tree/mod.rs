@@ -111,8 +111,8 @@ impl Tree {
         &self.errors
     }
 
-    /// Returns `true` if an error obscured which scalars are keys and which are values, so that
-    /// further validation would be misleading.
+    /// Returns `true` if an error made it impossible to tell keys from values. Further validation
+    /// would then be misleading.
     pub(crate) fn is_malformed(&self) -> bool {
         self.is_malformed
     }
@@ -165,7 +165,7 @@ impl<'t> NodeRef<'t> {
         }
     }
 
-    /// Estimates the memory that this node takes as a value, with aliases expanded, in bytes.
+    /// Estimates how many bytes this node would use if converted to a value, with aliases expanded.
     pub(crate) fn footprint(self) -> usize {
         /// Memory overhead of a value in bytes, excluding its string data.
         const VALUE_BYTES: usize = 80;

@@ -110,7 +110,7 @@ fn aliases_expand_and_explicit_keys_override_merged_keys() {
 #[test]
 fn anchor_stays_valid_after_enclosing_map_is_merged() {
     let cases = [
-        // Anchors in an entry that the merge moves, in a nested merged map, and used as a key.
+        // Anchors inside an entry that the merge moves, inside a nested merged map, and on a key.
         (
             "a:\n  <<: *x\n  k: &y {r: 3}\nb: *y\n",
             "a:{k:{r:3},p:1,q:2},b:{r:3}",

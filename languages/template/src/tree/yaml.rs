@@ -327,8 +327,8 @@ impl<'a> YamlReader<'a> {
                 line: position.line,
                 column: position.column + u32::try_from(lookalike.offset).unwrap_or_default(),
             };
-            // Only warn if the scalar follows its key on the same line, where it may be
-            // intentional: `note: a:\u{a0}b`.
+            // If the scalar follows its key on the same line, the character may be intentional
+            // (`note: a:\u{a0}b`), so report a warning instead of an error.
             if lookalike.breaks_layout && position.line > self.last_line {
                 self.builder.add_structural_error(at, lookalike.message);
             } else {

@@ -1,4 +1,5 @@
-//! Include cycles, and templates that multiply a bounded cost.
+//! Tests that the budget stops include cycles and templates that repeat a cheap operation an
+//! excessive number of times.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ const STEPS: &str = "steps: simplify";
 const MEMORY: &str = "working memory";
 const EXPANSION: &str = "expand to more than";
 
-/// Limits at which exhausting the budget takes a fraction of a second.
+/// Returns limits that are low enough to exhaust the budget in a fraction of a second.
 fn small() -> Limits {
     Limits {
         resources: 1_000,
@@ -466,7 +467,8 @@ fn evaluation_at_run_time_is_charged_to_one_budget() {
 fn cancellation_interrupts_a_running_expression() {
     let budget = Arc::new(std::sync::OnceLock::<Budget>::new());
     let running = Arc::clone(&budget);
-    // Only the expression requests more than a megabyte.
+    // Only the YAQL expression requests more than a megabyte, so this cancels the budget while it
+    // is running.
     let cancel = move |bytes| {
         if bytes > 1 << 20 {
             running.get().unwrap().cancel();

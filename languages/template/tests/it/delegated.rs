@@ -1,5 +1,5 @@
-//! Tests that delegated credentials reach every provider of their source without changing any
-//! definition.
+//! Tests that delegated credentials reach every provider with a matching `source`, without changing
+//! any definition.
 
 use std::collections::BTreeMap;
 

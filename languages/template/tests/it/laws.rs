@@ -153,7 +153,7 @@ fn argument() -> impl Strategy<Value = Json> {
     ]
 }
 
-/// `yaql` expressions that depend on all of the data, including its order.
+/// `yaql` expressions whose result depends on all of the input data, including its order.
 const EXPRESSIONS: &[&str] = &[
     "$.data",
     "$.data.a.len()",

@@ -79,8 +79,8 @@ fn real_world_patterns_match_as_in_heat() {
     }
 }
 
-/// Heat rejects this input, because Heat uses only the first match, which ends before the end of
-/// the input.
+/// Heat rejects this input because it considers only the first match, which does not span the whole
+/// input.
 #[test]
 fn any_full_match_is_accepted() {
     for pattern in ["a|ab", "(?=a)(a|ab)"] {

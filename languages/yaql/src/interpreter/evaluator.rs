@@ -19,9 +19,10 @@ const MAX_STEPS: usize = 10_000_000;
 const MAX_VALUE_DEPTH: usize = 200;
 /// Maximum size of a single value, in the units of `Extent::size`.
 const MAX_VALUE_SIZE: usize = 4_000_000;
-/// Steps after which the budget is charged, which also notices cancellation.
+/// Number of steps to accumulate before charging the budget. Each charge also checks for
+/// cancellation.
 const STEPS_PER_CHARGE: usize = 1024;
-/// Allocated bytes after which the budget is charged.
+/// Number of allocated bytes to accumulate before charging the budget.
 const BYTES_PER_CHARGE: usize = 64 << 10;
 /// Memory overhead of a map entry or a variable in bytes, excluding its name.
 const ENTRY_BYTES: usize = 100;
@@ -33,7 +34,8 @@ pub(super) struct Scope(Rc<ScopeFrame>);
 struct ScopeFrame {
     bindings: Vec<(String, Item)>,
     outer: Option<Scope>,
-    /// Number of names in this scope and the outer ones, all of which a lookup may compare.
+    /// Number of variables in this scope and all enclosing scopes, which is the worst-case cost of
+    /// a lookup.
     visible: usize,
 }
 
@@ -75,9 +77,9 @@ pub(super) fn numbered(values: impl IntoIterator<Item = Item>) -> Vec<(String, I
 
 pub(super) struct Evaluator<'l> {
     limits: &'l Limits,
-    /// Steps remaining out of [`MAX_STEPS`]. Stored expressions must keep their results, so the
-    /// cost that this counter assigns to an operation never changes. Other costs are charged only
-    /// to the budget.
+    /// Steps remaining out of [`MAX_STEPS`]. The cost of an operation on this counter must never
+    /// change, or a stored expression could give a different result. Any additional costs are
+    /// charged only to the budget.
     steps_left: usize,
     /// Steps that have not been charged to the budget yet.
     pending_steps: usize,
@@ -132,7 +134,8 @@ impl<'l> Evaluator<'l> {
         }
     }
 
-    /// Charges the memory for writing out all of `items`, which may share their content.
+    /// Charges the memory needed to format all of `items` as text. Items may share their content,
+    /// but each is written out in full.
     pub(super) fn allocate_text_of(&mut self, items: &[Item]) -> YaqlResult<()> {
         let size: usize = items.iter().map(|item| item.extent().size).sum();
         self.allocate(size.saturating_mul(BYTES_PER_SIZE_UNIT))
@@ -217,7 +220,8 @@ impl<'l> Evaluator<'l> {
     pub(super) fn canonical_key(&mut self, item: &Item) -> YaqlResult<String> {
         self.spend(item.extent().size)?;
         let identity = item.canonical_key();
-        // Callers keep the identities in a set. Short ones are bounded by the number of steps.
+        // Callers store these keys in a set, so charge for long keys. The step limit already bounds
+        // the memory of short keys.
         if identity.len() > BYTES_PER_SIZE_UNIT {
             self.allocate(identity.len())?;
         }
@@ -258,7 +262,8 @@ impl<'l> Evaluator<'l> {
     pub(super) fn evaluate(&mut self, node: &Node, scope: &Scope) -> YaqlResult<Item> {
         let item = self.spend(1).and_then(|()| self.value(node, scope));
         let item = item.map_err(|failure| failure.or_offset(node.offset))?;
-        // Nearly every operation on a string reads all of it.
+        // Charge for the string's length here, because nearly every string operation reads the
+        // whole string.
         if let Item::Text(text) = &item {
             self.charge(text.len() / BYTES_PER_STEP)?;
         }

@@ -185,8 +185,8 @@ impl Item {
         }
     }
 
-    /// Returns a string that is identical for two items exactly if they are equal. `1`, `1.0` and
-    /// `true` are equal.
+    /// Returns a key for equality comparisons: two items have the same key if and only if they are
+    /// equal. `1`, `1.0` and `true` are equal.
     pub(super) fn canonical_key(&self) -> String {
         let mut out = String::new();
         if self.try_charge_formatting() {

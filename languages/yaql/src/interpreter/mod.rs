@@ -1,6 +1,6 @@
 //! Parses and evaluates expressions.
 //!
-//! The submodules form one recursive unit: the parser resolves names in the function table, and
+//! The submodules are mutually recursive: the parser looks up names in the function table, and
 //! functions such as `select` evaluate the syntax trees of their arguments.
 
 mod evaluator;

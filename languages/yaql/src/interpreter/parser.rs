@@ -158,7 +158,8 @@ impl Parser {
         })
     }
 
-    /// Returns the next binary operator and its precedence, if that is at least `min_precedence`.
+    /// Returns the next binary operator and its precedence, or `None` if there is no operator with
+    /// at least `min_precedence`.
     fn operator(&self, min_precedence: u8) -> Option<(&'static str, u8)> {
         let word = match self.peek()? {
             Token::Symbol(sign) => *sign,

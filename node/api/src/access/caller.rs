@@ -31,8 +31,8 @@ const ROOT: u32 = 0;
 /// Header that carries a bearer token.
 pub const AUTHORIZATION: &str = "authorization";
 pub const BEARER: &str = "Bearer ";
-/// Header in which a forwarding member names the credential that authenticated the original caller:
-/// `token ID`, `certificate DIGEST` or `visitor UNTIL`.
+/// Header that a member sets when forwarding a request, to identify the original caller's
+/// credential. The value is `token ID`, `certificate DIGEST` or `visitor UNTIL`.
 pub const FORWARDED_CREDENTIAL: &str = "anneal-for";
 const TOKEN: &str = "token";
 const CERTIFICATE: &str = "certificate";
@@ -76,7 +76,8 @@ pub struct AuthPolicy {
     pub trust_local_users: bool,
     /// Grants full access to every client that can reach the port.
     pub trust_everyone: bool,
-    /// Treats a CA-signed certificate without roles as that of an administrator and cluster member.
+    /// Grants administrator and cluster member access to any CA-signed certificate that lists no
+    /// roles.
     pub trust_any_certificate: bool,
 }
 
@@ -176,8 +177,8 @@ impl Authenticator {
             .is_none_or(|(connection, headers)| self.authenticate(&connection, &headers).is_ok())
     }
 
-    /// Returns the connection and headers of stored credentials, after verifying the certificate
-    /// chain again.
+    /// Re-verifies the certificate chain of stored credentials, and returns their connection info
+    /// and headers.
     pub fn reverify(&self, credentials: &CallCredentials) -> Option<(ConnectionInfo, HeaderMap)> {
         let mut connection = credentials.connection.clone()?;
         if let Some(tls) = &self.tls {
@@ -201,8 +202,8 @@ impl Authenticator {
         self.replica.read(revoked)
     }
 
-    /// Revalidates the credential of a caller whose request another member has forwarded. This
-    /// member may know of a revocation that the forwarding member has not applied yet.
+    /// Revalidates the original caller's credential in a forwarded request. This member may know of
+    /// a revocation that the forwarding member has not applied yet.
     fn check_forwarded_credential(&self, headers: &HeaderMap) -> Result<(), Status> {
         let Some(by) = headers.get(FORWARDED_CREDENTIAL) else {
             return Ok(());
@@ -400,8 +401,8 @@ impl Caller {
             claimed => {
                 let room = AUTHOR_LIMIT.saturating_sub(identity.chars().count() + 3);
                 match claimed.char_indices().nth(room) {
-                    // Do not truncate a name that exceeds the limit by itself, so that validation
-                    // still rejects the name.
+                    // If the claimed name alone exceeds the limit, leave it untruncated so that
+                    // validation still rejects it.
                     Some(_) if claimed.chars().count() > AUTHOR_LIMIT => claimed.to_owned(),
                     Some((end, _)) => format!("{} ({identity})", &claimed[..end]),
                     None => format!("{claimed} ({identity})"),

@@ -9,15 +9,15 @@ use anneal_statemachine::access::Role::{self, Admin, Operator, Viewer};
 pub enum RequiredAccess {
     /// No authentication is required.
     Public,
-    /// The role in any namespace. Used for cluster information that every user may read, and for
-    /// RPCs whose handler performs a finer check.
+    /// The caller must have the role in at least one namespace. Used for cluster information that
+    /// every user may read, and for RPCs whose handler performs a finer check.
     InAnyNamespace(Role),
-    /// The role in the namespace that the request names.
+    /// The caller must have the role in the namespace named in the request.
     InNamespace(Role),
-    /// The role in the request's namespace, or the signal token of the target resource. The handler
-    /// performs the check.
+    /// The caller must have the role in the request's namespace, or present the signal token of the
+    /// target resource. The handler performs the check.
     RoleOrResourceToken(Role),
-    /// The role in all namespaces.
+    /// The caller must have the role in all namespaces.
     InAllNamespaces(Role),
     /// The caller must be a cluster member, or a member that is joining.
     Member,
@@ -205,8 +205,8 @@ mod tests {
 
     use super::*;
 
-    /// The health and reflection services come from a library. The integration test of the whole
-    /// table covers them.
+    /// The health and reflection services come from a library, so they are covered by the
+    /// integration test of the permission table instead.
     #[test]
     fn permission_table_matches_protocol_descriptors() {
         let all = DescriptorPool::decode(anneal_proto::DESCRIPTORS).expect("descriptors");

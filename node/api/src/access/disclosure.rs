@@ -1,7 +1,7 @@
 //! Decides which secrets a response may contain.
 //!
-//! The caller's role sets the limit, and request flags only choose within that limit. No other
-//! module interprets `show_secrets` or `hide_values_only`.
+//! The caller's role sets the maximum disclosure level, and request flags select a level up to that
+//! maximum. No other module interprets `show_secrets` or `hide_values_only`.
 
 use anneal_planner::submit::namespace;
 use anneal_statemachine::access::Role;
@@ -21,9 +21,10 @@ pub(crate) enum Disclosure {
     /// Secrets that a resource type generates, such as random strings and signal tokens. These
     /// values are flagged as sensitive so that clients can avoid displaying them.
     Generated,
-    /// Also values computed from hidden parameters, as in Heat (`hide_values_only`).
+    /// Additionally reveals values computed from hidden parameters, as Heat does
+    /// (`hide_values_only`).
     Derived,
-    /// Also the values of hidden parameters (`show_secrets`).
+    /// Additionally reveals the values of hidden parameters (`show_secrets`).
     Full,
 }
 
@@ -39,10 +40,12 @@ impl Disclosure {
     }
 }
 
-/// Authorizes a read, and returns its message with the disclosure level of the response.
+/// Authorizes a read request, and returns its message together with the disclosure level for the
+/// response.
 ///
 /// # Errors
-/// The caller's role does not allow the request.
+///
+/// Returns an error if the caller's role does not allow the request.
 pub(crate) fn authorize_read<M: RequestScope>(
     request: Request<M>,
 ) -> Result<(M, Disclosure), Status> {

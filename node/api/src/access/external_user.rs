@@ -1,5 +1,5 @@
-//! Users who authenticate with a token from an external identity service, and delegate their
-//! permissions to the stacks that they submit.
+//! Support for users who authenticate with a token from an external identity service. Such users
+//! delegate their permissions to the stacks that they submit.
 //!
 //! This module does not depend on any particular identity service.
 
@@ -21,14 +21,14 @@ pub trait Identities: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     ///
-    /// Returns the reason if the service cannot be reached.
+    /// Returns an error message if the service cannot be reached.
     async fn validate_token(&self, token: &str) -> Result<Option<ExternalIdentity>, String>;
 
     /// Delegates the token owner's permissions to the cluster. The delegation outlives the token.
     ///
     /// # Errors
     ///
-    /// Returns the reason if the service rejects the request or cannot be reached.
+    /// Returns an error message if the service rejects the request or cannot be reached.
     async fn delegate(&self, token: &str) -> Result<Delegated, String>;
 }
 
@@ -56,7 +56,7 @@ impl ExternalUser {
     ///
     /// # Errors
     ///
-    /// Fails if the token is invalid or the service is unavailable.
+    /// Returns an error if the token is invalid or the service is unavailable.
     pub async fn authenticate(
         identities: Arc<dyn Identities>,
         token: String,

@@ -22,7 +22,8 @@ pub struct Permit {
 }
 
 impl Permit {
-    /// Admits a call, unless the caller would be rejected regardless of the request's contents.
+    /// Performs the checks that do not depend on the request's contents, and issues a permit if
+    /// they pass.
     ///
     /// # Errors
     ///
@@ -60,12 +61,12 @@ impl Permit {
         }
     }
 
-    /// Checks the caller's role in `namespace`, for a call that also accepts a resource token but
-    /// was made without such a token.
+    /// Checks the caller's role in `namespace`. Used by RPCs that accept either a role or a
+    /// resource token, when no token was presented.
     ///
     /// # Errors
     ///
-    /// Fails if the caller is unauthenticated or lacks the role.
+    /// Returns an error if the caller is unauthenticated or lacks the role.
     pub(crate) fn check_role(&self, namespace: &str) -> Result<(), Status> {
         let namespace = resolve_namespace(namespace)?;
         match self.required {
@@ -89,7 +90,7 @@ impl Permit {
     ///
     /// # Errors
     ///
-    /// Fails if the namespace is invalid or the caller lacks the required role.
+    /// Returns an error if the namespace is invalid or the caller lacks the required role.
     pub(crate) fn check<M: RequestScope>(&self, message: &mut M) -> Result<(), Status> {
         let asked = message.namespace().map(resolve_namespace).transpose()?;
         if let Some(namespace) = asked.filter(|namespace| !self.covers(namespace)) {
@@ -118,7 +119,7 @@ impl Permit {
 ///
 /// # Errors
 ///
-/// Fails if the caller lacks the required role.
+/// Returns an error if the caller lacks the required role.
 pub(crate) fn check<M: RequestScope>(request: &mut Request<M>) -> Result<(), Status> {
     let permit = Permit::from_request(request)?;
     permit.check(request.get_mut())
@@ -128,7 +129,7 @@ pub(crate) fn check<M: RequestScope>(request: &mut Request<M>) -> Result<(), Sta
 ///
 /// # Errors
 ///
-/// Fails if the caller lacks the required role.
+/// Returns an error if the caller lacks the required role.
 pub(crate) fn authorize<M: RequestScope>(mut request: Request<M>) -> Result<M, Status> {
     check(&mut request)?;
     Ok(request.into_inner())

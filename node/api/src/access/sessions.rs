@@ -19,7 +19,8 @@ use super::caller::CallCredentials;
 const CODE_LIFETIME: Duration = Duration::from_secs(5 * 60);
 /// Lifetime of a session, long enough for a working day.
 pub const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
-/// Maximum number of codes, and of sessions. At the limit, the oldest entry is evicted.
+/// Maximum number of entries, applied separately to codes and to sessions. At the limit, the oldest
+/// entry is evicted.
 const MAX_ENTRIES: usize = 10_000;
 /// Maximum number of codes or sessions per user, so that a single user cannot evict other users'
 /// entries.

@@ -8,10 +8,10 @@ use std::{
 
 use anneal_statemachine::id::{ResourceId, Text};
 
-/// Maximum number of nodes that is still readable on one screen.
+/// Maximum number of nodes in a graph. A larger graph would not be readable on one screen.
 const MAX_NODES: usize = 120;
 
-/// Builds the graph of a stack. Callers intern the resource names first, then the types.
+/// Builds the graph of a stack. Callers must intern all resource names before the types.
 pub(super) struct GraphBuilder {
     /// Whether each resource gets its own node.
     is_unfolded: bool,
@@ -80,7 +80,7 @@ impl GraphBuilder {
         }
     }
 
-    /// Returns whether each resource gets its own node, in insertion order.
+    /// Returns whether each resource gets its own node. If so, the nodes are in insertion order.
     pub(super) fn is_unfolded(&self) -> bool {
         self.is_unfolded
     }
@@ -200,7 +200,8 @@ impl Graph {
 }
 
 fn find_node(members: &[(ResourceId, u32)], id: ResourceId) -> Option<u32> {
-    // A change allocates consecutive ids, so the offset usually avoids the binary search.
+    // Resources added by one change have consecutive ids, so try the offset from the first id
+    // before falling back to a binary search.
     let guess = usize::try_from(id.0.checked_sub(members.first()?.0.0)?).ok()?;
     let index = match members.get(guess) {
         Some((candidate, _)) if *candidate == id => guess,

@@ -6,7 +6,7 @@ use anneal_store::replica::Replica;
 
 use super::{CACHE_CAPACITY, OverviewCache, StackLayout};
 
-/// The number of overviews at which the cache evicts those that are not in use.
+/// The cache size at which unused overviews are evicted.
 pub const CAPACITY: usize = CACHE_CAPACITY;
 
 /// Returns an empty cache that treats stacks with at least `large` resources as large.
@@ -17,12 +17,13 @@ pub fn with_large_threshold(large: u64) -> OverviewCache {
     }
 }
 
-/// Creates the cache entry of a stack, and keeps it from being evicted while the result lives.
+/// Creates the cache entry of a stack and prevents its eviction until the returned guard is
+/// dropped.
 pub fn pin(overviews: &OverviewCache, stack: StackId) -> impl Sized + use<> {
     overviews.entry(stack)
 }
 
-/// Returns the revision of a stack's cached shape, without computing a shape.
+/// Returns the revision of a stack's cached layout, without computing a new layout.
 pub async fn cached_revision(
     overviews: &OverviewCache,
     replica: &Replica,
@@ -34,7 +35,7 @@ pub async fn cached_revision(
     Some(shape.render(replica).revision)
 }
 
-/// Discards a stack's cached overview. Returns whether its shape is old enough to be recomputed.
+/// Discards a stack's cached overview. Returns whether its layout is old enough to be recomputed.
 pub async fn expire(overviews: &OverviewCache, stack: StackId) -> bool {
     let place = overviews.entry(stack);
     let mut kept = place.lock().await;

@@ -1,5 +1,6 @@
 //! The layout of a stack's overview. Nodes and edges are expensive to compute and rarely change, so
-//! they are cached. Phases are cheap and change constantly, so they are counted on each rendering.
+//! they are cached. Resource phases change constantly and are cheap to count, so they are recounted
+//! on every render.
 
 use std::{
     collections::BTreeMap,
@@ -22,8 +23,9 @@ use super::{
     position,
 };
 
-/// Number of resources read per acquisition of the state lock. A batch blocks writers for a few
-/// milliseconds. With smaller batches, a busy writer would delay the reader by seconds in total.
+/// Number of resources to read each time the state lock is acquired. One batch blocks writers for a
+/// few milliseconds. Smaller batches would let a busy writer delay the reader by several seconds in
+/// total.
 const READ_BATCH_SIZE: usize = 50_000;
 
 /// A stack's graph with the position of each node.
@@ -38,13 +40,13 @@ pub(super) struct StackLayout {
     compute_time: Duration,
 }
 
-/// Cache key of a layout. The graph is unchanged as long as the version is unchanged.
+/// Cache key of a layout. Equal versions imply the same graph.
 #[derive(Clone, Copy, PartialEq)]
 struct LayoutVersion {
     revision: Revision,
     resources: u64,
-    /// The log index while a change is being applied incrementally, because any entry can then
-    /// alter the graph.
+    /// The current log index, set only while a change is being applied incrementally. During that
+    /// time, any log entry can alter the graph.
     pending_change_index: Option<u64>,
 }
 

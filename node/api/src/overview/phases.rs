@@ -1,5 +1,5 @@
-//! Counts the resources of each node by phase, and selects the unsettled resources to list by name.
-//! Performs no I/O.
+//! Counts the resources in each node by phase, and selects which unconverged resources to list by
+//! name. Performs no I/O.
 
 use anneal_proto::v1;
 use anneal_statemachine::{

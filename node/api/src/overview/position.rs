@@ -59,8 +59,8 @@ pub(super) fn compute_positions(nodes: usize, edges: &[(u32, u32)]) -> Vec<(f64,
     places.into_iter().flatten().collect()
 }
 
-/// Removes the edges that other edges imply. A graph can have thousands of them, and each would be
-/// routed through every layer between its endpoints.
+/// Removes edges that are implied by a longer path. A graph can have thousands of them, and each
+/// would have to be routed through every layer between its endpoints.
 fn transitive_reduction(nodes: usize, edges: &[(u32, u32)]) -> Vec<(u32, u32)> {
     let mut graph = DiGraph::<(), ()>::with_capacity(nodes, edges.len());
     for _ in 0..nodes {

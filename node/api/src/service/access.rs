@@ -29,8 +29,8 @@ use crate::{
 
 /// Maximum length of a token or certificate name, in characters.
 const NAME_LIMIT: usize = 100;
-/// Expiry time stored for a revoked certificate whose real expiry is unknown, so that the
-/// revocation is kept forever.
+/// Placeholder expiry time for a revoked certificate whose real expiry is unknown. With this value,
+/// the revocation never expires.
 const UNKNOWN_EXPIRY: u64 = u64::MAX;
 
 fn invalid_argument(text: String) -> Status {
@@ -192,8 +192,8 @@ impl Api {
     }
 }
 
-/// Whether the caller is an administrator of every namespace in `grants`, as required to create or
-/// revoke such a token.
+/// Returns whether the caller is an administrator of every namespace in `grants`. Only such a
+/// caller may create or revoke a token with these grants.
 fn may_grant(caller: &Caller, grants: &[Grant]) -> bool {
     let mut grants = grants.iter();
     grants.all(|grant| caller.has_role(Role::Admin, grant.namespace.as_deref()))

@@ -9,7 +9,7 @@ use tonic::Status;
 use crate::{access::permit::Permit, status::storage_error_status};
 
 const MAX_PAGE_SIZE: usize = 1000;
-/// Maximum number of rows scanned per call. With a filter, most rows may not match.
+/// Maximum number of rows scanned per call. Bounds the work when a filter rejects most rows.
 const MAX_ROWS_SCANNED: usize = 20_000;
 
 /// Returns a page of the audit entries that the caller may read, newest first.

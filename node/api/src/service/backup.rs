@@ -23,7 +23,7 @@ pub(super) fn chunks(api: &Api) -> ReceiverStream<Result<v1::BackupChunk, Status
         let mut out = ChunkWriter(sender);
         if let Err(error) = backup::write(&replica, &data_dir, &mut out) {
             anneal_telemetry::warn!(%error, "failed to stream a backup");
-            // The client may have disconnected.
+            // Ignore a failed send, which only means that the client has disconnected.
             let _ = out
                 .0
                 .blocking_send(Err(storage_error_status(error.to_string())));

@@ -31,8 +31,8 @@ use crate::{
     status::{membership_error_status, read_error_status, status, storage_error_status, to_status},
 };
 
-/// Number of unapplied log entries up to which a member still counts as healthy. Allows for short
-/// bursts of load.
+/// Maximum number of unapplied log entries that a healthy member may have. Allows for short bursts
+/// of load.
 const MAX_HEALTHY_LAG: u64 = 1000;
 
 #[tonic::async_trait]
@@ -103,8 +103,8 @@ impl Cluster for Api {
         &self,
         request: Request<v1::UpgradeRequest>,
     ) -> Result<Response<v1::UpgradeReply>, Status> {
-        // Check before forwarding: an outdated leader does not implement this RPC, whereas this
-        // member can report which members are outdated.
+        // Check before forwarding. An outdated leader would not recognize this RPC, whereas this
+        // member can tell the client which members need an upgrade.
         begin_read(&self.replica, false).await?;
         self.replica
             .next_level()
@@ -175,16 +175,16 @@ impl Cluster for Api {
             forward_without_timeout
         );
         let id = self.find_member(&message).await?.id;
-        // Drain the member first. Its lease outlives the removal, so the engine could be assigned
-        // work whose results would never arrive.
+        // Drain the member first. Its engine's lease stays valid after the removal, so the engine
+        // could otherwise be assigned work whose results would never arrive.
         let was_drained = self.replica.read(|state| state.drained().contains(&id));
         if !was_drained && let Err(error) = self.drain_member(&message, true).await {
-            // Draining is not supported at older feature levels.
+            // Remove the member anyway, because older feature levels do not support draining.
             anneal_telemetry::debug!(%error, "failed to drain the member before removal");
         }
         match self.replica.remove(id).await {
             Ok(()) => Ok(self.verb_reply(true)),
-            // The client retries on the new leader, so the member stays drained.
+            // Leave the member drained, because the client retries the removal on the new leader.
             Err(error @ MembershipError::NotLeader(_)) => Err(membership_error_status(error)),
             Err(error) => {
                 if !was_drained {
@@ -241,8 +241,8 @@ impl Cluster for Api {
         begin_read(&self.replica, authorize(request)?.local).await?;
         let membership = self.replica.membership();
         let engines = self.replica.read(|state| {
-            // Hide the expired engine of a removed member, unless its host still has resources and
-            // must be forgotten explicitly.
+            // Hide the expired engine of a removed member, unless resources remain on its host. The
+            // operator then needs to see the host in order to forget it.
             let is_relevant = |view: &EngineView<'_>| {
                 view.row.lease != LeaseState::Expired
                     || membership.get_node(&view.engine.member).is_some()
@@ -418,7 +418,7 @@ fn upgrade_error_status(error: RaiseError) -> Status {
 }
 
 impl Api {
-    /// Fails if the cluster from which this cluster was restored is still running, because both
+    /// Checks that the cluster this one was restored from has stopped. Otherwise both clusters
     /// would manage the same resources.
     async fn check_previous_cluster_stopped(&self) -> Result<(), Status> {
         let own = &self.replica.addressee().cluster_id;

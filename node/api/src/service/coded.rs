@@ -1,4 +1,5 @@
-//! Converts coded messages to their wire form, and renders the texts that accompany them.
+//! Converts coded messages (a stable code with arguments) to protobuf, and renders them as
+//! human-readable text.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use super::mask::MASK;
 
 /// Separates a resource's wait reason from its causes.
 const CAUSE_SEPARATOR: &str = ": ";
-/// Separates the independent reasons of a stack.
+/// Separates the entries when a stack's status has several independent reasons.
 const LIST_SEPARATOR: &str = "; ";
 
 pub(super) fn arguments(named: Vec<(&str, String)>) -> BTreeMap<String, String> {
@@ -64,7 +65,7 @@ pub(super) fn set_failure(resource: &mut v1::Resource, failure: Option<&Message>
     resource.failure_detail = failure.map(coded);
 }
 
-/// Decodes the differences that a drift event lists.
+/// Decodes the property differences from the text of a drift event.
 pub(super) fn differences(text: &str) -> Vec<v1::PropertyDifference> {
     let differences = decode_differences(text).into_iter().map(|difference| {
         let (desired, found) = difference.values.unwrap_or((MASK, MASK));

@@ -29,7 +29,8 @@ use crate::{
 /// resource.
 const MAX_EVENTS_SCANNED: usize = 20_000;
 
-/// The namespace and name of each stack, retained after the stack is deleted.
+/// Maps stack ids to their namespace and name, so that events can be labelled even after the stack
+/// is deleted.
 #[derive(Default)]
 pub(crate) struct StackNames(HashMap<StackId, (Text, Text)>);
 
@@ -56,7 +57,6 @@ impl StackNames {
         self.0.entry(id).or_insert_with(|| names.clone());
     }
 
-    /// Adds all entries of another map.
     pub(crate) fn merge(&mut self, others: Self) {
         self.0.extend(others.0);
     }
@@ -66,7 +66,7 @@ impl StackNames {
 ///
 /// # Errors
 ///
-/// Fails if a row cannot be read.
+/// Returns an error if a row cannot be read.
 pub(crate) fn event_to_proto(
     event: &Event,
     (namespace, stack): &(Text, Text),
@@ -119,10 +119,11 @@ pub(crate) fn event_to_proto(
     })
 }
 
-/// Returns the physical id recorded in the event, or else the instance's current physical id.
+/// Returns the physical id recorded in the event, falling back to the instance's current physical
+/// id.
 ///
-/// With `is_hiding`, the id is masked if it is secret, or if the instance was deleted and its
-/// sensitivity is therefore unknown.
+/// If `is_hiding` is set, secret ids are masked. The id of a deleted instance is masked too,
+/// because there is no longer a record of whether it was secret.
 fn physical_id(event: &Event, rows: &Rows<'_>, is_hiding: bool) -> std::io::Result<String> {
     let Some(instance) = event.instance else {
         return Ok(String::new());
@@ -185,7 +186,7 @@ impl Events for Api {
         let Some(names) = &names else {
             return Ok(Response::new(v1::ListEventsReply::default()));
         };
-        // A deleted stack may have had hidden parameters, so assume that it did.
+        // The parameters of a deleted stack are unknown, so assume that some were hidden.
         let is_hiding =
             !disclosure.shows_derived() && (is_gone || has_hidden_parameters(&self.replica, stack));
         let mut events = Vec::new();
@@ -275,7 +276,7 @@ impl Api {
     }
 }
 
-/// Returns the exclusive position from which the requested page starts, in listing order.
+/// Returns the position after which the requested page starts, in listing order.
 fn start_position(message: &v1::ListEventsRequest) -> Result<(u64, u32), Status> {
     let Some([index, ordinal]) = page_token::decode::<2>(&message.page_token)? else {
         return Ok(match (message.newest_first, message.from_index) {

@@ -29,7 +29,8 @@ use crate::status::{storage_error_status, to_status};
 const MAX_BLOCKERS: usize = 10;
 /// Maximum length of the dependency chain that is followed.
 const MAX_CHAIN_DEPTH: usize = 64;
-/// Maximum number of dependency edges searched for a failure. The search holds the state lock.
+/// Maximum number of dependency edges to follow when searching for a failed resource. The search is
+/// bounded because it holds the state lock.
 const MAX_EDGES_SEARCHED: usize = 5000;
 
 /// Explains a resource, or the whole stack if `resource` is empty.
@@ -56,7 +57,7 @@ pub(crate) fn explain(
     }
 }
 
-/// An explanation that still lacks the provider error messages.
+/// An explanation to which the providers' error messages have not been added yet.
 struct PartialExplanation {
     reply: v1::ExplainReply,
     /// The failed resources, each with the index of its reason in `reply.reasons`.
@@ -81,7 +82,8 @@ impl PartialExplanation {
     }
 }
 
-/// Builds an entry about `resource`, or about the requested resource if the name is empty.
+/// Builds an explanation entry for `resource`. An empty name means the resource that the client
+/// asked about.
 fn about(resource: &str, messages: Vec<v1::CodedMessage>) -> v1::Reason {
     v1::Reason {
         messages,
@@ -160,8 +162,8 @@ fn on_hold_instructions(
     })])
 }
 
-/// Sort key for blockers: phases that need operator action come first, and phases that only result
-/// from other resources come last.
+/// Returns the sort key for a blocker. Resources that need operator action come first, and those
+/// that are only held up by other resources come last.
 fn blocker_priority(phase: Phase) -> u8 {
     match phase {
         Phase::OnHold => 0,
@@ -174,8 +176,8 @@ fn blocker_priority(phase: Phase) -> u8 {
     }
 }
 
-/// Explains a resource that an accepted change declares but that the state machine has not
-/// processed yet.
+/// Explains a newly declared resource whose change was accepted but has not been processed by the
+/// state machine yet.
 fn explain_declared(
     state: &StateMachine,
     stack: StackId,
@@ -212,7 +214,7 @@ fn explain_resource(
     let mut reasons = vec![about("", own)];
     let path = path_to_failure(state, id);
     let blockers = blockers(state, id, path.first().copied());
-    // Follow the dependency chain to a resource that is not waiting for another resource.
+    // Follow the chain of dependencies to the root cause: a resource that waits for no other.
     let mut at = id;
     let steps = if path.is_empty() {
         MAX_CHAIN_DEPTH
@@ -256,9 +258,9 @@ fn explain_resource(
     })
 }
 
-/// Returns the shortest path through waiting resources to a resource that has failed or is on hold,
-/// because such a blocker matters more than any other. Returns an empty path if the search limit is
-/// reached or no such resource exists.
+/// Returns the shortest chain of waiting resources that leads to a failed or on-hold resource,
+/// which is the most important kind of blocker. The path is empty if there is no such resource or
+/// the search limit is reached.
 fn path_to_failure(state: &StateMachine, id: ResourceId) -> Vec<ResourceId> {
     let mut reached_from = HashMap::new();
     let mut open = VecDeque::from([id]);

@@ -30,7 +30,7 @@ const RANDOM_STRING: &str = "OS::Heat::RandomString";
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Number of chunks buffered for the client.
 const BUFFERED_CHUNKS: usize = 2;
-/// Number of resources per redactor batch. Equal to the page size of a listing.
+/// Number of resources redacted per batch. Matches the page size of a listing.
 const REDACTOR_BATCH_SIZE: usize = 1000;
 
 /// Streams the export of a stack at its current revision, or at the revision that the request
@@ -58,7 +58,7 @@ pub(super) fn chunks(
             sender,
         };
         if let Err(error) = writer.write() {
-            // The client may have disconnected.
+            // Ignore a failed send, which only means that the client has disconnected.
             let _ = writer.sender.blocking_send(Err(to_status(error)));
         }
     });
@@ -150,7 +150,7 @@ impl ExportWriter {
         self.buffer.push_str("\"resources\":{");
         let mut comma = "";
         self.each_fragment(|writer, name, fragment| {
-            // Nested resources are defined in their own templates.
+            // Skip nested resources, which are defined in their own templates.
             if is_nested(name) {
                 return Ok(());
             }
@@ -257,8 +257,8 @@ impl ExportWriter {
             redactor.load_resource(name);
             redactor.physical_id(instance, id);
         }
-        // Export the value, because a regenerated string would differ from the string that
-        // dependents were created with.
+        // Export the generated value itself. Generating it again would produce a different string
+        // from the one that its dependents were created with.
         if let Some(instance) = instance.filter(|_| self.show_secrets)
             && resource["type"] == RANDOM_STRING
         {
@@ -332,7 +332,7 @@ impl ExportWriter {
     }
 }
 
-/// Converts a YAML template head to normalized JSON.
+/// Converts a template head (the template without its resources) from YAML to normalized JSON.
 fn as_json(yaml: &str) -> Result<String, SubmitError> {
     anneal_template::as_json(yaml).map_err(SubmitError::storage)
 }

@@ -1,7 +1,9 @@
-//! The compiled facts that a client needs to turn an export into a Terraform state file.
+//! Adds the compiled resource details that a client needs to convert an export into a Terraform
+//! state file.
 //!
-//! The client cannot take them from the exported template, which lacks the resources of nested
-//! templates and groups, and whose functions and environments are not evaluated.
+//! The client cannot derive these details from the exported template. The template omits the
+//! resources of nested templates and groups, and its functions and environments have not been
+//! evaluated.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +28,8 @@ pub(super) struct TerraformFacts {
 }
 
 impl TerraformFacts {
-    /// `None` if the stack with these parameter values has no Terraform provider.
+    /// Reads the stack's parameter values. Returns `None` if they show that the stack uses no
+    /// Terraform provider.
     pub(super) fn read(
         replica: &Replica,
         stack: StackId,
@@ -46,8 +49,8 @@ impl TerraformFacts {
         }))
     }
 
-    /// The facts about one resource, whose compiled metadata is `metadata`. Null if the resource has
-    /// no definition.
+    /// Returns the details of the resource `name`, or null if it has no definition. `metadata` is
+    /// the resource's compiled metadata.
     pub(super) fn describe(&self, name: &str, metadata: &[u8]) -> Result<Value, SubmitError> {
         let Some(desired) = self.replica.desired(self.stack, name) else {
             return Ok(Value::Null);
@@ -81,7 +84,7 @@ impl TerraformFacts {
     }
 }
 
-/// Leaves all references to other resources unknown.
+/// A lookup that treats every reference to another resource as unknown.
 struct NoValues;
 
 impl Lookup for NoValues {

@@ -1,5 +1,6 @@
-//! Presents the events of resources that reference an existing object (`external_id`). The state
-//! machine records such a resource as created, although no object was created.
+//! Adjusts the events of resources that reference an existing object through `external_id`. The
+//! state machine records such a resource as created, which would mislead users because no object
+//! was created.
 
 use anneal_statemachine::{
     event::{Event, EventKind},
@@ -10,12 +11,12 @@ use anneal_store::replica::Rows;
 /// The event kind reported instead of `created`.
 pub(super) const KIND: &str = "found";
 
-/// Whether the event is the creation of an external reference. Returns `false` if the instance has
-/// since been deleted.
+/// Returns whether the event records the creation of an `external_id` resource. Returns `false` if
+/// the instance has since been deleted.
 ///
 /// # Errors
 ///
-/// Fails if the instance row cannot be read.
+/// Returns an error if the instance row cannot be read.
 pub(super) fn is_reference_creation(event: &Event, rows: &Rows<'_>) -> std::io::Result<bool> {
     let (Some(instance), EventKind::Created) = (event.instance, event.kind) else {
         return Ok(false);

@@ -20,7 +20,7 @@ impl<'r> ResourceFilter<'r> {
     ///
     /// # Errors
     ///
-    /// Fails if the request names an unknown phase.
+    /// Returns an error if the request names an unknown phase.
     pub(super) fn from_request(request: &'r v1::ListResourcesRequest) -> Result<Self, Status> {
         let all = PhaseCounts::default().by_phase().map(|(phase, _)| phase);
         let phase = |name: &String| {

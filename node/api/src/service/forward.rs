@@ -24,9 +24,9 @@ use crate::{access::caller::FORWARDED_CREDENTIAL, status::unavailable};
 
 /// Header that marks a call forwarded by another member.
 const FORWARDED: &str = "anneal-forwarded";
-/// Header on an error which indicates that the connection to the leader closed during the call, for
-/// example because the leader crashed. Clients do not retry such a submission, because the
-/// submission may have caused the crash.
+/// Error header that indicates that the connection to the leader closed during the call, for
+/// example in a crash. Clients do not retry a submission that fails this way, because it may have
+/// caused the crash.
 pub(super) const LEADER_LOST: &str = "anneal-leader-lost";
 /// How long a member without a leader waits for an election before failing a call.
 const ELECTION_WAIT: Duration = Duration::from_millis(1500);
@@ -47,11 +47,11 @@ pub(crate) struct RemoteLeader {
     leader: LeaderHint,
     addressee: Addressee,
     channel: Channel,
-    /// The credential that authenticated the caller on this member.
+    /// The credential that the caller presented to this member.
     credential: Option<MetadataValue<Ascii>>,
 }
 
-/// Determines whether to handle a leader-only call locally or to forward the call.
+/// Determines whether to handle a leader-only call locally or to forward it.
 ///
 /// # Errors
 ///
@@ -63,8 +63,8 @@ pub(crate) async fn route_call(
 ) -> Result<CallRoute, Status> {
     let was_forwarded = is_forwarded(replica, metadata)?;
     match leadership(replica).await? {
-        // A newly elected leader handles the call even before it is ready, because handlers confirm
-        // their state before responding.
+        // A newly elected leader can take the call before it is fully ready, because each handler
+        // confirms that its state is current before responding.
         LeadershipView::Leading(_) | LeadershipView::Elected => Ok(CallRoute::Local),
         LeadershipView::None => Err(outage_status(replica, "no leader is known").await),
         LeadershipView::Follower(leader) if was_forwarded => Err(unavailable(Unavailable {
@@ -96,12 +96,11 @@ pub(crate) async fn route_call(
     }
 }
 
-/// Returns whether another member forwarded the call, in which case the call must not be forwarded
-/// again.
+/// Returns whether another member forwarded the call. Such a call must not be forwarded again.
 ///
 /// # Errors
 ///
-/// Fails if the call was addressed to a different member.
+/// Returns an error if the call was addressed to a different member.
 pub(crate) fn is_forwarded(replica: &Replica, metadata: &MetadataMap) -> Result<bool, Status> {
     let was_forwarded = metadata.contains_key(FORWARDED);
     if was_forwarded {
@@ -239,8 +238,8 @@ impl RemoteLeader {
     }
 }
 
-/// Returns the retryable status for a call that was addressed to another member. The call had no
-/// effect, and the sender will know the current leader by the time of the retry.
+/// Returns a retryable status for a call that reached the wrong member. Retrying is safe because
+/// the call had no effect, and by then the sender will know the current leader.
 fn wrong_member(status: Status) -> Status {
     unavailable(Unavailable {
         reason: "wrong_member",
@@ -249,7 +248,8 @@ fn wrong_member(status: Status) -> Status {
     })
 }
 
-/// Whether a connection was established, in which case the leader may have received the call.
+/// Returns whether the call failed after a connection was established. If so, the leader may have
+/// received the call.
 fn was_sent(status: &Status) -> bool {
     let mut source = std::error::Error::source(status);
     while let Some(error) = source {

@@ -29,12 +29,12 @@ pub(crate) fn chunks(
     })
 }
 
-/// A page ends once it contains this many edges. A single node can have 10^5 edges, and a stack can
-/// have many such nodes.
+/// Number of edges at which a page ends. Limiting only the nodes is not enough, because each node
+/// can have 10^5 edges.
 const MAX_EDGES_PER_PAGE: usize = 10_000;
 
-/// Returns a page of nodes and the name after which the next page starts, or `None` on the last
-/// page.
+/// Returns a page of nodes and a cursor for the next page. The cursor is a resource name, or `None`
+/// on the last page.
 fn page(
     replica: &Replica,
     stack: StackId,

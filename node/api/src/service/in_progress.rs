@@ -8,8 +8,8 @@ use super::resource::{action_name, wall_ms};
 /// The kind of a synthetic event. Such events are never stored.
 const KIND: &str = "begun";
 
-/// Returns an event for each running create, update or delete, restricted to `resource` unless that
-/// name is empty. `now_ms` is state time.
+/// Returns an event for each running create, update or delete. If `resource` is not empty, only
+/// that resource is included. `now_ms` is the current time on the state machine's clock.
 pub(super) fn in_progress_events(
     state: &StateMachine,
     stack: StackId,

@@ -45,7 +45,7 @@ struct LevelEntry {
     nested: Option<NestedSummary>,
     /// Whether the entry and all its nested resources were added by the latest revision.
     is_new: bool,
-    /// The stack's last action.
+    /// The most recent action on the whole stack.
     action: Option<LastAction>,
 }
 
@@ -56,9 +56,10 @@ struct NestedSummary {
     /// The first failed resource and its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
     are_new: bool,
-    /// Every managed object is marked unhealthy, as after a mark on the enclosing resource.
+    /// Whether every managed object is marked unhealthy, which is the result of marking the
+    /// enclosing resource.
     are_marked: bool,
-    /// At least one object is marked unhealthy.
+    /// Whether at least one object is marked unhealthy.
     has_mark: bool,
     /// Creation time of the oldest object, in seconds since the Unix epoch, or 0 if no object
     /// exists. `updated_s` is the time of the latest change.
@@ -175,7 +176,8 @@ fn fragment_field(text: &str, key: &str) -> String {
     text[key].as_str().unwrap_or_default().to_owned()
 }
 
-/// The internal type that represents a nested template or group referenced by another resource.
+/// Internal resource type that stands in for a nested template or group when another resource
+/// references it.
 const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Returns the next entries of the level after the name `after`, ordered by name.
@@ -206,7 +208,8 @@ fn next_entries(
         let (name, last) = match rest.split_once('/') {
             None => (name.clone(), name.clone()),
             Some(("", _)) => {
-                // Skip the cluster's internal resource, whose name has an empty path segment.
+                // Skip internal resources, which are recognized by an empty path segment in their
+                // name.
                 after = Some(Text::from(format!("{path}/{MAX_CHAR}")));
                 continue;
             }

@@ -40,12 +40,12 @@ use crate::{
 const MAX_BYTES: usize = 256 * 1024;
 /// Timeout for reading a log file.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of transitive dependencies whose secrets are masked. Any dependency may have
-/// passed a secret to the resource.
+/// Maximum number of transitive dependencies to collect secrets from. Any dependency may have
+/// passed a secret to the resource, so its secrets must be masked too.
 const MAX_DEPENDENCIES: usize = 1_000;
 
-/// Minimum length for masking a single line of a multi-line secret. Shorter lines would match by
-/// chance.
+/// Minimum length at which an individual line of a multi-line secret is masked. Shorter lines would
+/// match by chance.
 const MIN_SECRET_LINE_CHARS: usize = 6;
 
 /// A resource whose output is requested, with the inputs needed to mask its secrets.
@@ -79,7 +79,8 @@ pub(super) async fn logs(
     if let Some(redactor) = &redactor {
         redactor.logs_request(instance, &mut message)?;
     }
-    // Another member sees this one as the caller, so its response is redacted here.
+    // Redact the response on this member. A member that receives the forwarded request sees this
+    // member as the caller, not the original client.
     let mut reply = newest_logs(api, &log_source, &message, disclosure, was_forwarded).await?;
     if let Some(redactor) = &redactor {
         redactor.logs_reply(instance, &mut reply);
@@ -148,8 +149,8 @@ fn no_logs(resource: &str, reason: &str) -> Status {
     status(Code::NotFound, "no_logs", &text)
 }
 
-/// Looks up a resource for reading its output. The outer `None` means that the resource does not
-/// exist, and the inner `None` that it has no instance.
+/// Looks up the resource whose output is requested. Returns `None` if the resource does not exist,
+/// and `Some(None)` if it has no instance.
 fn find_log_source(state: &StateMachine, stack: StackId, name: &str) -> Option<Option<LogSource>> {
     let Some(object) = ResourceObject::find(state, stack, name)? else {
         return Some(None);
@@ -236,7 +237,8 @@ async fn read_local_logs(
     }))
 }
 
-/// Masks secrets in a message about an object's process, which may quote the process's output.
+/// Masks secrets in a message about an object's process. Such a message may quote the process's
+/// output.
 pub(super) fn mask_message(api: &Api, object: &ResourceObject, text: String) -> io::Result<String> {
     let found = api
         .replica
@@ -264,8 +266,8 @@ fn mask_if_instance_exists(
     )
 }
 
-/// Returns the strings to mask in the resource's output, longest first because a secret may contain
-/// another secret.
+/// Returns the strings to mask in the resource's output. The longest come first, because one secret
+/// may contain another.
 fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<String>> {
     let values = StackValues {
         replica: &api.replica,
@@ -316,7 +318,7 @@ fn hidden_parameters(rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<
     let mut secrets = Vec::new();
     for digest in all {
         let stored = rows.blob(digest)?.unwrap_or_default();
-        // Parameters that cannot be decoded were never used in a definition.
+        // Skip parameters that cannot be decoded, because no definition can have used them.
         let parameters = read_parameters(&stored).unwrap_or_default();
         let hidden = parameters.values().filter(|parameter| parameter.hidden);
         secrets.extend(hidden.flat_map(|parameter| texts_of(&parameter.value)));

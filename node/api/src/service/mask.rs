@@ -1,4 +1,4 @@
-//! Masks parts of JSON values that are selected by JSON pointers. Performs no I/O.
+//! Masks the parts of a JSON value that a list of JSON pointers selects. Performs no I/O.
 
 use serde_json::Value;
 

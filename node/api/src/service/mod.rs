@@ -95,7 +95,7 @@ pub(crate) struct Api {
 
 /// The state and settings that the client API receives from its member.
 pub struct Context {
-    /// The template language of all stacks.
+    /// The frontend for the template language that all stacks are written in.
     pub frontend: Arc<dyn Frontend>,
     /// The member's replica.
     pub replica: Replica,

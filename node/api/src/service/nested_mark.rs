@@ -1,16 +1,18 @@
-//! Checks a health mark on a nested template or a group, which applies to all objects inside it.
+//! Validates a request to mark the health of a nested template or group. Such a mark applies to
+//! every object inside.
 
 use anneal_planner::{submit::SubmitError, submitter::ChangeContext};
 use anneal_statemachine::{StateMachine, id::Text, level::Feature};
 
-/// The most resources that one mark covers. A single log entry marks them all, and no entry may
-/// take long to apply.
+/// Maximum number of resources that one request can mark. They are all marked by a single log
+/// entry, which must be quick to apply.
 const MAX_MARKED_RESOURCES: usize = 1000;
 
 /// Returns whether the resource `name` contains objects that can be marked.
 ///
 /// # Errors
-/// If it contains too many resources, or the cluster's feature level is too low.
+///
+/// Returns an error if it contains too many resources, or the cluster's feature level is too low.
 pub(super) fn check(
     state: &StateMachine,
     target: &ChangeContext,

@@ -32,7 +32,8 @@ impl Api {
                 }
                 let found =
                     compiler.nested_template(replica, (&names.0, &names.1), &now, &resource);
-                // Rows from two revisions may be inconsistent.
+                // Check whether the stack changed during the read, because rows from different
+                // revisions may be inconsistent.
                 let has_changed =
                     || read_stack().is_none_or(|later| later.revision != now.revision);
                 match found {

@@ -1,4 +1,5 @@
-//! Locates a resource's object, for requests that only a member on the object's host can serve.
+//! Finds the host of a resource's object. Used for requests that must be served by a member on that
+//! host.
 
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
@@ -37,8 +38,8 @@ pub(super) struct HostMember {
 }
 
 impl ResourceObject {
-    /// Looks up a resource's current object. The outer `None` means that the resource does not
-    /// exist, and the inner `None` that it has no instance yet.
+    /// Looks up a resource's current object. Returns `None` if the resource does not exist, and
+    /// `Some(None)` if it has no instance yet.
     pub(super) fn find(state: &StateMachine, stack: StackId, name: &str) -> Option<Option<Self>> {
         let id = state.resource_named(stack, name)?;
         let resource = state.resource(id)?;
@@ -59,7 +60,8 @@ impl ResourceObject {
         }))
     }
 
-    /// Returns one other member for each host on which the object may be located.
+    /// Returns the members to ask about the object: one for each host where it may be located,
+    /// never including this member.
     pub(super) fn other_members(&self, api: &Api, state: &StateMachine) -> Vec<HostMember> {
         let me = api.replica.member_id();
         let may_host_object = |host: &Text| self.host.as_ref().is_none_or(|only| only == host);

@@ -16,22 +16,23 @@ use super::{
 };
 use crate::access::disclosure::Disclosure;
 
-/// Evaluates the outputs of a stack or nested template at a given disclosure level.
+/// Evaluates the outputs of a stack or nested template, masking the secrets that the caller may not
+/// see.
 pub(crate) struct OutputRenderer<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) registry: &'a Registry,
     pub(crate) evaluator: &'a dyn Evaluator,
     pub(crate) stack: StackId,
     pub(crate) disclosure: Disclosure,
-    /// Present if the caller may see no secrets.
+    /// Set if the caller is not allowed to see any secrets.
     pub(crate) redactor: Option<Redactor>,
     /// The nested template whose outputs are evaluated, or `None` for the stack's own outputs.
     pub(crate) nested: Option<&'a NestedView>,
 }
 
-/// Maximum total size of output values in a response, in bytes. Stays below the message limit of
-/// all clients, with room for the other fields. A short template can repeat a large value in a
-/// thousand outputs.
+/// Maximum total size of the output values in a response, in bytes. Leaves room for the other
+/// fields within every client's message limit. The limit is needed because even a short template
+/// can repeat a large value in a thousand outputs.
 const MAX_VALUES_BYTES: usize = 48 << 20;
 /// Prefix of an attribute name that selects a single member of a group.
 const GROUP_MEMBER_PREFIX: &str = "resource.";
@@ -40,8 +41,8 @@ const RESPONSE_FULL: &str =
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
 
 impl OutputRenderer<'_> {
-    /// Evaluates outputs, giving each a value or an error. Outputs beyond the size limit must be
-    /// requested by name.
+    /// Evaluates each output to a value or an error. Outputs that do not fit within the size limit
+    /// must be requested individually by name.
     pub(crate) fn outputs<'a>(
         &self,
         outputs: impl IntoIterator<Item = &'a stored::Output>,
@@ -177,7 +178,8 @@ impl OutputRenderer<'_> {
         })
     }
 
-    /// Returns the reason why the output's value is not fully known yet, if that is the case.
+    /// Returns an error that explains why the output's value is not fully known yet, or `None` if
+    /// it is known.
     fn unknown_value_error(
         &self,
         output: &stored::Output,

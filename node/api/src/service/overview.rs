@@ -33,8 +33,8 @@ pub(super) fn overview_stream(
                 () = api.stop.cancelled() => return None,
                 () = sleep(computed.ttl()) => {}
             }
-            // Entries applied while the overview was being computed are not included, so they also
-            // trigger an update.
+            // Also refresh for entries that were applied while this overview was being computed,
+            // because it does not include them.
             tokio::select! {
                 () = api.stop.cancelled() => return None,
                 advanced = applied.wait_for(|index| *index > computed.index) => drop(advanced.ok()?),

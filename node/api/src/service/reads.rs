@@ -1,7 +1,7 @@
 //! Read consistency for the client API.
 //!
-//! A read is linearizable by default, or served from local state on request. If linearizability
-//! cannot be confirmed in time, the error describes the state of the cluster.
+//! Reads are linearizable by default, but a client can ask to read this member's local state
+//! instead. If a linearizable read times out, the error describes the state of the cluster.
 
 use std::time::Duration;
 

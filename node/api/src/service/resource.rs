@@ -26,8 +26,8 @@ use super::{
     wait::format_resource_wait,
 };
 
-/// Maximum number of dependency or dependent names copied per acquisition of the state lock. A
-/// resource can have 10^5 neighbours, and all are returned.
+/// Maximum number of dependency or dependent names copied each time the state lock is taken. A
+/// resource can have 10^5 of them, and the response lists them all.
 const NAMES_PER_LOCK: usize = 1000;
 /// Maximum number of events searched for the details of a resource's drift.
 const MAX_EVENTS_SEARCHED: usize = 5000;
@@ -46,8 +46,8 @@ pub(crate) struct ResourceSnapshot {
     /// The definition of the current instance, if the instance only references an external object.
     reference_definition: Option<Digest>,
     has_failures: bool,
-    /// The log index after which to search for a drift event, if the resource has reported drift or
-    /// was marked healthy.
+    /// Log index from which to search for the drift event. Set if the resource has reported drift
+    /// or was marked healthy.
     drift_since: Option<u64>,
     deposed: Vec<InstanceId>,
 }
@@ -60,7 +60,7 @@ pub(crate) struct ResourceDetail {
     pub(crate) attributes: bool,
     /// Return hidden values in clear text.
     pub(crate) show_secrets: bool,
-    /// Current state time in milliseconds.
+    /// Current time on the state machine's clock, in milliseconds.
     pub(crate) now_ms: u64,
 }
 
@@ -80,8 +80,8 @@ pub(crate) fn snapshot_resource(
     let settled = phase == Phase::Settled;
     let deposed: Vec<InstanceView<'_>> = state.deposed(id).collect();
     let last = last_action(phase, current.map(|current| current.row), wait.as_ref());
-    // Report an action that is still running after the stack's timeout as failed, although the
-    // action may yet succeed.
+    // Report an action as failed once it runs past the stack's timeout, even though it may still
+    // succeed.
     let is_timed_out = phase == Phase::InFlight && state.is_timed_out(view.stack);
     let last = if is_timed_out {
         (last.0, "failed")
@@ -194,14 +194,14 @@ fn last_action(
     let (complete, failed, in_progress) = ("complete", "failed", "in_progress");
     let present = current.filter(|row| matches!(row.observed, ObservedState::Present { .. }));
     let completed_action = match present {
-        // An external reference is only read, and a health mark changes no object, so both count as
-        // a check.
+        // Report both cases as a check, because neither reading an external object nor marking a
+        // resource healthy changes an object.
         Some(row) if row.marked_healthy || row.traits.is_reference() => "check",
         Some(row) if row.updated_s > 0 => "update",
         Some(_) => "create",
         None => "init",
     };
-    // A resource that awaits signals exists, but its action is still in progress.
+    // While a resource waits for signals, its object exists but its action is still in progress.
     let awaits = present.and_then(|row| row.signal_wait.as_deref());
     let current_action = match (awaits, present) {
         (Some(awaits), _) if awaits.action == Action::Create => "create",
@@ -227,8 +227,8 @@ fn has_drift_event(drift: Option<ReportedDrift>) -> bool {
     matches!(drift, Some(Changed | Marked | Replaced))
 }
 
-/// Describes a resource that an accepted change declares but that the state machine has not
-/// processed yet.
+/// Describes a newly declared resource whose change was accepted but has not been processed by the
+/// state machine yet.
 pub(crate) fn pending_resource(
     state: &StateMachine,
     stack: StackId,
@@ -351,12 +351,12 @@ impl ResourceSnapshot {
         self.requires.count() + self.required_by.count()
     }
 
-    /// Completes the message with neighbour names, provider error messages and attributes, and
-    /// converts state time to wall time.
+    /// Completes the message with the names of dependencies and dependents, provider error messages
+    /// and attributes. Also converts state machine times to wall-clock times.
     ///
     /// # Errors
     ///
-    /// Fails if a row cannot be read.
+    /// Returns an error if a row cannot be read.
     pub(crate) fn complete(
         mut self,
         replica: &Replica,
@@ -404,12 +404,12 @@ impl ResourceSnapshot {
         Ok(self.resource)
     }
 
-    /// Adds the details of unrepaired drift from the corresponding event, provided that the event
-    /// is within the search limit.
+    /// Adds the details of unrepaired drift from the drift event, if that event is found within the
+    /// search limit.
     ///
     /// # Errors
     ///
-    /// Fails if the events cannot be read.
+    /// Returns an error if the events cannot be read.
     pub(crate) fn add_drift_details(&mut self, rows: &Rows<'_>) -> std::io::Result<()> {
         let Some(since) = self.drift_since else {
             return Ok(());
@@ -440,7 +440,6 @@ impl ResourceSnapshot {
         Ok(())
     }
 
-    /// Whether the stack has hidden parameters.
     fn stack_hides_values(&mut self, replica: &Replica) -> bool {
         let stack = self.stack;
         *self
@@ -492,7 +491,7 @@ impl ResourceSnapshot {
             set_failure(shown, Some(message));
             add_cause(&mut shown.reason, &mut shown.reason_details, message);
             if matches!(message, Message::ActionRestricted { .. }) {
-                // The restricted action never ran, so report the previous action.
+                // The action was forbidden and never ran, so report the previous action instead.
                 let completed_action = if shown.updated_ms > 0 {
                     "update"
                 } else {
@@ -546,7 +545,8 @@ fn error_message(rows: &Rows<'_>, subject: RetrySubject) -> std::io::Result<Opti
     })
 }
 
-/// Converts a state time to wall time, using its offset from the current state time.
+/// Converts a time on the state machine's clock to wall-clock time, using its offset from
+/// `state_now_ms`.
 pub(crate) fn wall_ms(state_now_ms: u64, state_ms: u64) -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let now_ms = now.map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));

@@ -282,8 +282,8 @@ impl Api {
         }
     }
 
-    /// Returns the physical id for resolving a resource as present: the supplied id, or else the id
-    /// already recorded.
+    /// Returns the physical id to use when an operator resolves a resource as present. Uses the
+    /// supplied id, falling back to the recorded one.
     fn resolve_physical_id(
         &self,
         namespace: &str,

@@ -1,7 +1,7 @@
-//! Restarts a resource's process on the host where the process runs.
+//! Restarts a resource's process on the host where it runs.
 //!
 //! A restart is not recorded in the log, because the desired state does not change. The provider's
-//! watch reports the new process as it would after a restart by the supervisor.
+//! watch detects and reports the new process, just as it does when the supervisor restarts one.
 
 use std::time::Duration;
 

@@ -142,7 +142,8 @@ impl Api {
     }
 
     /// Returns a resource's current or desired properties as JSON, with secrets masked. Returns
-    /// `None` if the resource has no instance or no desired definition, respectively.
+    /// `None` if the requested properties do not exist: current properties need an instance, and
+    /// desired properties need a definition.
     fn properties_json(
         &self,
         stack: StackId,

@@ -135,8 +135,8 @@ fn parse_signal(message: &v1::SignalRequest) -> Result<(Option<Text>, Bytes), St
     Ok((id.map(Into::into), canonical(&Value::Object(body))))
 }
 
-/// Returns the standalone software deployments for a server, which Heat clients create outside the
-/// server's stack.
+/// Returns the software deployments that Heat clients have created for a server outside of its
+/// stack.
 fn standalone_deployments(state: &StateMachine, server: InstanceId, id: &str) -> Vec<InstanceId> {
     let prefix = deployment_stack_prefix(id);
     let found =
@@ -161,7 +161,7 @@ impl Signals for Api {
         if attribution::current_caller().is_some() {
             return self.signal(request).await;
         }
-        // The caller has no identity for the audit log other than the token that it presents.
+        // The token is the only identity that the audit log can record for this caller.
         let line = request.extensions().get::<ConnectionInfo>();
         let holder = Attribution::signal_token(line.and_then(|line| line.addresses.remote_addr()));
         attribution::with_attribution(holder, self.signal(request)).await

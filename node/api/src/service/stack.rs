@@ -260,8 +260,8 @@ fn summarize_phase(state: &StateMachine, stack: StackId, phase: Phase, count: u6
     }
 }
 
-/// Returns the reason of the first ready resource that is blocked because no engine has a required
-/// label.
+/// Finds the first ready resource that cannot start because no engine has a required label, and
+/// returns its wait reason.
 fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
     let label_reason = |id| {
         let resource = state.resource(id)?;
@@ -300,7 +300,7 @@ fn first_wait_reason(
         .find_map(wait_reason)
 }
 
-/// Names the resource that holds up a stack, with the resource's wait reason.
+/// Builds a message that names the resource blocking a stack and explains why it is waiting.
 fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
     let (resource, cause, reason) = (
         resource.clone(),

@@ -23,8 +23,8 @@ pub(super) fn inherited_action(last: Option<LastAction>) -> Option<ActionAndStat
     }
 }
 
-/// Returns the action and status of a nested template or group whose resources have the combined
-/// `phase`. `is_new` means that the latest revision added those resources.
+/// Returns the action and status of a nested template or group. `phase` is the combined phase of
+/// its resources, and `is_new` is set if the latest revision added them.
 pub(super) fn container_action(
     last: Option<LastAction>,
     phase: Phase,

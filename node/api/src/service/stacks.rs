@@ -64,8 +64,7 @@ pub(crate) fn with_author(by: &str, target: ChangeContext) -> Result<ChangeConte
 }
 
 impl Api {
-    /// Resolves a stack reference, after establishing the read consistency that the reference
-    /// requests.
+    /// Resolves a stack reference, using the read consistency that it requests.
     pub(crate) async fn find_stack(
         &self,
         reference: Option<&v1::StackRef>,
@@ -141,8 +140,8 @@ impl Api {
             Ok(checked) => {
                 operations::record_check(self, message, &checked).await;
                 let mut reply = check_reply(checked);
-                // Only a paused cluster needs this search. Otherwise leftover objects have been
-                // adopted, or soon will be.
+                // Search for a lost cluster's leftover objects only while the cluster is paused. A
+                // running cluster has already adopted them, or soon will.
                 if self.replica.read(StateMachine::is_paused) {
                     let found = find_leftovers(&self.submitter, stack, &message.name).await;
                     let found = found.map_err(to_status)?;
@@ -212,8 +211,8 @@ fn check_reply(checked: DriftReport) -> v1::CheckReply {
     }
 }
 
-/// Authorizes a request and evaluates to its message if this member is the leader. Otherwise
-/// forwards the call and returns the leader's response from the enclosing function.
+/// Authorizes a request. On the leader, the macro evaluates to the request's message. On any other
+/// member, it forwards the call and returns the leader's response from the enclosing function.
 macro_rules! on_leader {
     ($api:expr, $request:expr, $client:ident, $call:ident) => {
         on_leader!($api, $request, $client, $call, forward)

@@ -1,4 +1,4 @@
-//! Receives template submissions on the leader, or streams them to the leader.
+//! Receives template submissions on the leader. Other members stream them on to the leader.
 
 use std::{
     collections::VecDeque,
@@ -35,8 +35,7 @@ use crate::{
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Api {
-    /// Processes a submission locally if this member is the leader, and forwards the submission
-    /// otherwise.
+    /// Processes a submission locally if this member is the leader, and forwards it otherwise.
     pub(crate) async fn handle_submission(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
@@ -45,7 +44,7 @@ impl Api {
             return self.forward_submission(leader, request).await;
         }
         let received = self.receive(request).await?;
-        // Without this response, the client could not distinguish a shutdown from a crash.
+        // Respond explicitly on shutdown, so that the client can tell a shutdown from a crash.
         let outcome = tokio::select! {
             biased;
             outcome = self.submitter.submit(received) => outcome,
@@ -65,7 +64,8 @@ impl Api {
         let mut chunks = SubmissionStream::of(request);
         // The first chunk must be an authorized header; a second header is rejected.
         let first = self.next_chunk(&permit, &mut chunks).await?;
-        // An interrupted upload reaches the leader without its end marker, and is rejected.
+        // If the upload is interrupted, the leader receives no end marker and rejects the
+        // submission.
         let rest = chunks.unpacked.into_iter().map(Ok);
         let rest = tokio_stream::iter(rest).chain(chunks.incoming);
         let rest = rest.map_while(Result::ok);
@@ -239,7 +239,7 @@ fn submit_reply(outcome: SubmitOutcome) -> v1::SubmitReply {
     }
 }
 
-/// Builds the response to a change other than a submission.
+/// Builds the response to a stack change that does not upload a template.
 pub(crate) fn change_reply(outcome: SubmitOutcome) -> Response<v1::ChangeReply> {
     Response::new(v1::ChangeReply {
         stack_id: outcome.stack.0,

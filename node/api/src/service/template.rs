@@ -1,7 +1,8 @@
 //! Streams a stack's stored template as a single document.
 //!
-//! The document is assembled from its head and fragments during sending, because it may not fit in
-//! memory. This module does not depend on the template language.
+//! A template is stored as a head (everything except the resources) and one fragment per resource.
+//! The parts are joined while they are sent, because the whole document may not fit in memory. This
+//! module does not depend on the template language.
 
 use std::collections::VecDeque;
 
@@ -67,7 +68,7 @@ struct TemplateStream {
     stack: StackId,
     show_secrets: bool,
     redactor: Option<Redactor>,
-    /// Return a CloudFormation template in its original form.
+    /// Whether to return a CloudFormation template in its original form.
     as_written: bool,
     /// The revision being rendered. The stream fails if the stack's revision changes.
     revision: Revision,

@@ -1,5 +1,5 @@
-//! Formats wait reasons for users. State time is meaningless to users, so deadlines are shown as
-//! remaining durations.
+//! Formats wait reasons for users. Deadlines are shown as remaining durations, because the state
+//! machine's clock means nothing to a user.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -10,8 +10,8 @@ use anneal_statemachine::{
 
 use super::coded::coded;
 
-/// Formats a resource's wait reason. `put_back` is the error of a failed replacement whose previous
-/// definition is being recreated.
+/// Formats a resource's wait reason. If a replacement failed and the previous definition is being
+/// recreated, `put_back` holds the replacement's error.
 pub(crate) fn format_resource_wait(
     wait: &WaitReason,
     put_back: Option<&Text>,

@@ -71,8 +71,8 @@ impl WatchScope {
         }
     }
 
-    /// Whether the watched stack was deleted. A deleted stack may reappear without a name to handle
-    /// a late report.
+    /// Returns whether the watched stack was deleted. The stack's row may still exist, because a
+    /// late report can briefly restore it without a name.
     fn is_deleted(&self, state: &StateMachine) -> bool {
         match self {
             Self::Stack(id) => state.stack(*id).is_none_or(|stack| !stack.row.owns_name),
@@ -90,7 +90,7 @@ struct EventBatch {
     events: Vec<Event>,
     /// The names of all stacks in scope in that snapshot.
     names: StackNames,
-    /// The snapshot's applied index, if the batch contains all events up to that index.
+    /// The snapshot's applied index. Set only if the batch contains all events up to that index.
     complete_through: Option<u64>,
 }
 
@@ -173,9 +173,9 @@ pub(crate) async fn start(
 /// The log indexes up to which the history of a scope has been pruned.
 #[derive(Clone, Copy, Default)]
 struct PrunedHistory {
-    /// The latest index at which the retained history of a pruned stack starts.
+    /// The highest log index at which any pruned stack's retained history starts.
     starts_at: u64,
-    /// The latest index at which a stack was removed together with its history.
+    /// The highest log index at which a stack was removed together with its history.
     removed_at: u64,
 }
 
@@ -189,7 +189,8 @@ struct WatchTask {
     names: StackNames,
     /// Whether `names` contains deleted stacks.
     has_deleted_stacks: bool,
-    /// The history that was already pruned when a watch from the oldest event started.
+    /// The history that was already pruned when the watch started. Set only for a watch that starts
+    /// at the oldest event.
     pruned: PrunedHistory,
     replies: mpsc::Sender<Result<v1::WatchReply, Status>>,
     snapshots: bool,
@@ -197,7 +198,7 @@ struct WatchTask {
     snapshot_at: Instant,
     /// Whether entries were applied since the last stack snapshot.
     is_stale: bool,
-    /// Whether the stack converged, got stuck or halted. The next snapshot is then sent
+    /// Whether the stack has converged, become stuck or halted. If so, the next snapshot is sent
     /// immediately.
     is_urgent: bool,
 }
@@ -267,8 +268,8 @@ impl WatchTask {
         self.cursor = self.cursor.max((changes.index, END_OF_ENTRY));
         let is_deletion = |event: &Event| event.kind == EventKind::Deleted;
         if changes.events.iter().any(is_deletion) {
-            // Send progress now, so that a client which reconnects resumes after the history that
-            // was just removed.
+            // Send progress now, so that a reconnecting client does not try to resume within the
+            // history that was just removed.
             self.send_progress().await?;
         }
         Ok(())
@@ -304,8 +305,8 @@ impl WatchTask {
         self.is_stale = true;
         loop {
             let page = self.read_batch()?;
-            // If the watched stack has been deleted since, its name was already recorded at the
-            // start of the watch.
+            // A watched stack that has since been deleted keeps the name recorded when the watch
+            // started.
             self.names.merge(page.names);
             for event in page.events {
                 self.send_event(&event).await?;
@@ -338,12 +339,12 @@ impl WatchTask {
         Ok(Some(events).filter(|events| is_complete && !events.is_empty()))
     }
 
-    /// Reads the next batch of stored events in order. With several stacks, the batch ends at the
-    /// position up to which all stacks were read.
+    /// Reads the next batch of stored events in order. When several stacks are watched, the batch
+    /// ends at the last position that was read for all of them.
     ///
     /// # Errors
     ///
-    /// Fails if the history at the cursor has been pruned.
+    /// Returns an error if the history at the cursor has been pruned.
     fn read_batch(&self) -> Result<EventBatch, Status> {
         let found = |state: &StateMachine, index| {
             let ids = self.scope.ids(state);
@@ -414,9 +415,9 @@ impl WatchTask {
         })
     }
 
-    /// Checks that no history after the cursor was pruned, for stacks in scope and for stacks
-    /// removed since. A watch from the oldest event ignores history that was pruned before the
-    /// watch started.
+    /// Checks that no unsent events have been pruned, either from a watched stack or by the removal
+    /// of a stack. A watch that starts at the oldest event ignores anything pruned before it
+    /// started.
     fn check_history(&self, pruned: PrunedHistory) -> Result<(), Status> {
         let PrunedHistory {
             starts_at: before,
@@ -430,8 +431,8 @@ impl WatchTask {
                  index {after}"
             ));
         }
-        // The events of that entry that were removed with the stack are unknown, so the cursor must
-        // be past the whole entry.
+        // There is no record of which events in that entry were removed with the stack, so the
+        // cursor must be past the whole entry.
         if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
                 "a stack and its history were removed at index {removed}, before the watch \
@@ -465,7 +466,8 @@ impl WatchTask {
         let ended = matches!(snapshot.stack.status.as_str(), "converged" | "failed");
         let stack = match ended {
             true => match complete(snapshot, &self.api.output_renderer(id, self.disclosure)) {
-                // A concurrent change interfered. That change triggers the next snapshot.
+                // Skip this snapshot, because the stack changed while it was being read. That
+                // change triggers the next snapshot.
                 Err(error) if error.is_conflict() => return Ok(()),
                 stack => stack.map_err(to_status)?,
             },
@@ -538,8 +540,8 @@ impl WatchTask {
             .map_err(|_| WatchEnd::Disconnected)
     }
 
-    /// Checks contact with a quorum, so that a partitioned member does not keep reporting an idle
-    /// stack.
+    /// Checks that this member can reach a quorum. Otherwise a partitioned member would keep
+    /// reporting that the stack is idle.
     async fn check_quorum(&self) -> Result<(), WatchEnd> {
         match timeout(QUORUM_CHECK_TIMEOUT, self.api.replica.linearize()).await {
             Ok(Ok(_)) => Ok(()),
@@ -554,12 +556,13 @@ impl WatchTask {
     }
 }
 
-/// Returns the latest index at which the retained history of any of these stacks starts, or 0 if no
-/// history was pruned.
+/// Returns the highest log index at which the retained history of any of these stacks starts, or 0
+/// if no history was pruned.
 fn history_start(state: &StateMachine, ids: &[StackId]) -> u64 {
     let begins = |id: &StackId| {
         let row = state.stack(*id)?.row;
-        // Ignore a nameless stack: it reappeared after its deletion, which is detected separately.
+        // Ignore a stack without a name. It was deleted and then briefly restored, and deletions
+        // are detected separately.
         Some(row.events_from).filter(|from| row.owns_name && *from > id.0)
     };
     ids.iter().filter_map(begins).max().unwrap_or_default()

@@ -1,6 +1,6 @@
 //! Finds the dependents that must be replaced when an object is deleted before its replacement is
-//! created. For Terraform types, only the provider's plan reveals these, so the engine runs the
-//! same planner as a preview.
+//! created. For Terraform types, only the provider's plan can identify them, so the engine uses the
+//! same planner as a preview does.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,11 +19,12 @@ use anneal_store::replica::Replica;
 use super::planner::Planner;
 use crate::submit::StackReader as _;
 
-/// Plans the dependents of `resource` and returns those that its replacement would also replace.
+/// Plans the dependents of `resource` and returns those that would be replaced along with it.
 /// Blocks on provider calls.
 ///
 /// # Errors
-/// Returns the reason if a plan is unavailable. The caller must not delete anything in that case.
+///
+/// Returns an error if a plan is unavailable. The caller must not delete anything in that case.
 pub fn plan_cascade(
     evaluator: &dyn Evaluator,
     registry: &Registry,
@@ -67,8 +68,8 @@ pub fn plan_cascade(
     }))
 }
 
-/// Plans each resource after its unsettled dependencies, because other changes may be in progress
-/// concurrently.
+/// Plans a resource's unsettled dependencies before the resource itself, because other changes may
+/// be in progress at the same time.
 struct CascadePlanner<'a> {
     planner: Planner<'a>,
     stack: StackId,
@@ -107,8 +108,9 @@ impl CascadePlanner<'_> {
 /// Returns the unsettled dependencies of the resource `name`.
 ///
 /// # Errors
-/// Returns an error if the state of a dependency is unknown. Planning would treat its values as
-/// changed, although they may stay the same.
+///
+/// Returns an error if the state of a dependency is unknown. The planner would otherwise treat that
+/// dependency's values as changed, even though they may stay the same.
 fn unsettled_dependencies(
     state: &StateMachine,
     stack: StackId,

@@ -11,13 +11,13 @@ use serde_json::Value as Json;
 
 /// Placeholder shown instead of a secret.
 const MASK: &str = "******";
-/// Maximum total size of the values in one preview, in bytes. A stack can be larger than a
-/// response, so further properties are listed without values.
+/// Maximum total size of the values in one preview, in bytes. A large stack would not fit in a
+/// response, so properties beyond this limit are listed without their values.
 pub(super) const MAX_VALUES_BYTES: usize = 24 << 20;
 
-/// Locations of the secrets in a resource's properties, as JSON pointers. A secret on either side
-/// of the change is masked on both sides, because the parameter may have only just been marked
-/// hidden.
+/// Locations of the secrets in a resource's properties, as JSON pointers. If either the old or the
+/// new value is secret, both are masked, because this change may be the one that marks the
+/// parameter as hidden.
 pub(super) struct SecretMask<'a> {
     pub(super) pointers: BTreeSet<String>,
     pub(super) schema: Option<&'a TypeSchema>,

@@ -23,7 +23,7 @@ use crate::submit::{
 /// Timeout for reading the object.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The ids that a change imports, by resource name.
+/// Returns the physical ids that a change imports, by resource name.
 pub(super) fn imported_ids(difference: &Difference) -> HashMap<String, String> {
     let imports = difference.imports.iter();
     imports
@@ -37,7 +37,7 @@ pub(super) fn imported_ids(difference: &Difference) -> HashMap<String, String> {
         .collect()
 }
 
-/// Shows the resources that import an object by id as imports instead of creates.
+/// Changes the displayed action from create to import for resources that import an object by id.
 pub(super) fn label_imports(
     imported: &HashMap<String, String>,
     resources: &mut [v1::PreviewResource],

@@ -1,5 +1,5 @@
-//! Plans the import of objects that come with provider state from another tool or cluster. Each
-//! object is read from this member and compared using its provider's plan. Has no side effects.
+//! Plans the import of objects that come with provider state from another tool or cluster. This
+//! member reads each object and asks its provider for a plan. Has no side effects.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -35,7 +35,7 @@ pub(super) fn imports_with_state(imports: Vec<Import>) -> Vec<(Text, ExistingObj
 }
 
 impl Planner<'_> {
-    /// Reads the imported objects concurrently. Blocks.
+    /// Reads the imported objects concurrently, blocking until all reads finish.
     pub(super) fn read_imports(&self, with_state: Vec<(Text, ExistingObject)>) -> ImportedObjects {
         let reads = with_state.into_iter().filter_map(|(name, object)| {
             let definition = self.declared(&name)?;
@@ -65,8 +65,8 @@ impl Planner<'_> {
         Handle::current().block_on(reads.collect())
     }
 
-    /// Returns whether another resource owns the object. Distinct objects that merely share an id
-    /// have already been given a suffix.
+    /// Returns whether another resource owns the object. An id with a suffix is never owned,
+    /// because the suffix was added to distinguish the object from others with the same id.
     fn is_owned(&self, definition: &Definition, object: &ExistingObject) -> bool {
         let (type_name, realm) = (&definition.type_name, definition.traits.realm);
         let id = &object.physical_id;

@@ -1,5 +1,6 @@
-//! Finds the effects of an update that its difference does not contain: the replacement of marked
-//! objects, and changes to members that depend on the values of other resources.
+//! Finds effects of an update that do not appear in its difference: objects that are replaced
+//! because they are marked unhealthy, and group members that change with the values of other
+//! resources.
 
 use std::collections::BTreeSet;
 
@@ -41,8 +42,8 @@ pub(super) fn marked_unhealthy(replica: &Replica, stack: StackId) -> BTreeSet<Te
     }
 }
 
-/// Warns about each deployed group or template whose contents are decided only during the update.
-/// `resources` is sorted by name.
+/// Returns a warning for each deployed group or template whose contents will not be known until the
+/// update runs. `resources` must be sorted by name.
 pub(super) fn deferred_warnings(resources: &[v1::PreviewResource]) -> Vec<v1::Problem> {
     let has_objects = |path: &&str| {
         let prefix = format!("{path}/");

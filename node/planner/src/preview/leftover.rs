@@ -1,5 +1,5 @@
-//! Searches for objects that a lost cluster left behind and that resources would adopt. The search
-//! runs on this member and has no side effects.
+//! Searches for leftover objects: objects that a lost cluster created and that this stack's
+//! resources would adopt. The search runs on this member and has no side effects.
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
@@ -27,12 +27,12 @@ use crate::submit::{
     values::{SecretScope, StackValues},
 };
 
-/// Timeout for the whole search, because a user is waiting for the preview. Remaining resources are
-/// searched for when they are created.
+/// Timeout for the whole search, during which a user is waiting for the preview. Resources that are
+/// not reached in time are searched for when they are created.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Maximum number of resources per search. More would not finish before the timeout, and each one
-/// uses memory until then.
+/// Maximum number of resources per search. Any more would only use memory, because they would not
+/// be reached before the timeout.
 const MAX_SEARCH_TARGETS: usize = 10_000;
 const SEARCH_TIMED_OUT: &str = "the search timed out";
 
@@ -50,7 +50,8 @@ pub struct LeftoverResults {
     pub physical_ids: HashMap<String, String>,
     /// Resources whose search was inconclusive, with the reason.
     pub inconclusive: HashMap<String, String>,
-    /// Resources for which nothing was found although an object may exist, with the reason.
+    /// Resources that may have a leftover object even though the search found none, with the
+    /// reason.
     pub may_duplicate: HashMap<String, String>,
     /// Resources of an existing stack that will be created without a search.
     pub unsearched: Vec<String>,
@@ -257,9 +258,11 @@ fn own_host(replica: &Replica) -> Option<Text> {
 /// Name, definition digest and host of a resource that is waiting to adopt an object.
 type PendingAdoption = (Text, Digest, Option<Text>);
 
-/// Returns the last name in the page of resources that follows `after` (`None` if the page is
-/// empty), and the resources that adopt any leftover object. Adds to `unsearched` the resources
-/// that have no object and import none.
+/// Scans the page of resources that follows `after`.
+///
+/// Returns the last name on the page (`None` if the page is empty) and the resources that are
+/// waiting to adopt a leftover object. Resources that will be created without a search are added to
+/// `unsearched`.
 fn pending_adoptions_after(
     state: &StateMachine,
     stack: StackId,

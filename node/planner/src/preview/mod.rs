@@ -81,13 +81,13 @@ pub(crate) struct Draft {
     /// The summary, without the counts per action.
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
-    /// Property checks that providers still have to perform.
+    /// Custom constraint checks that providers still have to perform.
     pub(crate) questions: ConstraintChecks,
     /// Objects of a lost cluster that still have to be looked up.
     pub(crate) left: LeftoverSearch,
 }
 
-/// Compiles a submission and plans the change to each resource. Blocks.
+/// Compiles a submission and plans the change to each resource. This function blocks.
 pub(crate) fn draft(
     compiler: &Compiler,
     replica: &Replica,
@@ -174,8 +174,8 @@ pub(crate) fn current_plan_id(
     }
 }
 
-/// Returns the resources that the change sets and that are currently protected, individually or
-/// through their stack.
+/// Returns the protected resources among those that the change sets. A resource is protected either
+/// individually or through its stack.
 pub(crate) fn protected_resources(replica: &Replica, prepared: &PreparedChange) -> BTreeSet<Text> {
     let Some(current) = &prepared.base else {
         return BTreeSet::new();
@@ -236,8 +236,8 @@ pub(crate) fn check_protected(
             .any(|set| set.definition.as_ref().is_some_and(|it| !it.policy.protect)),
     };
     let first = if removes_protection {
-        // The change also removes the protection, so no later check applies. Plan all indirect
-        // effects now.
+        // This change also removes the protection, so no later check will catch a replacement. Plan
+        // all of its indirect effects now.
         let planner = Planner::new(
             compiler,
             replica,

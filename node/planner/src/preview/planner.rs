@@ -1,5 +1,5 @@
-//! Plans the resources that a difference touches, then their transitive dependents. Resources that
-//! no change reaches are reported as unchanged.
+//! Plans the resources that a difference touches, then their transitive dependents. All unaffected
+//! resources are reported as unchanged.
 
 mod lookup;
 
@@ -187,8 +187,8 @@ impl<'a> Planner<'a> {
             false => self.plan_resource(name, &definition, &self.instances(name), &lookup)?,
         };
         if !is_hosted(&definition.type_name) {
-            // Other providers do not report which values will change. Assume none, so that no
-            // dependent is deleted on a guess.
+            // Only Terraform providers report which values will change. For other types, assume
+            // that none do, so that no dependent is deleted on a guess.
             change.attributes = None;
         } else if is_replaced || matches!(change.action, "create" | "take_back") {
             // A create may be the second half of a replacement whose old object is already deleted.
@@ -223,7 +223,7 @@ impl<'a> Planner<'a> {
         self.registry.provider(type_name)
     }
 
-    /// Plans the resources that the difference sets, and every dependent that their changes reach.
+    /// Plans the resources that the difference sets, and every dependent that their changes affect.
     fn propagate(&mut self) -> Result<(), SubmitError> {
         self.refresh_all(&self.order);
         let mut queue: VecDeque<Text> = self.order.clone().into();
@@ -446,8 +446,8 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// Adds the remaining resources, one page at a time. Unsettled resources are planned too,
-    /// because they converge regardless of this change.
+    /// Adds the resources that have not been planned yet, one page at a time. Unsettled resources
+    /// get a plan too, because they will change whether or not this update is applied.
     fn plan_remaining(&mut self) -> Result<(), SubmitError> {
         let Some(current_stack) = &self.base else {
             return Ok(());

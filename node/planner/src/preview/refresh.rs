@@ -1,6 +1,8 @@
-//! Refreshes the Terraform objects that a change affects. A Terraform provider plans from the state
-//! passed in, and engines refresh before they act. Planning from the stored state would miss
-//! undetected drift, and any replacement that the drift causes.
+//! Refreshes the Terraform objects that a change affects.
+//!
+//! Engines refresh an object before they act, so a preview must do the same. A Terraform provider
+//! plans from whatever state it is given. Planning from the stored state would miss undetected
+//! drift, and any replacement that the drift causes.
 
 use std::{cell::RefCell, collections::HashMap};
 
@@ -20,16 +22,16 @@ use tokio::runtime::Handle;
 use super::{planner::Planner, read_call::MAX_CONCURRENT_READS};
 use crate::submit::SubmitError;
 
-/// An object's current state, `None` if the object no longer exists, or the read error. For an
-/// object that is not refreshed, only the provider's private data is set.
+/// The result of a refresh: the object's current state, `None` if it no longer exists, or the read
+/// error. If the object is not refreshed, its state holds only the provider's private data.
 type RefreshResult = Result<Option<ObjectState>, String>;
 
 /// Caches refresh results, so that each object is read once even if its resource is planned
 /// repeatedly.
 pub(super) type RefreshCache = RefCell<HashMap<InstanceId, RefreshResult>>;
 
-/// An attribute that was changed outside Anneal. Comparing the declared values would not show how
-/// the change affects this attribute.
+/// An attribute that was changed outside Anneal. Tracked separately, because comparing the old and
+/// new declarations would not reveal that the update affects it.
 pub(super) struct DriftedAttribute {
     pub(super) name: String,
     pub(super) actual: Json,
@@ -37,7 +39,8 @@ pub(super) struct DriftedAttribute {
 }
 
 impl Planner<'_> {
-    /// Concurrently refreshes the objects of the resources whose definitions change. Blocks.
+    /// Concurrently refreshes the objects of the resources whose definitions change, blocking until
+    /// all reads finish.
     pub(super) fn refresh_all(&self, names: &[Text]) {
         let Some(refreshed) = &self.refreshed else {
             return;
@@ -55,9 +58,11 @@ impl Planner<'_> {
         refreshed.replace(read);
     }
 
-    /// Returns the object state from which the provider should plan. Blocks.
+    /// Returns the object state from which the provider should plan. Blocks while the object is
+    /// read.
     ///
     /// # Errors
+    ///
     /// Returns an error if storage cannot be read.
     pub(super) fn refresh(
         &self,
@@ -158,8 +163,8 @@ fn unrefreshed(private: Bytes) -> RefreshResult {
     }))
 }
 
-/// Returns whether objects of `definition` are refreshed. Data sources have no object, and
-/// referenced external objects are never changed.
+/// Returns whether objects with this `definition` need a refresh. Data sources do not, because they
+/// have no object. Neither do `external_id` references, because their objects are never changed.
 fn needs_refresh(definition: &Definition) -> bool {
     let traits = definition.traits;
     is_hosted(&definition.type_name) && !traits.derived_id && !traits.is_reference()

@@ -42,7 +42,8 @@ pub(super) struct PlannedChange {
     pub(super) attributes: Option<Values>,
     /// Names of the attributes that contain a secret.
     pub(super) secret_attributes: BTreeSet<String>,
-    /// Reference id of an imported object, which is not in the stored state yet.
+    /// The value that references to an imported object resolve to. Needed because the object is not
+    /// in the stored state yet.
     pub(super) reference_id: Option<KnownValue>,
     /// The provider's planning error, for types whose changes cannot be predicted from the schema.
     pub(super) plan_error: Option<String>,
@@ -259,9 +260,9 @@ impl Planner<'_> {
         }
     }
 
-    /// Records the attributes of the replacement that are known in advance. Terraform providers
-    /// plan the replacement as a create, so dependents that refer to an unchanged name are not
-    /// replaced.
+    /// Records the attributes of the replacement object that are known in advance. Terraform
+    /// providers report them when the replacement is planned as a create. This avoids replacing
+    /// dependents that only refer to an unchanged value, such as a name.
     pub(super) fn plan_replacement_attributes(
         &self,
         definition: &Definition,
@@ -299,8 +300,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns the old and new property values for display. Secrets in the old values are located
-    /// through the previously applied definition.
+    /// Returns the old and new property values for display. The previously applied definition
+    /// determines which old values are secret.
     fn displayed_changes(
         &self,
         type_name: &str,

@@ -15,7 +15,8 @@ use super::{
     prepare::Compiler,
 };
 
-/// Steps of an evaluation that may run on an async worker thread: a few milliseconds.
+/// Maximum number of evaluation steps to run on an async worker thread. This many take a few
+/// milliseconds.
 const INLINE_STEPS: u64 = 50_000;
 
 impl Compiler {
@@ -31,8 +32,8 @@ impl Compiler {
         }
     }
 
-    /// Runs a part of a job on a separate budget, so that the job can continue if that part
-    /// exhausts it.
+    /// Runs part of a job on a separate budget, so that the rest can continue even if that part
+    /// runs out.
     pub(crate) fn on_separate_budget<T>(
         &self,
         part: impl FnOnce() -> Result<T, SubmitError>,
@@ -41,7 +42,7 @@ impl Compiler {
     }
 }
 
-/// Runs the evaluations of a read request on a single budget, from async code.
+/// Runs the evaluations of a read request from async code, sharing one budget between them.
 ///
 /// Most evaluations are short and run inline. A long evaluation is restarted under
 /// `block_in_place`, so that it cannot delay heartbeats.
@@ -61,8 +62,8 @@ pub fn evaluate_for_read<T>(job: impl Fn() -> T) -> T {
     }
 }
 
-/// Runs `job`, and discards its result if the budget ran out: some code treats a failed evaluation
-/// as an unknown value, and would return an incomplete result.
+/// Runs `job`, and discards its result if the budget ran out. Such a result may be incomplete,
+/// because some code treats a failed evaluation as an unknown value.
 pub(crate) fn within_budget<T>(
     budget: &Budget,
     job: impl FnOnce() -> Result<T, SubmitError>,
@@ -73,7 +74,7 @@ pub(crate) fn within_budget<T>(
     };
     let message = exhausted.to_string();
     match result {
-        // The compiler's own report includes the position.
+        // Prefer the compiler's own error, which includes the position in the template.
         Err(SubmitError::Invalid(invalid)) => Err(invalid.into()),
         _ => Err(SubmitError::Invalid(InvalidTemplate {
             problems: vec![v1::Problem {

@@ -1,6 +1,8 @@
 //! Checks custom constraints, which verify that a value names an existing external object, such as
-//! a flavor. Providers are called only for an otherwise valid submission, only for changed
-//! resources and parameters, and once per value.
+//! a flavor.
+//!
+//! Providers are called only if the submission is otherwise valid. Only changed resources and
+//! parameters are checked, and each value is checked once.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
@@ -101,7 +103,7 @@ struct ValueLocation {
 #[derive(Default)]
 pub struct ConstraintResults {
     violations: Vec<(ValueLocation, ProblemMessage)>,
-    /// For each reason why checks were inconclusive, the first location and the affected
+    /// Inconclusive checks, grouped by reason. Each entry holds the first location and the affected
     /// constraints.
     inconclusive: BTreeMap<String, (v1::Problem, BTreeSet<String>)>,
 }
@@ -462,8 +464,8 @@ impl CheckCollector<'_> {
     }
 }
 
-/// Returns the configuration of `provider` from the first resource that uses it. A parameter does
-/// not specify which configuration applies.
+/// Returns the configuration of `provider` from the first resource that uses it. Used for
+/// parameters, which have no provider configuration of their own.
 fn configured_for(
     provider: &Arc<dyn Provider>,
     registry: &Registry,

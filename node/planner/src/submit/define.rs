@@ -222,8 +222,8 @@ impl<'a> DefinitionBuilder<'a> {
     }
 }
 
-/// Path depth of a resource in a template. If these steps do not match, the resource is declared in
-/// another document.
+/// Number of path steps that lead to a resource in a template: `resources`, then its name. If these
+/// steps are not found, the resource is declared in another document.
 pub(super) const RESOURCE_PATH_DEPTH: usize = 2;
 
 pub(super) fn document_path((resource, path): &(String, PropertyPath)) -> Vec<template::Step<'_>> {
@@ -326,12 +326,12 @@ fn type_traits(
     }
 }
 
-/// Prefixes of provider configuration keys that do not affect the realm. Such keys only control
-/// call behaviour or default tags.
+/// Prefixes of provider configuration keys that are ignored by `realm`. Such keys only control call
+/// behaviour or default tags, not where objects are located.
 const NON_REALM_KEY_PREFIXES: [&str; 5] = ["default_", "ignore_", "max_", "retry_", "skip_"];
 
-/// Hashes the non-secret provider configuration into a realm, which distinguishes targets such as
-/// regions. Returns 0 if no realm applies.
+/// Hashes the non-secret provider configuration into a realm: a number that identifies where
+/// objects are located, such as a region. Returns 0 if no realm applies.
 fn realm(type_name: &str, body: &[u8]) -> u32 {
     let config = template::provider::ProviderConfig::of(body).ok().flatten();
     let Some(Value::Object(mut open)) = config.filter(|_| is_hosted(type_name)).map(|it| it.public)

@@ -22,8 +22,9 @@ pub(super) struct DeployedStack<'a> {
     stored: &'a dyn StackReader,
     header: &'a v1::SubmitHeader,
     now: &'a CurrentStack,
-    /// The groups of the deployed revision, compiled on first use. An `OS::stack_id` output is not
-    /// stored unless another resource refers to it and its whole template was created.
+    /// The groups of the deployed revision, compiled on first use. Compiling is necessary because
+    /// an `OS::stack_id` output is stored only if another resource refers to it and its whole
+    /// template has been created.
     groups: OnceCell<Result<Option<NestedTemplateView>, SubmitError>>,
 }
 
@@ -43,10 +44,13 @@ impl<'a> DeployedStack<'a> {
         }
     }
 
-    /// Ends the compilation's use of the stack.
+    /// Reports any read error that occurred during compilation. Call this once compilation has
+    /// finished.
     ///
     /// # Errors
-    /// If the stack could not be read. The compilation may then have chosen the wrong members.
+    ///
+    /// Returns an error if the stack could not be read, in which case the compiler may have chosen
+    /// the wrong group members.
     pub(super) fn finish(self) -> Result<(), SubmitError> {
         self.groups.into_inner().transpose().map(drop)
     }
@@ -93,7 +97,7 @@ impl DeployedGroups for DeployedStack<'_> {
             .iter()
             .map(|member| (format!("{group}/{member}"), member));
         let mut references = MemberReferences::default();
-        // As in Heat, a reference that several members share means the first of them.
+        // As in Heat, a reference shared by several members resolves to the first of them.
         for (reference, member) in shown.chain(stored_ids).chain(paths) {
             let entry = references.members.entry(reference);
             entry.or_insert_with(|| member.clone());

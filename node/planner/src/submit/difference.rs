@@ -33,8 +33,8 @@ pub(crate) struct StackDeclaration {
     pub(crate) deferred: Vec<String>,
 }
 
-/// Returns whether `name` lies inside a deferred group or template. Such a resource is kept until
-/// the contents are known.
+/// Returns whether `name` lies inside a group or template whose contents are not known yet. Such a
+/// resource is kept until they are.
 fn is_inside_deferred(name: &str, deferred: &[String]) -> bool {
     let is_within = |outer: &String| {
         let rest = name.strip_prefix(outer.as_str());
@@ -114,16 +114,16 @@ pub(crate) fn is_unchanged(desired: &DesiredRow, set: &SetResource) -> bool {
     same_source && same_definition
 }
 
-/// Compares two policies compiled from the same source. Older feature levels stored `create_first`
-/// as the default policy (see `statemachine/src/level.rs`), so that difference alone is not a
-/// change.
+/// Compares two policies compiled from the same source. Ignores a difference that arises only
+/// because older feature levels stored `create_first` as the default policy (see
+/// `statemachine/src/level.rs`).
 fn is_same_policy(stored: Option<&Policy>, declared: &Policy) -> bool {
     let mut stored = stored.cloned().unwrap_or_default();
     let (old, new) = (stored.replacement, declared.replacement);
     if (old, new) == (ReplacementPolicy::ByType, ReplacementPolicy::CreateFirst) {
         stored.replacement = new;
     }
-    // A past rename is not a change.
+    // Ignore `moved_from`, because a rename that has already happened is not a change.
     stored.moved_from.clone_from(&declared.moved_from);
     stored == *declared
 }

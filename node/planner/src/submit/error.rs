@@ -165,7 +165,7 @@ pub enum SubmitError {
     /// The history needed to restore this revision is no longer retained.
     #[error("revision {0} is not kept any more")]
     RevisionGone(u64),
-    /// Concurrent changes to the stack superseded every attempt.
+    /// Every attempt conflicted with a concurrent change to the stack.
     #[error("gave up after {0} attempts because the stack was modified concurrently; try again")]
     TooBusy(u32),
     /// The cluster cannot handle the request at the moment.

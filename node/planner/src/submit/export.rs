@@ -151,8 +151,8 @@ fn nest_by_path<'a>(
     resources: impl Iterator<Item = (&'a String, &'a Value)>,
 ) -> Map<String, Value> {
     let mut all = Value::Null;
-    // Parents sort before their children. A path with `//` is a group's internal resource, such as
-    // a pause, and not a member.
+    // Parents sort before their children. Paths with `//` are skipped, because they name a group's
+    // internal resources, such as pauses, rather than its members.
     for (path, resource) in resources.filter(|(path, _)| !path.contains("//")) {
         let mut slot = &mut all;
         for (depth, name) in path.split('/').enumerate() {

@@ -33,7 +33,7 @@ pub(crate) struct FakeStore {
 }
 
 impl FakeStore {
-    /// Creates a stack whose first revision is `difference` and has settled.
+    /// Creates a stack with `difference` as its first revision, already settled.
     pub(crate) fn with(difference: Difference) -> Self {
         let mut store = Self::default();
         store.apply(difference);

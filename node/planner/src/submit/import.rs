@@ -42,10 +42,11 @@ pub fn imports_from_proto(given: &[v1::Import]) -> Result<Vec<Import>, SubmitErr
     given.iter().map(import).collect()
 }
 
-/// Turns `on_failure: rollback` into `halt` for a change that imports objects, because the rollback
-/// would delete them. Returns the warning for the user.
+/// Changes `on_failure: rollback` to `halt` if the change imports objects, because a rollback would
+/// delete them. Returns a warning for the user.
 ///
-/// A new stack from an export keeps the option: its rollback abandons the stack and deletes nothing.
+/// A new stack created from an export keeps the option, because its rollback abandons the stack
+/// without deleting anything.
 pub(super) fn disable_rollback(
     header: &v1::SubmitHeader,
     is_new_export: bool,
@@ -67,8 +68,9 @@ pub(super) fn disable_rollback(
     })
 }
 
-/// Makes declared resources without an object adopt any object that a lost cluster left behind.
-/// Skips resources that may already have an object, which a probe or an operator will resolve.
+/// Lets each declared resource that has no object adopt one left behind by a lost cluster.
+/// Resources that may already have an object are skipped, and left for a probe or an operator to
+/// resolve.
 pub(super) fn adopt_leftovers(
     stored: &dyn StackReader,
     current: Option<&CurrentStack>,
@@ -154,11 +156,12 @@ pub(super) fn attach_provider_state(
     }
 }
 
-/// Adds a suffix to the ids of distinct objects that share an id, using their exported provider
-/// state. An object that another resource already owns keeps its plain id, so that the state
-/// machine rejects the import.
+/// Disambiguates distinct objects that share an id by adding a suffix, using their exported
+/// provider state to tell them apart. An object that another resource already owns keeps its plain
+/// id, so that the state machine rejects the import.
 ///
 /// # Errors
+///
 /// Returns an error if two resources would import the same object.
 pub(super) fn disambiguate_ids(
     registry: &Registry,
@@ -210,8 +213,8 @@ pub(super) fn disambiguate_ids(
     Ok(())
 }
 
-/// Returns the imports that restore the exported data of resources without an external object. Each
-/// resource keeps its id from `imports` unless another resource uses that id.
+/// Returns imports that restore the exported data of resources that have no external object. Each
+/// resource keeps its id from `imports`, unless another resource already uses that id.
 pub(super) fn data_only_imports(
     registry: &Registry,
     stored: &dyn StackReader,
@@ -236,7 +239,7 @@ pub(super) fn data_only_imports(
         Some(Import {
             resource: set.name.clone(),
             object: ExistingObject {
-                // Using the resource name as the id means that the resource has no id to restore.
+                // If there is no id to restore, use the resource name as a placeholder.
                 physical_id: id.map_or_else(|| set.name.clone(), Into::into),
                 private: known.clone(),
             },

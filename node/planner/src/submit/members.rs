@@ -20,8 +20,8 @@ use super::{
     scaling::{Activity, MemberChange},
 };
 
-/// Maximum number of events read in one search for the end of a change. Otherwise, each signal to a
-/// stack that never converges would read the whole history.
+/// Maximum number of events to read when searching for the end of a change. Without a limit, each
+/// signal to a stack that never converges would read the whole history.
 const MAX_SCANNED_EVENTS: usize = 20_000;
 
 /// Returns the member of `group` that is or contains `resource`. The group's internal resources,
@@ -53,7 +53,8 @@ fn each_inside(
     }
 }
 
-/// Returns the health of each member of `group`: that of its least healthy resource.
+/// Returns the health of each member of `group`. A member is only as healthy as its least healthy
+/// resource.
 pub(super) fn health(
     replica: &Replica,
     stack: StackId,
@@ -78,7 +79,8 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
     let Some(resource) = id.and_then(|id| state.resource(id)) else {
         return MemberHealth::Incomplete;
     };
-    // A resource between two attempts counts as failed, so that a preview and the update agree.
+    // Count a resource that is waiting to retry as failed, so that a preview and the subsequent
+    // update agree.
     let has_failed =
         resource.attempts > 0 || matches!(resource.phase, Some(Phase::Failed | Phase::OnHold));
     let current = resource.current.filter(|current| current.wanted);
@@ -109,8 +111,8 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
     }
 }
 
-/// The [`Activity`] of a stack's groups. It comes from replicated state and events alone, so every
-/// leader judges a signal the same way.
+/// The [`Activity`] of a stack's groups. Derived only from replicated state and events, so that
+/// every leader makes the same decision about a signal.
 pub(crate) struct StackActivity<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) stack: StackId,
@@ -133,9 +135,12 @@ impl Activity for StackActivity<'_> {
         has_work && self.replica.read(can_move) == Some(true)
     }
 
-    /// An ignored signal is evaluated again after each later event, and must be ignored again. The
-    /// reason can disappear when an update renames the group or the policy, or when old events
-    /// expire, so signals from before either point are outdated.
+    /// Returns the time of the latest user update or of the oldest retained event, whichever is
+    /// later.
+    ///
+    /// Ignored signals are evaluated again after each later event, and must stay ignored. The
+    /// evidence for ignoring a signal can disappear when an update renames the group or policy, or
+    /// when old events expire, so all earlier signals count as outdated.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError> {
         let oldest = self
             .replica

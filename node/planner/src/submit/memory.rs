@@ -1,10 +1,12 @@
 //! Limits the memory that submissions use to the machine's free memory, minus headroom for the
 //! member's other work.
 //!
-//! An upload holds only the bytes that have arrived. An upload reserves nothing and never waits, so
-//! stalling cannot delay other requests. A submission reserves its working memory just before
-//! compilation, and can reserve more later. If other submissions hold that memory, the submission
-//! waits for a limited time. A submission that could never fit is rejected.
+//! During its upload, a submission holds only the bytes that have arrived. It reserves nothing and
+//! never waits, so a stalled upload cannot delay other requests.
+//!
+//! Just before compilation, the submission reserves its working memory, and it can reserve more
+//! later. If other submissions hold that memory, it waits for a limited time. A submission that
+//! could never fit is rejected.
 
 use std::{
     collections::BTreeMap,
@@ -23,10 +25,10 @@ use tokio::{
 use super::error::{ByteSize, SubmitError, Unavailable};
 use crate::machine::{Memory, MemoryMonitor};
 
-/// Maximum wait for memory before the client is asked to retry. Most submissions finish within a
-/// second.
+/// How long a submission waits for memory before the client is asked to retry. Most submissions
+/// finish within a second.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time until memory released by a submission is reported as free.
+/// How long it takes for memory released by a submission to be reported as free.
 const RELEASE_DELAY: Duration = Duration::from_secs(2);
 /// Interval for polling free memory. Other components release memory without notifying the pool.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -39,8 +41,8 @@ const MAX_HEADROOM_BYTES: u64 = 256 << 20;
 const SMALL_BYTES: u64 = 2 << 20;
 /// Total bytes of headroom that the small submissions of one namespace may use.
 const SMALL_TOTAL_BYTES: u64 = 32 << 20;
-/// Memory that a text needs until it is in the log, as a multiple of its size: the text, its syntax
-/// tree, and the compiled definitions.
+/// Memory needed to process a document, as a multiple of its size. Covers the source, its syntax
+/// tree and the compiled definitions, which are held until the change is in the log.
 const WORKING_FACTOR: u64 = 4;
 
 /// A member's memory pool for submissions. Clones share the pool.
@@ -115,7 +117,8 @@ impl ClaimTable {
         others.filter(move |(other, _)| self.namespaces.get(other) == namespace)
     }
 
-    /// Whether a submission of `bytes` may use the memory that is kept for small ones.
+    /// Returns whether a submission of `bytes` may use the headroom set aside for small
+    /// submissions.
     fn fits_as_small(&self, id: u64, bytes: u64) -> bool {
         let small =
             |(_, share): (u64, Reservation)| Some(share.expected).filter(|it| *it <= SMALL_BYTES);
@@ -172,8 +175,8 @@ impl ClaimTable {
         if let Some(never) = self.check_never_fits(id, working.saturating_sub(received), free) {
             return never;
         }
-        // A namespace's uploads and queued submissions may hold only as many bytes as could be
-        // compiled at once, which leaves most memory to other namespaces. The oldest goes first.
+        // Limit a namespace's uploads and queued submissions to as many bytes as could be compiled
+        // at once, which leaves most memory to other namespaces. Older submissions have priority.
         let older = self.same_namespace(id);
         let older = older.filter(|(other, share)| *other < id && !share.is_working);
         let older: u64 = older.map(|(_, share)| share.used).sum();
@@ -292,7 +295,7 @@ impl fmt::Debug for Claim {
 }
 
 impl Claim {
-    /// Returns a claim without a limit, for callers that have the process to themselves.
+    /// Returns a claim without a limit, for callers that do not share the process with other work.
     pub fn unbounded() -> Self {
         Self(None)
     }
@@ -313,14 +316,15 @@ impl Claim {
         }
     }
 
-    /// Accounts for an upload that has `received` bytes so far, and will have `announced`.
+    /// Accounts for an upload that has delivered `received` of its `announced` bytes.
     ///
-    /// Does not wait for other submissions: an unread upload would block all calls that share its
-    /// connection, such as those that another member forwards.
+    /// Never waits for other submissions. Pausing an upload would block every call that shares its
+    /// connection, such as calls forwarded by another member.
     ///
     /// # Errors
-    /// Returns `Unavailable` if memory is short at the moment, and `NoMemory` if the upload can
-    /// never fit.
+    ///
+    /// Returns `Unavailable` if memory is temporarily short, and `NoMemory` if the upload can never
+    /// fit.
     pub(crate) async fn upload(
         &self,
         received: usize,
@@ -353,10 +357,11 @@ impl Claim {
         }
     }
 
-    /// Reserves the working memory for the uploaded texts, before they are first compiled.
+    /// Reserves working memory for the uploaded documents before they are first compiled.
     ///
     /// # Errors
-    /// As [`Self::reserve_total`].
+    ///
+    /// Returns the same errors as [`Self::reserve_total`].
     pub(crate) async fn reserve(&self) -> Result<(), SubmitError> {
         let Some(state) = &self.0 else { return Ok(()) };
         let current = state.reservation();
@@ -398,7 +403,8 @@ impl Claim {
     /// Waits until `bytes` are reserved in addition to the current usage.
     ///
     /// # Errors
-    /// See [`Self::reserve_total`].
+    ///
+    /// Returns the same errors as [`Self::reserve_total`].
     pub(crate) async fn reserve_additional(&self, bytes: usize) -> Result<(), SubmitError> {
         let used = self.0.as_ref().map_or(0, |state| state.reservation().used);
         let used = usize::try_from(used).unwrap_or(usize::MAX);
@@ -408,7 +414,8 @@ impl Claim {
     /// Adds `bytes` to the current usage, blocking until the memory is available.
     ///
     /// # Errors
-    /// See [`Self::reserve_total`].
+    ///
+    /// Returns the same errors as [`Self::reserve_total`].
     pub(crate) fn allocate(&self, bytes: usize) -> Result<(), SubmitError> {
         match &self.0 {
             Some(state) if !state.try_allocate(bytes as u64, &Handle::current()) => self.check(),
@@ -419,7 +426,8 @@ impl Claim {
     /// Returns an allowance through which the compiler requests more memory. Requests block until
     /// the memory is available.
     pub(crate) fn allowance(&self) -> Allowance {
-        // Weak, because the claim owns the budget that owns this allowance.
+        // Use a weak reference to avoid a cycle: the claim owns the budget, which owns this
+        // allowance.
         let Some(state) = self.0.as_ref().map(Arc::downgrade) else {
             return Allowance::default();
         };
@@ -464,7 +472,7 @@ impl ClaimState {
     fn try_allocate(&self, bytes: u64, runtime: &Handle) -> bool {
         let current = self.reservation();
         let used = current.used.saturating_add(bytes);
-        // Reserve in large increments, so that not every small allocation queries free memory.
+        // Reserve in large increments, to avoid querying free memory for every small allocation.
         let wanted = Reservation {
             expected: used.saturating_add(used / 8),
             ..current

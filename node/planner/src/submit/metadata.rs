@@ -5,10 +5,11 @@ use anneal_statemachine::id::StackId;
 
 use super::{blobs::read_fragment, error::SubmitError, reader::StackReader};
 
-/// Returns the resource's `metadata` as an expression to evaluate like a stack output, or `None` if
-/// the resource declares none. The expression refers only to resources that precede this one.
+/// Returns the resource's `metadata`, or `None` if it declares none. The result is an expression
+/// that is evaluated like a stack output, and refers only to resources that precede this one.
 ///
 /// # Errors
+///
 /// Returns an error if storage cannot be read.
 pub fn metadata(
     stored: &dyn StackReader,

@@ -125,8 +125,8 @@ pub(crate) fn compile(input: &Input<'_>) -> Result<PreparedPatch, SubmitError> {
     })
 }
 
-/// The compiler's view of the stored stack. `StackView` is infallible, so the first storage error
-/// is saved for the caller.
+/// The compiler's view of the stored stack. `StackView` methods cannot return errors, so the first
+/// storage error is saved for the caller to check.
 struct StoredStackView<'a> {
     stored: &'a dyn StackReader,
     current: &'a CurrentStack,

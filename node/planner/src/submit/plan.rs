@@ -48,9 +48,9 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String
     truncated_hex(&hasher)
 }
 
-/// Extends a plan id with the providers' planned effects, which can change even if the declaration
-/// and stack do not. The effects are all replacements and every change to a Terraform object.
-/// `found` holds digests of the refreshed values that the Terraform plans are based on.
+/// Extends a plan id with the effects that providers plan: all replacements, and every change to a
+/// Terraform object. These can vary even when the declaration and the stack stay the same. `found`
+/// holds digests of the refreshed values on which the Terraform plans are based.
 pub fn with_effects(
     plan_id: String,
     resources: &[v1::PreviewResource],

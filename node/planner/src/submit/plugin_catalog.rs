@@ -41,7 +41,7 @@ fn block_with_timeout<T>(
 pub(super) struct PluginCatalog<'a> {
     built_in: &'a MapCatalog,
     hosts: Option<&'a Arc<dyn Hosts>>,
-    /// Parameter values of the previous revision, which record the plugin versions selected then.
+    /// Parameter values of the previous revision, which record the plugin versions that it used.
     before: Option<&'a ParameterValues>,
     /// Whether the submitter is a Keystone user, who may not run plugins on the members' machines.
     is_delegated: bool,
@@ -86,7 +86,7 @@ impl<'a> PluginCatalog<'a> {
         let mut registry = Registry::clone(registry);
         for known in loaded {
             if let Err(error) = registry.add(Arc::clone(&known.provider)) {
-                anneal_telemetry::error!(%error, "plugin type was loaded twice");
+                anneal_telemetry::error!(double = %error, "plugin type was loaded twice");
             }
         }
         Arc::new(registry)
@@ -103,7 +103,7 @@ impl<'a> PluginCatalog<'a> {
             .inspect_err(|error| {
                 anneal_telemetry::warn!(
                     type_name = name,
-                    error,
+                    why = error,
                     "failed to load the schema of a plugin type"
                 )
             })
@@ -181,7 +181,8 @@ impl Catalog for PluginCatalog<'_> {
     }
 }
 
-/// Rejects plugin types if the cluster's feature level allows members that do not support them.
+/// Rejects plugin types if the cluster's feature level is so low that some members may not support
+/// them.
 pub(super) fn check_plugin_support(
     level: u32,
     resources: &[SetResource],

@@ -104,7 +104,8 @@ impl Compiler {
         let prepared = self
             .with_claim(&received.memory)
             .prepare_unchecked(received, stored);
-        // Prefer the claim's error, because the compiler only reports where memory ran out.
+        // Prefer the memory claim's error, because the compiler's error only says where memory ran
+        // out.
         received.memory.check()?;
         let prepared = prepared?;
         // Check the size here, so that previews report oversized changes too.

@@ -39,8 +39,8 @@ pub struct CurrentStack {
     pub paused: bool,
     /// Set if a failure has stopped the stack.
     pub stop: Option<StopReason>,
-    /// Whether a change is still being applied incrementally. The desired state is readable during
-    /// that time, but the resources' state and the change's history are not.
+    /// Whether a large change is still being applied in steps. Until it finishes, the desired state
+    /// can be read, but the resources' state and the change's history cannot.
     pub has_pending_changes: bool,
 }
 
@@ -90,7 +90,8 @@ pub trait StackReader: Send + Sync {
     /// Returns the cluster's feature level.
     fn feature_level(&self) -> u32;
 
-    /// Returns whether an instance of a type without external objects already uses `physical_id`.
+    /// Returns whether `physical_id` is already used by an instance of `type_name`, which is a type
+    /// without external objects.
     fn is_id_in_use(&self, type_name: &str, physical_id: &str) -> bool;
 
     /// Returns the provider's private data for each instance that owns an object with `physical_id`

@@ -19,8 +19,8 @@ const MAX_FILES: usize = 10_000;
 /// Maximum total size of a submission, as a multiple of the template size limit. This leaves as
 /// much space for files as for the template.
 const TOTAL_SIZE_FACTOR: usize = 2;
-/// Memory estimate per JSON value of an export, in equivalent template bytes. An export is parsed
-/// entirely in memory.
+/// Estimated memory cost of each JSON value in an export, expressed as the equivalent number of
+/// template bytes. An export is parsed entirely in memory.
 const EXPORT_VALUE_BYTES: usize = 25;
 /// The flag that sets the template size limit.
 const TEMPLATE_FLAG: &str = "--max-template-bytes";
@@ -75,8 +75,9 @@ impl ReceivedSubmission {
 /// Parses a request id.
 ///
 /// # Errors
-/// Returns an error if `text` is not a UUIDv7. Stored responses expire based on the timestamp in
-/// the id.
+///
+/// Returns an error if `text` is not a UUIDv7. That version is required because stored responses
+/// expire based on the timestamp in the id.
 pub fn request_id(text: &str) -> Result<anneal_statemachine::id::RequestId, SubmitError> {
     let id = Uuid::parse_str(text)
         .ok()
@@ -360,7 +361,9 @@ impl SubmissionReceiver {
     /// Accounts for the bytes received so far.
     ///
     /// # Errors
-    /// The submission can never fit into memory, or does not fit beside the namespace's other uploads.
+    ///
+    /// Returns an error if the submission can never fit in memory, or does not currently fit
+    /// alongside the namespace's other uploads.
     pub async fn account_memory(&self) -> Result<(), SubmitError> {
         let announced = self.expected_bytes() + self.export_values * EXPORT_VALUE_BYTES;
         self.memory.upload(self.bytes, announced).await

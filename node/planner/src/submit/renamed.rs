@@ -1,8 +1,10 @@
 //! Detects renamed resources, so that they keep their existing objects.
 //!
-//! For types whose ids are names, a resource is matched by its immutable properties, such as a
-//! path. For other types whose objects can conflict, all properties must match. Resources of any
-//! other type are recreated unless `moved` lists them.
+//! How an old resource is matched to a new one depends on its type:
+//!
+//! * If the type uses names as ids, the immutable properties (such as a path) must match.
+//! * Otherwise, if objects of the type can conflict, all properties must match.
+//! * Resources of any other type are recreated unless `moved` lists them.
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,10 +19,11 @@ use super::{
     reader::{CurrentStack, StackReader, each_desired},
 };
 
-/// Sets `moved_from` on each new resource in `difference` that is a removed resource under a new
-/// name. Explicit `moved` entries take precedence over matching by properties.
+/// Sets `moved_from` on each new resource in `difference` that turns out to be a renamed version of
+/// a removed resource. Explicit `moved` entries take precedence over matching by properties.
 ///
 /// # Errors
+///
 /// Returns an error if a `moved` entry is invalid, or storage cannot be read.
 pub(crate) fn detect_renames(
     evaluator: &dyn Evaluator,
@@ -84,8 +87,8 @@ pub(crate) fn detect_renames(
     Ok(())
 }
 
-/// Refuses to rename a group or template while its contents are unknown. They would have no new
-/// names to move to, and would be deleted.
+/// Rejects the rename of a group or template whose contents are not known yet. Its existing
+/// resources would have no new names to move to, and would be deleted.
 pub(super) fn check_deferred(
     stored: &dyn StackReader,
     current: &CurrentStack,

@@ -191,9 +191,11 @@ impl StackReader for Replica {
     }
 }
 
-/// Reads the blob or definition for a digest obtained earlier. Rows are deleted once unreferenced,
-/// so a missing row is a storage fault (`None`) only if the in-memory state still references it.
-/// Otherwise the stack has changed.
+/// Reads the blob or definition for a digest obtained earlier.
+///
+/// Unreferenced rows are deleted, so a missing row normally means that the stack has changed, which
+/// is returned as an error. Returns `None` if the row is missing although the in-memory state still
+/// references it, which indicates a storage fault.
 fn content<T>(
     replica: &Replica,
     is_kept: impl FnOnce(&StateMachine) -> bool,
@@ -208,8 +210,9 @@ fn content<T>(
     }
 }
 
-/// Returns the names in pending changes whose desired state matches `matches`. Items applied during
-/// the scan may be missed, so the caller must scan the stack's resources afterwards.
+/// Scans the changes that are still being applied, and returns the names of the resources whose
+/// desired state satisfies the predicate. Items applied during the scan may be missed, so the
+/// caller must scan the stack's resources afterwards.
 fn waiting(
     replica: &Replica,
     stack: StackId,
@@ -238,7 +241,7 @@ fn waiting(
     found
 }
 
-/// Returns the names whose desired state in the newest revision still matches `matches`.
+/// Returns the names whose desired state in the newest revision still satisfies the predicate.
 fn filter_declared(
     state: &StateMachine,
     stack: StackId,

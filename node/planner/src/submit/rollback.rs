@@ -1,5 +1,6 @@
-//! Computes a rollback from the history of the revisions since the target. Revisions are undone
-//! newest first, so the oldest replaced value wins. Only reads stored rows.
+//! Computes a rollback from the history of the revisions made since the target. Revisions are
+//! undone newest first, so each item ends up with the value that it had at the target. This module
+//! only reads stored rows.
 
 use std::collections::BTreeMap;
 
@@ -101,8 +102,8 @@ impl RollbackTarget {
         stack: StackId,
         undone: Revision,
     ) -> Result<(), SubmitError> {
-        // Pruning deletes the revision row before its resource history. Reading the row last
-        // therefore proves that the history was complete.
+        // Read the revision row last. Pruning deletes it before the resource history, so if the row
+        // still exists, the history that was read is complete.
         let past = stored.resource_history(stack, undone)?;
         let replaced = stored
             .revision(stack, undone)?
@@ -234,9 +235,11 @@ fn restore_blob(
     }
 }
 
-/// Prevents an automatic rollback from being undone by the next expansion. The resolved values that
-/// determine a group's contents may still be the ones that caused the failure. Those values are
-/// marked as rejected, and dependent resources report an error until the values change.
+/// Prevents the next automatic recompilation from undoing an automatic rollback.
+///
+/// The values that determine a group's contents may still be the ones that caused the failure. This
+/// function marks them as rejected, so that the resources that depend on them report an error until
+/// the values change.
 pub(crate) fn reject_failed_values(
     frontend: &dyn Frontend,
     stored: &dyn StackReader,

@@ -1,8 +1,8 @@
 //! Decides which signals to scaling policies take effect, and computes the new group sizes with
 //! Heat's arithmetic. Recompiling the stack is up to the caller.
 //!
-//! An ignored signal creates no revision, so the signal is evaluated again with each later one. The
-//! rules must therefore never accept a signal that they have ignored before.
+//! An ignored signal creates no revision, so it is evaluated again whenever another signal arrives.
+//! The rules must therefore never accept a signal that they have ignored before.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,8 @@ pub(crate) struct Policy {
     signals: Vec<SignalRow>,
 }
 
-/// Reads the resource `name`, if it is a policy that can act on signals now.
+/// Reads the resource `name` as a scaling policy. Returns `None` if it is not a policy, or cannot
+/// act on signals now.
 pub(crate) fn policy(
     evaluator: &dyn Evaluator,
     replica: &Replica,
@@ -40,7 +41,8 @@ pub(crate) fn policy(
         let resource = state.resource(state.resource_named(current_stack.id, name)?)?;
         let current = resource.current?;
         let is_policy = **state.definition(current.row.definition)?.0 == *SCALING_POLICY;
-        // A policy waits for its group. A failed member must not stop it from shrinking the group.
+        // A policy depends on its group, so a failed member blocks it. Let a blocked policy act
+        // anyway, so that it can still shrink the group.
         let is_blocked = resource.unsettled > 0 && !state.stack(current_stack.id)?.can_progress;
         let can_act = resource.phase == Some(Phase::Settled) || is_blocked;
         (is_policy && can_act).then_some((current.id, current.row.definition))
@@ -84,8 +86,8 @@ pub(crate) trait Activity {
     /// Returns the time before which all signals are outdated, in milliseconds since 1970.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError>;
 
-    /// Returns the last change to a member between log index `index` and the stack's next
-    /// convergence. Events before `revision` do not count.
+    /// Returns the last change to a member of the group between log index `index` and the stack's
+    /// next convergence. Events before `revision` are ignored.
     fn last_change(
         &self,
         group: &str,
@@ -96,11 +98,11 @@ pub(crate) trait Activity {
 
 /// The effect of the signals that were accepted.
 pub(crate) struct Accepted {
-    /// The policies that received them.
+    /// Names of the policies that received an accepted signal.
     pub(crate) policies: Vec<Text>,
     /// The parameter values with the new sizes.
     pub(crate) scaled: ParameterValues,
-    /// The parameter values with the signals recorded as processed, but the old sizes.
+    /// The parameter values with the old sizes, but with the signals recorded as processed.
     pub(crate) processed: ParameterValues,
 }
 
@@ -149,7 +151,8 @@ pub(crate) fn accept(
                 }
                 .put(&mut scaled, group);
                 record(policies, (policy, row), revision).put(&mut scaled, group);
-                // The remaining signals arrived before this resize could end.
+                // Ignore the remaining signals, because they arrived before this resize could
+                // finish.
                 break;
             }
         }
@@ -163,7 +166,7 @@ pub(crate) fn accept(
     }))
 }
 
-/// Returns the signals that `values` does not record as processed, and records them.
+/// Returns the policy's unprocessed signals, and marks them as processed in `values`.
 fn take_unprocessed<'p>(policy: &'p Policy, values: &mut ParameterValues) -> Vec<Signal<'p>> {
     let key = format!("{LAST_SIGNAL_PREFIX}{}", policy.name);
     let through = values.get(&key).and_then(|last| last.value.as_u64());
@@ -194,15 +197,16 @@ fn record(policies: &[Policy], (signalled, row): Signal<'_>, revision: u64) -> L
     }
 }
 
-/// Rejects the signals to a group that arrived during a change of its members or in a cooldown.
+/// Rejects signals that arrived while the group's members were changing, or during a cooldown.
 struct Gate<'a> {
     group: &'a str,
     activity: &'a dyn Activity,
-    /// `None` if no policy has resized the group, or an older release did not record the resize.
+    /// The group's last resize. `None` if no policy has resized the group, or an older release did
+    /// not record the resize.
     last: Option<LastScaling>,
-    /// The start of the cooldown. As in Heat, a resize that failed starts none.
+    /// When the cooldown started. As in Heat, a failed resize does not start a cooldown.
     cooldown_from_ms: Option<u64>,
-    /// The log index up to which signals are known to be outdated by a later change.
+    /// Signals at or before this log index are outdated, because the members have changed since.
     changed_at: u64,
 }
 
@@ -239,7 +243,8 @@ impl<'a> Gate<'a> {
         if signal.index <= self.changed_at || self.cooldown_from_ms.is_some_and(is_cooling) {
             return Ok(false);
         }
-        // A stack update also changes members, and outdates the signals sent before its end.
+        // A stack update can also change members. Signals sent before that change ended are
+        // outdated too.
         let change = self.activity.last_change(self.group, signal.index, 0)?;
         if let Some(change) = change {
             self.changed_at = change.index;

@@ -10,9 +10,10 @@ use super::error::TooLarge;
 
 /// Target size limit of one entry, in bytes. A larger resource gets an entry of its own.
 const MAX_ENTRY_BYTES: usize = 1024 * 1024;
-/// Maximum number of items per part, so that applying an entry cannot delay a heartbeat. Also the
-/// threshold for splitting, where dependency edges count as extra items. The edges of removed
-/// resources are unknown here and do not count.
+/// Maximum number of items per part, so that applying an entry cannot delay a heartbeat.
+///
+/// A difference with more items than this is split. For that decision, each dependency edge counts
+/// as an item too, except for the edges of removed resources, which are unknown here.
 const MAX_ITEMS: usize = 500;
 /// Upper bound of an item's fixed overhead (digests, lengths and policy), in bytes.
 const ITEM_OVERHEAD: usize = 160;
@@ -100,7 +101,8 @@ fn item_count(set: &SetResource) -> usize {
 /// Splits a difference into parts if necessary.
 ///
 /// # Errors
-/// See [`check`].
+///
+/// Returns the same errors as [`check`].
 pub(crate) fn split(mut difference: Difference) -> Result<SplitDifference, TooLarge> {
     check(&difference)?;
     if size(&difference) <= MAX_ENTRY_BYTES && !is_large(&difference) {

@@ -56,8 +56,8 @@ fn with_workers(built_in: &Compiler, types: &WorkerSchemas) -> Compiler {
     let mut registry = Registry::clone(&built_in.registry);
     for schema in declared_schemas(types) {
         if let Err(error) = registry.add(Arc::new(WorkerProvider::schema_only(schema))) {
-            // A newer release may have added a built-in type with the same name.
-            anneal_telemetry::error!(%error, "ignoring a worker type whose name is already registered");
+            // This can happen if a newer release added a built-in type with the same name.
+            anneal_telemetry::error!(double = %error, "ignoring a worker type whose name is already registered");
         }
     }
     Compiler {

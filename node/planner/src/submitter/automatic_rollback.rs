@@ -12,10 +12,11 @@ use super::{ChangeContext, Submitter, propose::ChangeKind};
 use crate::submit::{error::SubmitError, reader::StackReader as _, receive::cluster_author};
 
 impl Submitter {
-    /// Proposes the rollback of a failed stack, if the rollback is still due.
+    /// Proposes the rollback of a failed stack, if it is still needed.
     ///
     /// # Errors
-    /// Returns a message for the log if the rollback could not be computed or committed.
+    ///
+    /// Returns an error message for logging if the rollback could not be computed or committed.
     pub async fn roll_back_failed(&self, stack: StackId) -> Result<(), String> {
         let names = self.replica.read(|state| {
             let row = state.stack(stack)?.row;

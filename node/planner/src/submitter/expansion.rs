@@ -1,5 +1,6 @@
-//! Creates a new revision from an unchanged declaration, either when the values that determine a
-//! group's or template's contents become known, or when a scaling signal is accepted.
+//! Expands a stack: recompiles its unchanged template into a new revision. This happens when a
+//! value that determines the contents of a group or nested template becomes known, or when a
+//! scaling signal is accepted.
 
 use anneal_definition::{
     Evaluator, Files, Lookup as _, ParameterValues, SourceText,
@@ -87,8 +88,8 @@ impl Submitter {
     }
 }
 
-/// Returns the difference caused by newly known values or, failing that, by scaling signals, along
-/// with the reason for the revision. Anything else is left for the next revision.
+/// Returns the next difference to propose and the reason for it. Newly known values take priority
+/// over scaling signals, which are then left for a later revision.
 fn next_expansion(
     compiler: &Compiler,
     replica: &Replica,
@@ -136,7 +137,8 @@ fn next_expansion(
         let cause = "a value that says which resources there are".to_owned();
         return Ok(Some((prepared.difference, cause)));
     }
-    // Suspended servers are idle, so a monitor would scale them away. Heat refuses these signals.
+    // As in Heat, ignore scaling signals while the stack is suspended. Suspended servers look idle,
+    // so a monitor would otherwise scale the group down.
     if current.options.suspended {
         return Ok(None);
     }
@@ -181,14 +183,15 @@ fn resolved_properties(
     let definition = lookup.replica.definition(digest)?;
     let sensitive = match evaluator.evaluate_partial(&definition.body, lookup) {
         Ok(evaluated) if evaluated.unknown.is_empty() => evaluated.sensitive,
-        // An input has just changed, so only the mark on the whole attribute is available.
+        // An input has just changed, so the sensitivity of individual properties is unknown. Use
+        // the sensitivity of the whole attribute instead.
         _ => Vec::from_iter(found.sensitive.then(String::new)),
     };
     Ok(Some(mark_sensitive_properties(found.value, &sensitive)))
 }
 
-/// Refuses a resize that removes a protected resource. The state machine would reject the proposal,
-/// and the signal would then be retried forever and block all later ones.
+/// Rejects a resize that would remove a protected resource. Otherwise the state machine would
+/// reject the proposal, and the signal would be retried forever and block all later signals.
 fn check_unprotected(
     replica: &Replica,
     current: &CurrentStack,

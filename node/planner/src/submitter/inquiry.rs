@@ -1,10 +1,12 @@
 //! Reports the outcome of a submission whose leader died before responding.
 //!
-//! The submission may have crashed that leader, so the client must not send it again unless it is
-//! known to compile. The client sends an inquiry instead: a submission with the same request id, an
-//! empty template and a base revision that no stack has. Every release replays the stored response
-//! if the request was committed, and rejects the inquiry otherwise. If parts of the change are in
-//! the log, the old leader had finished compiling, and the rejection is `stage_incomplete`.
+//! The submission may have crashed that leader, so the client must not resend it unless it is known
+//! to compile. Instead, the client sends an inquiry: a submission with the same request id, an
+//! empty template and an impossible base revision.
+//!
+//! If the original request was committed, a leader of any release replays the stored response.
+//! Otherwise it rejects the inquiry. The rejection is `stage_incomplete` if parts of the change are
+//! in the log, which shows that the old leader had finished compiling.
 
 use anneal_statemachine::{
     id::{RequestId, Revision},
@@ -16,7 +18,8 @@ use crate::submit::error::SubmitError;
 
 /// The base revision that marks a submission as an inquiry.
 pub(super) const INQUIRY_BASE: Revision = Revision(u64::MAX);
-/// Length of the tag at the end of a stage id, in bytes. That part of a UUIDv7 is purely random.
+/// Number of bytes at the end of a stage id that identify its request. These bytes of a UUIDv7 are
+/// purely random.
 const TAG_BYTES: usize = 4;
 
 /// Returns a new id for the staged parts of a change, tagged with the request that it belongs to.

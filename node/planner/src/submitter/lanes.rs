@@ -7,13 +7,13 @@ use std::{
 
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
-/// Maximum number of concurrent jobs per lane. More jobs would only compete for the same cores.
+/// Maximum number of concurrent jobs per `Lane`. More jobs would only compete for the same cores.
 const JOBS_PER_LANE: usize = 2;
 /// Maximum number of concurrent jobs across all namespaces, each on its own thread. A namespace
 /// waits for other namespaces only if at least 32 of them are busy.
 const JOBS_IN_TOTAL: usize = 64;
 
-/// The queue in which a job waits for its turn.
+/// Identifies a job queue. Each queue has its own concurrency limit.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Lane {
     /// Work that the cluster starts by itself, such as scaling and automatic rollbacks.
@@ -22,14 +22,15 @@ pub(super) enum Lane {
     Namespace(String),
 }
 
-/// All lanes of a member.
+/// The job queues of a member.
 pub(super) struct Lanes {
-    /// A lane exists while a job runs or waits in it.
+    /// The semaphore of each queue. Held weakly, so that it is freed once the queue has no running
+    /// or waiting jobs.
     lanes: Mutex<HashMap<Lane, Weak<Semaphore>>>,
     total: Arc<Semaphore>,
 }
 
-/// Permission to run a job, until this value is dropped.
+/// A permit to run one job. Dropping it frees the slot.
 pub(super) struct Turn {
     _lane: OwnedSemaphorePermit,
     _total: Option<OwnedSemaphorePermit>,

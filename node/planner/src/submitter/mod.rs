@@ -42,7 +42,7 @@ use crate::{
 
 /// Maximum number of attempts for a change that keeps conflicting with concurrent changes.
 const MAX_ATTEMPTS: u32 = 10;
-/// Maximum wait for a large pending change to be applied, before the next request is asked to
+/// How long a request waits for an earlier large change to be applied before the client is asked to
 /// retry.
 const PENDING_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -126,7 +126,8 @@ impl Submitter {
     /// Prepares and commits a submission. Must be called on the leader.
     ///
     /// # Errors
-    /// See [`SubmitError`].
+    ///
+    /// Returns a [`SubmitError`] if the submission is invalid, is rejected or cannot be committed.
     pub async fn submit(&self, received: ReceivedSubmission) -> Result<SubmitOutcome, SubmitError> {
         let header = &received.header;
         let context = ChangeContext {
@@ -136,8 +137,9 @@ impl Submitter {
             base: header.base_revision.map(Revision),
             by: author(&header.by)?,
         };
-        // The log validates accepted changes, so they may be prepared from stale state. A rejection
-        // never reaches the log, so it must be based on a linearizable read.
+        // Preparing from stale state is safe if the change is proposed, because the state machine
+        // validates it again. A rejection here gets no such second check, so it must be based on a
+        // linearizable read.
         let mut is_linearized = false;
         let is_inquiry = context.base == Some(INQUIRY_BASE);
         if is_inquiry
@@ -206,8 +208,8 @@ impl Submitter {
         Ok(SubmitOutcome { warnings, ..answer })
     }
 
-    /// Rejects `external_id` if the feature level allows older engines, which would delete the
-    /// referenced object.
+    /// Rejects `external_id` if the feature level is so low that older engines may be running. They
+    /// would delete the referenced object.
     fn check_level(&self, difference: &Difference) -> Result<(), SubmitError> {
         let level = self.replica.read(|state| state.feature_level());
         let mut definitions = difference.set.iter().filter(|set| {
@@ -227,7 +229,8 @@ impl Submitter {
         }
     }
 
-    /// Rejects imports if the feature level allows older members, which cannot decode them.
+    /// Rejects imports if the feature level is so low that older members may be running. They
+    /// cannot decode imports.
     pub fn check_imports(&self, imports: &[Import]) -> Result<(), SubmitError> {
         let level = self.replica.read(|state| state.feature_level());
         if imports.is_empty() || level >= Feature::Imports.since() {
@@ -265,7 +268,9 @@ impl Submitter {
     /// Validates a submission without reference to a stored stack, and returns its warnings.
     ///
     /// # Errors
-    /// See [`SubmitError`]. Compile errors are returned as [`SubmitError::Invalid`].
+    ///
+    /// Returns [`SubmitError::Invalid`] if the template does not compile. See [`SubmitError`] for
+    /// other failures.
     pub async fn validate(
         &self,
         received: ReceivedSubmission,
@@ -307,7 +312,8 @@ impl Submitter {
     /// Proposes a change that needs no compilation. Must be called on the leader.
     ///
     /// # Errors
-    /// See [`SubmitError`].
+    ///
+    /// Returns a [`SubmitError`] if the change is rejected or cannot be committed.
     pub async fn change(
         &self,
         context: &ChangeContext,
@@ -327,7 +333,8 @@ impl Submitter {
     /// Proposes a stack command that does not create a revision. Must be called on the leader.
     ///
     /// # Errors
-    /// See [`SubmitError`].
+    ///
+    /// Returns a [`SubmitError`] if the command is rejected or cannot be committed.
     pub async fn commit_stack_command(
         &self,
         context: &ChangeContext,
@@ -348,10 +355,12 @@ impl Submitter {
         }
     }
 
-    /// Commits a command, and converts a rejection into an error. Must be called on the leader.
+    /// Commits a command. Must be called on the leader.
     ///
     /// # Errors
-    /// See [`SubmitError`].
+    ///
+    /// Returns a [`SubmitError`] if the state machine rejects the command, or it cannot be
+    /// committed.
     pub async fn commit_accepted(&self, kind: CommandKind) -> Result<Committed, SubmitError> {
         let committed = self
             .replica
@@ -401,8 +410,8 @@ impl Submitter {
         }
     }
 
-    /// Returns the stored response if `request` was already committed. Preparing the request again
-    /// would compare it with its own result.
+    /// Returns the stored response if `request` was already committed. A retry must not be prepared
+    /// again, because it would be compared with a stack that already contains its change.
     fn replayed_result(&self, request: RequestId) -> Option<Result<SubmitOutcome, SubmitError>> {
         let outcome = self
             .replica

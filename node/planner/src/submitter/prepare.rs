@@ -18,7 +18,8 @@ impl Submitter {
     ) -> Result<PreparedChange, SubmitError> {
         let (namespace, name) = (context.namespace, context.name);
         if received.header.plan_id.is_some() {
-            // Wait as a preview does. Otherwise the plan id could not be reproduced.
+            // Wait for the pending change, as a preview does, so that both compute the same plan
+            // id.
             self.wait_for_pending_change(&namespace, &name).await?;
         }
         let submission = Arc::clone(&received);

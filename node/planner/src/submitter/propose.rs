@@ -145,8 +145,8 @@ async fn split_difference(difference: Difference) -> Result<SplitDifference, Sub
     Ok(divided?)
 }
 
-/// Clears `outcome_unknown`: a staged part has no effect on the stack, whether or not it was
-/// committed.
+/// Clears `outcome_unknown` on an error from staging. A staged part does not affect the stack even
+/// if it was committed, so the change is known to have failed.
 fn with_known_outcome(error: SubmitError) -> SubmitError {
     match error {
         SubmitError::Unavailable(unavailable) => SubmitError::Unavailable(Unavailable {

@@ -20,7 +20,9 @@ impl Submitter {
     /// the leader.
     ///
     /// # Errors
-    /// See [`SubmitError`].
+    ///
+    /// Returns a [`SubmitError`] if the rollback cannot be computed, is rejected or cannot be
+    /// committed.
     pub async fn rollback(
         &self,
         context: &ChangeContext,

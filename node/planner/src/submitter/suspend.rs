@@ -9,7 +9,8 @@ impl Submitter {
     /// Suspends or resumes a stack. Must be called on the leader.
     ///
     /// # Errors
-    /// See [`SubmitError`].
+    ///
+    /// Returns a [`SubmitError`] if the change is rejected or cannot be committed.
     pub async fn suspend(
         &self,
         context: &ChangeContext,

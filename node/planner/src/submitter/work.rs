@@ -1,5 +1,5 @@
-//! Runs compilations and other long jobs on blocking threads: in turn, within a budget, and only
-//! while their caller waits for the result.
+//! Runs compilations and other long jobs on blocking threads. Each job waits for a free slot, runs
+//! within a budget, and is cancelled if its caller stops waiting.
 
 use anneal_definition::Budget;
 use anneal_store::replica::Replica;
@@ -11,7 +11,7 @@ use crate::submit::{
 };
 
 impl Submitter {
-    /// Runs a job that the cluster starts by itself, on a budget of its own.
+    /// Runs a job that the cluster initiates, such as an automatic rollback, with a fresh budget.
     pub(crate) async fn run_job<T: Send + 'static>(
         &self,
         job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
@@ -19,7 +19,7 @@ impl Submitter {
         self.run(Lane::Cluster, self.memory.claim(), job).await
     }
 
-    /// Runs a job for a request in `namespace`, on a budget of its own.
+    /// Runs a job for a request in `namespace`, with a fresh budget.
     pub async fn run_job_in_namespace<T: Send + 'static>(
         &self,
         namespace: &str,
@@ -54,10 +54,11 @@ impl Submitter {
         let budget = claim.budget(&compiler.limits);
         let mut cancel = CancelOnDrop(Some(budget.clone()));
         let task = tokio::task::spawn_blocking(move || {
-            // A cancelled job keeps its turn and its memory until it has really ended.
+            // Hold the slot and the memory until the job actually ends, even if it is cancelled.
             let _turn = turn;
             let result = within_budget(&budget, || job(&compiler, &replica));
-            // The compiler only reports where memory ran out. The claim knows whether to retry.
+            // Prefer the memory claim's error, which says whether to retry. The compiler's error
+            // only says where memory ran out.
             claim.check().and(result)
         });
         let task = task.await;
@@ -70,8 +71,8 @@ impl Submitter {
     }
 }
 
-/// Cancels a job when the future that waits for it is dropped, because its client has disconnected
-/// or the leadership has ended.
+/// Cancels a job when the future awaiting it is dropped. This happens when the client disconnects
+/// or this member loses leadership.
 struct CancelOnDrop(Option<Budget>);
 
 impl Drop for CancelOnDrop {

@@ -33,17 +33,18 @@ const MAX_PENDING_BATCHES: usize = 2;
 /// resolve.
 const COMMIT_FAILURE_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Retry interval for work that is due but was not assigned. Such work is blocked for another
-/// reason, and masks the due times of later work.
+/// Retry interval for work that is due but could not be assigned for some other reason. Polling is
+/// needed because only the earliest due time is known, so such work hides the due times of later
+/// work.
 const BLOCKED_WORK_RETRY: Duration = Duration::from_secs(1);
 
-/// Delay before the next selection after a selection stopped early, having found only work that no
+/// Delay before selecting again when a selection stopped early because it found only work that no
 /// engine can take.
 const TRUNCATED_SELECTION_DELAY: Duration = Duration::from_millis(50);
 
 type BatchOutcome = (Vec<SelectedWork>, Result<Committed, ProposeError>);
 
-/// Assigns work for the duration of one leadership.
+/// Assigns work for as long as this member remains the leader.
 pub(super) struct Assigner {
     replica: Replica,
     leadership: Leadership,
@@ -134,9 +135,9 @@ impl Assigner {
         Ok(true)
     }
 
-    /// Refreshes worker types, waiting-call counts and the list of engines that accept work. An
-    /// engine's row does not change within an incarnation, so rows are reloaded only when the set
-    /// of engines changes.
+    /// Refreshes the worker types, the counts of waiting calls, and the list of engines that accept
+    /// work. An engine's row is fixed until it registers again, so rows are reloaded only when the
+    /// set of engines changes.
     fn refresh_candidates(&mut self) {
         let declared = |machine: &StateMachine| Arc::clone(machine.declared_types());
         let declared = self.replica.read(declared);

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use anneal_statemachine::id::{InstanceId, ResourceId};
 use anneal_statemachine::view::Work;
 
-/// Cooldown period. The leader's view that led to the failed proposal may still be stale.
+/// How long work is held back. Gives the leader's view time to catch up, in case stale state caused
+/// the failure.
 const COOLDOWN: Duration = Duration::from_millis(500);
 /// A second decline within this window starts a cooldown. A single decline is usually caused by a
 /// changed dependency and does not recur.

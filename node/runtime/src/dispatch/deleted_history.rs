@@ -12,7 +12,8 @@ use anneal_store::replica::Replica;
 /// Maximum total size of the events of all deleted stacks. The most recently deleted stacks are
 /// kept.
 const MAX_TOTAL_BYTES: u64 = 64 << 20;
-/// Maximum age of a deleted stack's events, measured against the most recent stack deletion.
+/// Maximum age of a deleted stack's events. The age is relative to the most recent stack deletion,
+/// not to the current time.
 const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// Cache of the total event size, in bytes, of each deleted stack.
@@ -60,9 +61,9 @@ impl DeletedHistory {
     }
 }
 
-/// Returns the stacks that are too old, or that exceed the size limit together with more recently
-/// deleted stacks. `deleted` yields the deletion time, id and event size of each stack, newest
-/// first.
+/// Returns the stacks whose events should expire, because they are too old or more recently deleted
+/// stacks use up the size limit. `deleted` yields the deletion time, id and event size of each
+/// stack, newest first.
 fn stacks_to_expire(
     deleted: impl Iterator<Item = (u64, StackId, u64)>,
     now_ms: u64,

@@ -39,8 +39,8 @@ pub(super) async fn run(
             if backoffs.contains_key(&stack) {
                 continue;
             }
-            // Read before expanding, so that a resource that settles in the meantime is detected
-            // with the next entry.
+            // Read the unsettled resources before recompiling, so that any that settle in the
+            // meantime are noticed when the next entry is applied.
             let waiting = replica.read(|machine| unsettled_in(machine, stack));
             match revisions.expand(&leadership, stack).await {
                 // Retry after the next entry is applied.

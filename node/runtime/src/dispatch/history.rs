@@ -1,7 +1,7 @@
 //! Enforces history retention limits by proposing the expiry of old events and revisions.
 //!
-//! A stack is examined only after its history has grown enough. The state machine keeps history
-//! that is still needed, regardless of the proposal.
+//! A stack is examined only after its history has grown enough. The state machine never removes
+//! history that is still needed, even if a proposal asks for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -194,8 +194,8 @@ fn trim_command(
     }))
 }
 
-/// Returns the log index of the oldest entry whose events are retained, or `None` if no events need
-/// to be removed.
+/// Returns the log index of the oldest entry whose events should be kept, or `None` if no events
+/// need to be removed.
 fn first_retained_index(sizes: &[(u64, u64)], keep: u64) -> Option<u64> {
     let total: u64 = sizes.iter().map(|(_, bytes)| bytes).sum();
     if total <= keep + keep / SLACK {

@@ -27,8 +27,8 @@ impl LoadKind {
 /// Fixed-point scale for utilization, so that engines can be compared by integer value.
 const UTILIZATION_SCALE: u64 = 1 << 20;
 
-/// Maximum number of waiting calls per engine that are exempt from its capacity. Each waiting call
-/// still needs a task, a lease and a row.
+/// Maximum number of waiting calls per engine that do not count against its capacity. The number is
+/// limited because each waiting call still needs a task, a lease and a row.
 const MAX_WAITING_CALLS: u32 = 4_096;
 
 /// Capacity and current load of one engine.
@@ -38,7 +38,8 @@ struct EngineLoad {
     capacity: u32,
     /// Number of assigned provider calls.
     calls: u32,
-    /// Number of calls that are only waiting, as last reported by the engine.
+    /// Number of calls that are idle while they wait, as last reported by the engine. These do not
+    /// occupy a slot.
     waiting: u32,
     /// Number of calls assigned since the engine last reported `waiting`.
     calls_since_report: u32,
@@ -56,8 +57,9 @@ impl EngineLoad {
         }
     }
 
-    /// Returns the number of calls that occupy a slot. All waiting calls may have finished since
-    /// the last report, so the number of new calls is capped at the capacity of an idle engine.
+    /// Returns the number of calls that occupy a slot. The reported waiting calls may all have
+    /// finished by now, so calls assigned since that report always count as busy. This prevents the
+    /// engine from being overloaded.
     fn busy(&self) -> u32 {
         match self.waiting {
             0 => self.calls,
@@ -195,7 +197,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
         });
     }
 
-    /// Records the round-trip time of a completed inline action, which adjusts the engine's window.
+    /// Records the round-trip time of a completed inline action, which adjusts the engine's
+    /// congestion window.
     pub fn record_round_trip(&mut self, engine: E, round_trip: Duration, now: Instant) {
         self.change(engine, LoadKind::Inline, |load| {
             load.window.record_rtt(round_trip, now)
@@ -210,7 +213,7 @@ impl<E: Ord + Copy> EngineLoads<E> {
         }
     }
 
-    /// Returns the sum of the inline windows of all available engines.
+    /// Returns the total number of inline actions that the available engines may have in flight.
     pub fn total_inline_window(&self) -> u64 {
         let engine_loads = self.available.values();
         engine_loads.map(|load| u64::from(load.window.size())).sum()

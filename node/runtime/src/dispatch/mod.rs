@@ -57,11 +57,11 @@ pub struct Dispatch {
     pub observation: observe::RefreshSettings,
     /// Retention limits for stack history.
     pub history: HistoryLimits,
-    /// If present, no action is assigned until this cell is set.
+    /// If present, the dispatcher waits for this cell to be set before it assigns any action.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
-    /// Publishes the engine hub of the current leadership.
+    /// Publishes the engine hub while this member is the leader.
     pub hub: watch::Sender<Option<Arc<EngineHub>>>,
-    /// Publishes the observer of the current leadership.
+    /// Publishes the drift observer while this member is the leader.
     pub observer: watch::Sender<Option<observe::Observer>>,
 }
 

@@ -10,8 +10,8 @@ use anneal_statemachine::id::Text;
 
 use crate::budget::TokenBucket;
 
-/// Minimum delay between selections while a rate limit is exhausted, so that the budget accumulated
-/// in the meantime is spent in a single log entry.
+/// Minimum delay between selections while a rate limit is exhausted. Lets the budget build up, so
+/// that several actions can start in a single log entry.
 const MIN_WAIT_MS: u64 = 20;
 
 /// Limiter state of all types that have a limit.
@@ -24,7 +24,7 @@ pub struct RateLimits {
 struct TypeLimiter {
     limits: Limits,
     budget: Option<TokenBucket>,
-    /// Number of actions that the rate limit alone allows to start now.
+    /// Number of actions that may start now under the rate limit, ignoring the concurrency limit.
     available: usize,
     running: usize,
     /// Whether the rate limit held back work in the last selection.

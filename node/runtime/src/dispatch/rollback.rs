@@ -29,7 +29,7 @@ pub trait AutoReviser: Send + Sync {
     ///
     /// # Errors
     ///
-    /// Returns a message for the log if the rollback could not be computed or committed.
+    /// Returns an error message for logging if the rollback could not be computed or committed.
     async fn roll_back(&self, leadership: &Leadership, stack: StackId) -> Result<(), String>;
 
     /// Recompiles the stack's current template with the deferred values that are now known. Returns
@@ -37,11 +37,11 @@ pub trait AutoReviser: Send + Sync {
     ///
     /// # Errors
     ///
-    /// Returns a message for the log if the revision could not be computed or committed.
+    /// Returns an error message for logging if the revision could not be computed or committed.
     async fn expand(&self, leadership: &Leadership, stack: StackId) -> Result<bool, String>;
 }
 
-/// Rolls back due stacks until the leadership ends.
+/// Rolls back the stacks that are due for a rollback, until the leadership ends.
 pub(super) async fn run(
     replica: Replica,
     leadership: Leadership,

@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// Number of items per stack and round. Small enough that a round over a few stacks fits into one
-/// batch.
+/// Number of items that each stack may take per round. Small enough that a round over a few stacks
+/// fits into one batch.
 pub const QUANTUM_ITEMS: i64 = 64;
 
 /// Round-robin state. `K` identifies a stack.
 #[derive(Debug)]
 pub struct RoundRobin<K> {
     cursor: Option<K>,
-    /// Items that each stack took beyond its credit, which happens because chunks are never split.
-    /// Contains only stacks with a deficit.
+    /// Number of items that each stack took beyond its credit. A stack can overdraw because a chunk
+    /// of dependent actions is never split. Stacks without a deficit have no entry.
     deficits: BTreeMap<K, i64>,
 }
 

@@ -43,7 +43,7 @@ impl TrackedAssignment {
 /// Identifies a chunk by engine, fencing token and chunk number.
 type ChunkKey = (EngineRef, Token, u32);
 
-/// Scheduling state for one leadership.
+/// Scheduling state, kept for as long as this member remains the leader.
 pub struct Scheduler {
     selector: Selector,
     tracked: BTreeMap<InstanceId, TrackedAssignment>,
@@ -123,7 +123,7 @@ impl Scheduler {
         }
     }
 
-    /// Starts tracking an assignment that the selector has already accounted for.
+    /// Starts tracking an assignment whose load the selector has already counted.
     fn track(&mut self, instance: InstanceId, mut tracked: TrackedAssignment) {
         if let Some(key) = tracked.chunk_key() {
             let remaining = self.chunk_calls.entry(key).or_default();
@@ -162,8 +162,8 @@ impl Scheduler {
         }
     }
 
-    /// Updates the tracked assignments from the changed instances and the events of applied
-    /// entries.
+    /// Updates the tracked assignments after entries are applied, using their changed instances and
+    /// events.
     pub fn on_applied(
         &mut self,
         machine: &StateMachine,

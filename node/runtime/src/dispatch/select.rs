@@ -27,8 +27,8 @@ use super::small_stacks::SmallStacks;
 /// Maximum number of assignments per log entry. A full batch is tens of KiB and takes a few
 /// milliseconds to apply.
 pub const MAX_BATCH_ITEMS: usize = 256;
-/// Maximum number of steps in a chunk. If the engine dies, every step has to be probed
-/// individually.
+/// Maximum number of steps in a chunk, which is a sequence of dependent actions assigned to one
+/// engine. If the engine dies, every step has to be probed individually.
 pub const MAX_CHUNK_STEPS: usize = 64;
 /// Maximum number of items skipped for lack of an engine before a stack's turn ends. The next turn
 /// resumes from that position.
@@ -36,8 +36,8 @@ const MAX_SKIPPED_PER_TURN: usize = 256;
 /// Maximum number of items skipped across all stacks before a selection ends. This bounds how long
 /// the state lock is held. The next selection resumes with the next stack.
 const MAX_SKIPPED_PER_SELECTION: usize = 1_024;
-/// A resource with more dependents than this does not extend a chunk, because spreading its
-/// dependents across engines is faster.
+/// Maximum number of dependents that a resource may have for them to join its chunk. With more,
+/// spreading them across engines is faster.
 const MAX_CHUNK_FAN_OUT: usize = MAX_CHUNK_STEPS;
 /// While a small stack is active, other stacks are each limited to `1 / CONTENDED_SHARE_DIVISOR` of
 /// the total inline capacity. This bounds the queue that the small stack waits behind.
@@ -235,8 +235,8 @@ impl Selector {
         batch.picked
     }
 
-    /// Returns the types of pending work for which some engine has capacity. Stacks that only have
-    /// work of other types are never visited, regardless of their number.
+    /// Returns the types that have pending work and an engine with free capacity. Stacks whose work
+    /// is all of other types are never visited, so they add no cost.
     fn assignable_types<'a>(&mut self, ctx: &SelectionContext<'a>) -> Vec<&'a Text> {
         let waiting = ctx.machine.waiting_types();
         waiting
@@ -278,8 +278,8 @@ impl Selector {
         })
     }
 
-    /// Records the outcome of a proposed item, which allows the work to be proposed again if it is
-    /// still ready. The item's load is released unless it was accepted.
+    /// Records the outcome of a proposed item, so that the work can be proposed again if it is
+    /// still ready. Releases the item's load unless the item was accepted.
     pub fn on_outcome(&mut self, picked: &SelectedWork, accepted: bool) {
         self.pending.remove(&picked.work);
         if let Some(count) = self.pending_per_stack.get_mut(&picked.stack) {
@@ -512,7 +512,7 @@ struct Batch {
     skipped: usize,
     /// Maximum number of inline actions per stack while a small stack is active.
     share: u64,
-    /// The kinds of load that lacked capacity during the current turn.
+    /// The kinds of load for which no engine had capacity during the current stack's turn.
     starved: BTreeSet<LoadKind>,
 }
 

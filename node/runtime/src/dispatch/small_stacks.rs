@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 /// round trips through the log.
 const ACTIVE_PERIOD: Duration = Duration::from_millis(200);
 
-/// The two most recently served small stacks, keyed by `K`. Two entries suffice, because at least
-/// one differs from the stack being checked.
+/// The two most recently served small stacks, keyed by `K`. Two entries are enough to tell whether
+/// any stack other than a given one is active.
 #[derive(Debug)]
 pub(super) struct SmallStacks<K> {
     last: Option<(K, Instant)>,

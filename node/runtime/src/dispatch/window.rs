@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 const MIN_SIZE: u32 = 64;
 /// Maximum window size, enough for the longest expected RTT of a few hundred milliseconds.
 const MAX_SIZE: u32 = 1_024;
-/// Target queueing delay. Long enough that the engine is never idle, and short because other stacks
-/// wait this long.
+/// Target queueing delay. Long enough to keep the engine busy, but short because it also delays
+/// other stacks.
 const TARGET_QUEUE_DELAY: RangeInclusive<Duration> =
     Duration::from_millis(3)..=Duration::from_millis(9);
 /// Additive increase of the window per round.
@@ -24,8 +24,8 @@ const INCREASE_STEP: u32 = 32;
 const DECREASE_DIVISOR: u32 = 8;
 /// Interval between measurements of the base RTT.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(10);
-/// Number of rounds per measurement. All but the last round may include actions that were assigned
-/// before the measurement started.
+/// Number of rounds that a base RTT measurement lasts. Only the last round is sure to be free of
+/// actions that were assigned before the measurement started.
 const MEASURING_ROUNDS: u32 = 3;
 
 /// The inline action window of one engine.

@@ -10,7 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{dispatch::HistoryLimits, execute::ReplacedAlong, host::Host, lease::LeaseSettings};
 
-/// Everything that a member's dispatcher and engines, including those of workers, need from it.
+/// The configuration and shared state that a member provides to its dispatcher and engines,
+/// including worker engines.
 #[derive(Clone)]
 pub struct Context {
     /// The member's replica.
@@ -27,7 +28,7 @@ pub struct Context {
     pub data_dir: PathBuf,
     /// The base URL to which resources send signals.
     pub signal_url: Arc<str>,
-    /// The number of concurrent actions. With 0, the member has no engine of its own.
+    /// Maximum number of concurrent actions. If 0, the member runs no engine of its own.
     pub capacity: u32,
     /// The labels of the member's own engine.
     pub labels: Vec<(String, String)>,

@@ -23,7 +23,7 @@ use crate::lease::link::LeaderLink;
 use crate::lease::{self, Engine, EngineHub, EngineProfile, EngineService, LeaseStatus};
 use crate::observe::{self, Observer};
 
-/// Time that aborted provider calls get to finish when the member shuts down.
+/// How long to wait for aborted provider calls to finish when the member shuts down.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// A component that must finish its work before the member stops.

@@ -35,7 +35,7 @@ pub(crate) enum ProviderOperation<'a> {
     Adopt(LookUpRequest<'a>),
 }
 
-/// The provider's response, or the failure that replaces it after a timeout or panic.
+/// The provider's response. A timeout or panic is represented as a failure.
 #[derive(Debug)]
 pub(crate) enum ProviderResponse {
     /// The response to any request that is not a read.
@@ -89,7 +89,7 @@ pub(crate) async fn call(
 }
 
 /// Polls the provider once, for types that are expected to respond immediately. Returns `None` if
-/// the call would block; the call can then safely be repeated with the same context.
+/// the call would block, in which case it can safely be repeated with the same context.
 pub(crate) fn try_call_now(
     provider: &dyn Provider,
     ctx: &CallContext,
@@ -128,7 +128,7 @@ async fn call_catching_panics(
             ProviderOperation::Adopt(lookup) => import::adopt(provider, ctx, lookup).await,
         }
     };
-    // A panic may corrupt the provider's state, but not the executor's.
+    // Catching the panic is safe: it may corrupt the provider's state, but not the executor's.
     match AssertUnwindSafe(future).catch_unwind().await {
         Ok(response) => response,
         Err(panic) => {

@@ -1,5 +1,5 @@
-//! Cleans up the host's records of calls that can outlive their engine. A record is needed until
-//! the call's result is in the log.
+//! Removes obsolete call records from the host. Calls that can outlive their engine leave a record
+//! on disk, which is needed until the call's result is in the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,9 +42,10 @@ fn remove_obsolete(hosts: &dyn Hosts, replica: &Replica, env: &ProviderEnv) -> s
     })
 }
 
-/// Returns whether the result of the call with this idempotency key may still be requested. Keys
-/// from other clusters are kept, as are keys from entries that this replica has not applied yet,
-/// since another engine on the host may be ahead.
+/// Returns whether the result of the call with this idempotency key may still be requested.
+///
+/// Keys from other clusters always count as needed. So do keys from entries that this replica has
+/// not applied yet, because another engine on the host may be further ahead.
 fn is_needed(machine: &StateMachine, cluster_id: &str, applied_index: u64, key: &str) -> bool {
     let Some((instance, effect)) = parse_key(cluster_id, key) else {
         return true;

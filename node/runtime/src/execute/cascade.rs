@@ -12,8 +12,9 @@ use anneal_store::replica::Replica;
 use super::executor::Executor;
 use super::outcome;
 
-/// Asks the providers which dependents are replaced along with the named resource. The planner
-/// supplies this function. It blocks, and returns a message if the answer cannot be determined now.
+/// A blocking function, supplied by the planner, that asks providers which dependents would be
+/// replaced along with the named resource. Returns an error message if that cannot be determined at
+/// the moment.
 pub type ReplacedAlong =
     fn(&dyn Evaluator, &Registry, &Replica, StackId, &Text) -> Result<ReplacementCascade, String>;
 

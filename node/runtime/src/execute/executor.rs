@@ -239,8 +239,8 @@ impl Executor {
         result
     }
 
-    /// Waits until the engine holds a lease. Returns `false` if the incarnation that received the
-    /// assignment has ended.
+    /// Waits until the engine holds a lease. Returns `false` if the engine's registration has ended
+    /// since it received the assignment.
     async fn wait_for_lease(&self, action: &AssignedAction) -> bool {
         let mut end = self.engine.lease_end();
         loop {
@@ -306,8 +306,8 @@ impl Executor {
         if references.is_empty() {
             return finish(self.replica.read(gather), &newest);
         }
-        // Read memory and storage consistently, so that the values belong to the instances in the
-        // snapshot.
+        // Read memory and storage at the same point in time, so that the stored values match the
+        // instances in the snapshot.
         self.replica.read_then(gather, finish)
     }
 
@@ -320,8 +320,8 @@ impl Executor {
         let not_after = self
             .engine
             .to_boot_time(request.snapshot.assignment.not_after_ms);
-        // Without a lease, state time cannot be converted. Use a deadline in the past to prevent
-        // the call.
+        // Without a lease, the deadline cannot be converted to local time. Use a deadline in the
+        // past, which prevents the call.
         let not_after = not_after.unwrap_or(BootTime { boot_ms: 0 });
         let progress = call_progress.map(|call_progress| call_progress as Arc<dyn Progress>);
         request.context(&self.env, not_after, cancel, progress)
@@ -347,7 +347,7 @@ impl Executor {
         }
     }
 
-    /// Cancels the calls that the operator cancelled, and superseded calls that are safe to
+    /// Interrupts calls that the operator has cancelled, and superseded calls that are safe to
     /// interrupt. All other calls run to completion, because a half-finished migration is worse
     /// than an unnecessary one.
     pub(super) fn cancel_superseded(&self) {
@@ -374,8 +374,8 @@ impl Executor {
         }
     }
 
-    /// Returns whether the request's assignment has ended, or was revoked or cancelled, since the
-    /// request was prepared.
+    /// Returns whether the assignment has ended, been revoked or been cancelled since the request
+    /// was prepared.
     fn is_revoked(&self, request: &ProviderRequest) -> bool {
         let (instance, token) = (
             request.snapshot.assignment.instance,

@@ -6,7 +6,7 @@ use anneal_statemachine::command::{ActionResult, ErrorClass, Failure as Failed, 
 
 use super::outcome::{self, ActionInputs};
 
-/// Converts the response to that read into the result of a create or update.
+/// Converts the response from reading the referenced object into the result of a create or update.
 pub(crate) fn result_from_read(
     schema: &TypeSchema,
     used: ActionInputs,

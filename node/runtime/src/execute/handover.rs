@@ -1,7 +1,8 @@
-//! Surrounds the provider calls of a replacement with the steps of [`HandoverStep`].
+//! Hands attachments such as ports over from an old object to its replacement, by running each
+//! [`HandoverStep`] before or after the provider calls.
 //!
-//! The replica identifies the predecessor, so a provider never has to guess from names or tags whose
-//! ports it may take.
+//! The old object is identified from the replica's state, so a provider never has to guess from
+//! names or tags which ports it may take.
 
 use std::panic::AssertUnwindSafe;
 
@@ -106,8 +107,8 @@ impl Handover<'_> {
         }
     }
 
-    /// Lets a successor that is being rolled back release its attachments while still running, as
-    /// Heat does. Failures are ignored, because the subsequent delete also releases the
+    /// Releases the attachments of a replacement that is being rolled back while it is still
+    /// running, as Heat does. Failures are ignored, because the subsequent delete also releases the
     /// attachments.
     async fn release_to_predecessor(&self, own: Prior<'_>) {
         let Some(predecessor) = self.predecessors().pop() else {
@@ -120,7 +121,8 @@ impl Handover<'_> {
         }
     }
 
-    /// Restores the instance that a rollback would keep. Drift repair covers a failure here.
+    /// Restores the old instance that a rollback would return to. If this fails, drift repair
+    /// restores it later.
     async fn restore(&self) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
@@ -208,8 +210,8 @@ impl Handover<'_> {
     }
 }
 
-/// The older, idle instances of the same resource and type. The instance that a rollback would keep
-/// comes last. The list is empty once a newer instance has taken over.
+/// Returns the older, idle instances of the same resource and type. The last one is the instance
+/// that a rollback would return to. Returns `None` if a newer instance has already taken over.
 fn predecessors(
     state: &StateMachine,
     instance: InstanceId,

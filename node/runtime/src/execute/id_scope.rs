@@ -1,5 +1,5 @@
-//! Computes the scope of the physical ids that an action reports, and spares objects that several
-//! instances refer to.
+//! Computes the scope within which a reported physical id is unique, and prevents the deletion of
+//! an object that another instance still refers to.
 
 use std::sync::Arc;
 
@@ -16,10 +16,11 @@ use super::call::{ProviderOperation, ProviderResponse};
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
-/// Domain of the digests in a scope. Scopes are stored, so this string must never change.
+/// Domain separator for the digests in a scope. Scopes are stored, so this string must never
+/// change.
 const DIGEST_DOMAIN: &str = "anneal 2026-12 scope of a physical id";
 
-/// Computes scopes for the reports of one provider call.
+/// Computes the id scopes to report for one provider call.
 #[derive(Clone)]
 pub(super) struct Scopes {
     replica: Replica,
@@ -41,7 +42,7 @@ struct ScopeOwner {
 }
 
 impl Scopes {
-    /// Computes the scope that is known before the call, which is only possible for a create. An
+    /// Computes the scope before the provider is called. This is only possible for a create: an
     /// update may turn out to need a replacement, so its properties may not describe the existing
     /// object.
     pub(super) fn before_call(replica: &Replica, request: &ProviderRequest) -> Self {
@@ -98,12 +99,12 @@ impl Scopes {
         self.own = self.compute(&self.owner, instance);
     }
 
-    /// Whether the provider reports an equal id in the same scope as a conflict.
+    /// Returns whether the provider treats two equal ids in this scope as a conflict.
     pub(super) fn is_exclusive(&self) -> bool {
         self.own.scope.is_scoped() && !self.own.shared
     }
 
-    /// The scope to send with `result`.
+    /// Returns the scope to report along with `result`.
     pub(super) fn for_report(&self, result: &ActionResult) -> ReportedScope {
         let physical_id = match result {
             ActionResult::Conflict { physical_id, .. } => physical_id.as_ref(),
@@ -115,7 +116,8 @@ impl Scopes {
         }
     }
 
-    /// Another instance that is still wanted and holds `physical_id` in this instance's scope.
+    /// Returns another instance that holds `physical_id` in the same scope and is not due for
+    /// deletion, if any.
     pub(super) fn live_holder(&self, physical_id: &str) -> Option<InstanceId> {
         let scope = self.own.scope;
         let elsewhere = self.unscoped_holder(physical_id);
@@ -129,9 +131,9 @@ impl Scopes {
         })
     }
 
-    /// Returns the holder of `physical_id` that was stored without a scope, along with the scope
-    /// computed from its stored properties. A holder whose scope cannot be computed stays unscoped,
-    /// and so keeps conflicting with every equal id.
+    /// Finds an instance that holds `physical_id` but was stored without a scope, and computes its
+    /// scope from its stored properties. If that is not possible, the instance stays unscoped and
+    /// continues to conflict with every equal id.
     fn unscoped_holder(&self, physical_id: &str) -> Option<(InstanceId, IdScope)> {
         if !self.own.scope.is_scoped() {
             return None;
@@ -187,8 +189,8 @@ impl Scopes {
     }
 }
 
-/// The result of a delete that must not reach the provider, because another instance still refers
-/// to the same object. The last of the instances deletes the object.
+/// Skips a delete if another instance still refers to the same object, and returns the result to
+/// report instead. The object is deleted along with the last such instance.
 pub(super) fn spare_shared_object(
     replica: &Replica,
     request: &ProviderRequest,

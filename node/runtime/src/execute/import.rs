@@ -13,12 +13,12 @@ use super::call::ProviderResponse;
 use super::outcome::{self, ActionInputs};
 use super::preflight::ActionSnapshot;
 
-/// The stored properties of an object between its import and its first successful update. Every
-/// release reads this JSON value as "properties unknown".
+/// Placeholder stored as an object's properties from its import until its first successful update.
+/// Every release reads this JSON value as "properties unknown".
 pub(super) const NO_PROPERTIES: &[u8] = b"null";
 
-/// Returns the result of a successful import. A type without an external object needs no protection
-/// from replacement, so it is stored without [`NO_PROPERTIES`].
+/// Returns the result of a successful import. The properties are stored as [`NO_PROPERTIES`], which
+/// protects the object from replacement. Types without an external object do not need this.
 pub(super) fn result(
     schema: &TypeSchema,
     snapshot: &ActionSnapshot,
@@ -36,7 +36,7 @@ pub(super) fn result(
     }
 }
 
-/// The error for a provider that demands the replacement of an object that was just imported.
+/// Returns the error message for when a provider wants to replace an object that was just imported.
 pub(super) fn not_replaced(because: &[PropertyPath]) -> String {
     format!(
         "the imported object was left untouched: a change of {} would replace it. Declare the object \

@@ -108,8 +108,8 @@ impl Ledger {
         self.compare(me, missing.into_iter().chain(assigned))
     }
 
-    /// Clears the ledger. A new incarnation does not inherit the previous incarnation's
-    /// assignments.
+    /// Clears the ledger when the engine registers again, because assignments do not carry over to
+    /// the new registration.
     pub(crate) fn clear(&mut self) {
         self.started.clear();
     }

@@ -1,8 +1,8 @@
 //! Records which clusters have a data directory on this host.
 //!
-//! An ownership tag names a cluster, but not whether that cluster still exists. A running process
-//! proves nothing either, because a cluster with local state runs only during a command. So a
-//! cluster counts as live while its data directory exists.
+//! An ownership tag names a cluster, but does not show whether that cluster still exists. Checking
+//! for a running process would not help, because a cluster with local state runs only during a
+//! command. A cluster therefore counts as live for as long as its data directory exists.
 
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use anneal_store::cluster_id::descends_from;
 use serde::{Deserialize, Serialize};
 
-/// The directory of the records within the host directory: one file for each data directory.
+/// Subdirectory of the host directory that holds the records, one file per data directory.
 const RECORDS: &str = "clusters";
 
 #[derive(Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub(crate) fn register(host_dir: &Path, cluster_id: &str, data_dir: &Path) {
     }
 }
 
-/// The data directory of the cluster with this id, or of a cluster that was restored from it.
+/// Returns the data directory of the cluster with this id, or of a cluster restored from it.
 pub(super) fn data_dir_of(host_dir: &Path, cluster_id: &str) -> Option<PathBuf> {
     let mut all = records(host_dir).map(|(_, record)| record);
     let found = all.find(|record| {

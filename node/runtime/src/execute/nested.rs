@@ -12,8 +12,7 @@ use super::preflight::ActionSnapshot;
 /// The resource type that represents a nested stack or group.
 const NESTED_TYPE: &str = "Anneal::Nested";
 
-/// Returns the id for a new nested stack, or `None` if the action is not the create of a nested
-/// stack.
+/// Returns the id for a new nested stack, or `None` if the action does not create one.
 ///
 /// # Errors
 ///

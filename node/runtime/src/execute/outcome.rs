@@ -80,9 +80,9 @@ pub(crate) fn from_apply(
 pub(crate) enum ProbeTarget {
     /// No action was lost, so the object is compared with its last applied state.
     LastApplied(Secrets),
-    /// The target of a lost action.
+    /// The state that a lost action was meant to produce.
     LostAction(ActionInputs),
-    /// The target of the lost action can no longer be reconstructed.
+    /// An action was lost, but its intended state can no longer be reconstructed.
     Unknown(Secrets),
 }
 
@@ -103,8 +103,8 @@ pub(crate) fn from_probe(
         Ok(Observed::Present(found)) if found.as_aimed && known => ActionResult::Probed(
             ProbeResult::MatchesTarget(reported_object(schema, found.made, used, &secrets)),
         ),
-        // Without the target's inputs, the object's fingerprint is unknown. A subsequent update
-        // establishes it.
+        // The inputs behind the object's current state are unknown, so no fingerprint is reported.
+        // The next update records one.
         Ok(Observed::Present(found)) => ActionResult::Probed(ProbeResult::Differs(
             reported_object(schema, found.made, None, &secrets),
         )),
@@ -124,8 +124,8 @@ fn must_delete_first(schema: &TypeSchema, used: &ActionInputs) -> bool {
     schema.deletes_before_create(&properties)
 }
 
-/// Converts the result of a repeated import into a probe result. An import whose outcome is unknown
-/// is probed by repeating it, and a permanent failure counts as absent.
+/// Converts the result of a repeated import into a probe result. When the outcome of an import is
+/// unknown, the probe simply repeats it. A permanent failure is reported as an absent object.
 pub(crate) fn import_as_probe(ended: ActionResult) -> ActionResult {
     match ended {
         ActionResult::Done(done) => ActionResult::Probed(ProbeResult::Differs(done)),
@@ -179,8 +179,8 @@ pub(crate) fn declined(reason: impl Into<String>) -> ActionResult {
     }
 }
 
-/// Returns a result that requests a replacement whose name does not conflict with the existing
-/// object.
+/// Returns a result that requests a replacement. The new object's name will not conflict with the
+/// existing object's.
 pub(super) fn needs_replacement(because: &str) -> ActionResult {
     ActionResult::NeedsReplace {
         reason: because.into(),

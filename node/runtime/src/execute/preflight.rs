@@ -68,14 +68,14 @@ pub(crate) struct ActionSnapshot {
     pub(crate) traits: TypeTraits,
     /// Whether the instance was left behind by a failed or lost create.
     pub(crate) tainted: bool,
-    /// For a create that was lost within a chunk before its inputs were recorded, the state of the
-    /// preceding steps.
+    /// The state of the chunk's preceding steps. Set only if this instance's create was lost before
+    /// its inputs were recorded.
     pub(crate) lost_predecessors: Option<LostPredecessors>,
     /// The instance that provides each referenced value, or `None` if the referenced resource has
     /// no instance.
     pub(crate) sources: Vec<(Reference, Option<InstanceId>)>,
-    /// Whether this probe concerns a call that was started on this engine's host, which can
-    /// determine the call's outcome.
+    /// Whether this is a probe for a call that was started on this engine's host. If so, the host
+    /// can determine the call's outcome.
     pub(crate) probes_local_call: bool,
 }
 
@@ -180,9 +180,10 @@ pub(crate) fn check_and_snapshot(
     })
 }
 
-/// Returns the state of the preceding steps if the instance's create was lost within a chunk. Such
-/// a create has no target fingerprint, which is recorded either at assignment or once all
-/// dependencies have been observed.
+/// If the instance's create was lost within a chunk, returns the state of the preceding steps.
+///
+/// Such a create is recognized by its missing target fingerprint. The fingerprint is recorded
+/// either at assignment or once all dependencies have been observed.
 fn predecessors_of_lost_create(
     machine: &StateMachine,
     row: &InstanceRow,
@@ -194,8 +195,8 @@ fn predecessors_of_lost_create(
     let required = row.requires.iter();
     let required = required.filter_map(|id| Some(machine.instance(*id)?.row));
     let required: Vec<&InstanceRow> = required.collect();
-    // A lost inline instance counts as absent immediately, although later steps may have been
-    // called with its value. Recreating the instance may yield a different value.
+    // Exclude inline instances. A lost one counts as absent immediately, even though later steps
+    // may already have used its value, and recreating it may yield a different value.
     let never_created = |it: &&InstanceRow| {
         it.observed == ObservedState::Absent && !it.seen_present && !it.traits.derived_id
     };

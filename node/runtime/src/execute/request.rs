@@ -67,11 +67,11 @@ pub(crate) struct ProviderRequest {
     definition: Arc<DefinitionRow>,
     properties: Properties,
     used: Option<ActionInputs>,
-    /// Secrets to redact when a probe is not given the properties, because they may differ from the
-    /// properties of the lost action.
+    /// Secrets to redact from a probe's response when the probe is sent without properties. The
+    /// properties are omitted if they may differ from those of the lost action.
     secrets: Secrets,
-    /// For a probe whose original inputs are unknown: the properties that are still certain, and
-    /// the names of the omitted properties.
+    /// Set for a probe when the lost action's inputs are unknown. Holds the properties that cannot
+    /// have changed, and the names of the others.
     partial_properties: Option<(Properties, Vec<String>)>,
     config: ResolvedConfig,
     /// The id of the existing object that this resource references but does not manage.
@@ -159,8 +159,8 @@ impl ProviderRequest {
             Action::Probe => request.prepare_probe(rows, progress)?,
         };
         if moved_from.is_some() {
-            // The probe reads the old location, so its result cannot be the target of the lost
-            // update.
+            // The probe reads the object's old location, so whatever it finds cannot be the result
+            // of the lost update.
             request.discard_target();
         }
         Ok(match ended {
@@ -169,8 +169,8 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns the result of an action that would otherwise modify an object referenced through
-    /// `external_id`.
+    /// Prevents an action from modifying an object that is referenced through `external_id`.
+    /// Returns the result to report instead, or `None` if the action may proceed.
     fn protect_external_object(&self, rows: &Rows<'_>) -> std::io::Result<Option<ActionResult>> {
         let snapshot = &self.snapshot;
         let external_id_of = |digest| {
@@ -224,8 +224,9 @@ impl ProviderRequest {
         self.partial_properties = None;
     }
 
-    /// Prepares a probe. The target of the lost action is known if its inputs can be reconstructed,
-    /// which is verified against the recorded fingerprint.
+    /// Prepares a probe. Tries to reconstruct the inputs of the lost action, and verifies them
+    /// against the recorded fingerprint. If they match, the probe knows which state the action was
+    /// meant to produce.
     fn prepare_probe(
         &mut self,
         rows: &Rows<'_>,
@@ -366,14 +367,15 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns the object to import, also when probing an import whose outcome is unknown.
+    /// Returns the object to import. Also applies to a probe for an import whose outcome is
+    /// unknown.
     fn import(&self) -> Option<&ExistingObject> {
         let assignment = &self.snapshot.assignment;
         let creates = assignment.lost_action.unwrap_or(assignment.action) == Action::Create;
         let object = self.snapshot.import.as_ref();
         object.filter(|object| {
-            // An object that was adopted from a lost cluster, or created in its absence, carries
-            // this instance's ownership tag and is probed like any other object.
+            // Probe an adoption like any other create. Whether the lost cluster's object was
+            // adopted or a new one was created, it carries this instance's ownership tag.
             let is_probe = assignment.action == Action::Probe && object.is_leftover();
             creates && self.used.is_some() && !is_probe
         })

@@ -55,7 +55,8 @@ async fn check_create<'o>(
         return Ok(operation);
     };
     let type_name = &*prepared.snapshot.assignment.type_name;
-    // A search by content also finds the object of a live resource with an equal body.
+    // Fall back to a plain create if the search finds no object or one that is still owned. A
+    // search by content can match the object of a live resource with identical properties.
     if let ProviderOperation::Adopt(lookup) = operation
         && scopes.is_exclusive()
         && let Ok(found) = prepared.provider.left_by_another_cluster(ctx, lookup).await
@@ -85,7 +86,7 @@ async fn check_create<'o>(
     }
 }
 
-/// The conflict to report if a live resource owns the occupant.
+/// Returns the conflict to report if the existing object, `occupant`, belongs to a live resource.
 fn ownership_conflict(
     shared: &Executor,
     request: &ProviderRequest,
@@ -98,7 +99,8 @@ fn ownership_conflict(
     let is_local = |(cluster, instance): &(&str, InstanceId)| {
         id_at_creation(&surroundings.cluster_id, *instance) == *cluster
     };
-    // The tag also identifies an object that is reached by another path, such as a symbolic link.
+    // Also check the ownership tag, which identifies the owner even if the object is reached by
+    // another path, such as a symbolic link.
     let tagged = tag.filter(is_local).map(|(_, instance)| instance);
     let mut owners = scopes.live_holder(id).into_iter().chain(tagged);
     let local = shared
@@ -159,7 +161,8 @@ fn live_owner(
     let same_stack = resource.stack == own.stack;
     let desired = resource.desired.and_then(|desired| desired.definition);
     if same_stack && desired != Some(owner.row.definition) {
-        // The same change redefines the owner, which is how a path moves between two resources.
+        // The same change also redefines the owner, so treat the object as released. This lets a
+        // path move from one resource to another.
         return None;
     }
     let stack = machine.stack(resource.stack)?.row;

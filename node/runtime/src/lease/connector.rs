@@ -264,7 +264,7 @@ pub async fn register(
 ) -> Result<EngineRef, Status> {
     declare(replica, request.types).await?;
     if request.member_id == 0 {
-        // The request only declares types, without an engine to serve them.
+        // A request that only declares types registers no engine.
         return Ok(EngineRef {
             member: 0,
             incarnation: *replica.applied().borrow(),
@@ -299,7 +299,8 @@ pub fn not_leader_error() -> Status {
     Status::failed_precondition("this member is not the leader")
 }
 
-/// The [`LeaderState`] implementation backed by the local replica, for one leadership.
+/// The [`LeaderState`] implementation backed by the local replica. Valid until this member loses
+/// leadership.
 pub struct ReplicaLeaderState {
     replica: Replica,
     leadership: Leadership,

@@ -69,8 +69,8 @@ impl Engine {
         }
     }
 
-    /// Subscribes to the engine's current incarnation, which is `None` while the engine is
-    /// unregistered.
+    /// Subscribes to the engine's incarnation, which identifies its current registration. The value
+    /// is `None` while the engine is unregistered.
     pub fn incarnation(&self) -> watch::Receiver<Option<EngineRef>> {
         self.incarnation.subscribe()
     }
@@ -85,8 +85,8 @@ impl Engine {
         lock(&self.lease).is_valid(BootTime::now())
     }
 
-    /// Converts a state time to the earliest boot time at which it may be reached. See
-    /// [`OwnLease::to_boot_time`].
+    /// Converts a time on the state machine's clock to the earliest local boot time at which it can
+    /// be reached. See [`OwnLease::to_boot_time`].
     pub fn to_boot_time(&self, state_time_ms: u64) -> Option<BootTime> {
         lock(&self.lease).to_boot_time(state_time_ms)
     }
@@ -110,7 +110,8 @@ impl Engine {
 
     /// Gives up the lease and the registration, which aborts all running calls.
     pub fn surrender(&self) {
-        // A lease that has already expired was counted by `on_lease_expired`.
+        // Do not count the loss twice: if the lease has already expired, `on_lease_expired` has
+        // counted it.
         if self.holds_lease() && !*self.draining.borrow() {
             METRICS.record_lost_lease();
         }

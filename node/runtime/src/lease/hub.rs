@@ -1,7 +1,8 @@
 //! The leader's end of the engine streams. Responds to heartbeats, receives results and sends read
 //! requests.
 //!
-//! The hub knows nothing about stacks or assignments. Each leadership creates its own hub.
+//! The hub knows nothing about stacks or assignments. A member creates a new hub each time it
+//! becomes the leader.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -57,11 +58,11 @@ pub struct ReadResponse {
     pub response: proto::ObservationAnswer,
 }
 
-/// The lease table of one leadership. The table outlives a restart of the hub, so that an engine
-/// whose expiry was proposed is never renewed within the same leadership.
+/// The lease table, kept for as long as this member remains the leader. The table survives a
+/// restart of the hub, so that this leader never renews a lease after proposing its expiry.
 pub type SharedLeaseTable = Arc<Mutex<LeaseTable<EngineRef>>>;
 
-/// The engine streams of one leadership.
+/// The leader's streams to all engines. Closed when the leadership ends.
 pub struct EngineHub {
     leader_state: Box<dyn LeaderState>,
     table: SharedLeaseTable,
@@ -177,7 +178,8 @@ impl EngineHub {
         engines.retain(|engine| links.contains_key(engine) && table.accepts_work(engine, now));
     }
 
-    /// Returns the waiting-call counts that engines have reported since the last invocation.
+    /// Returns the counts of waiting calls that engines have reported since this method was last
+    /// called.
     pub fn take_waiting(&self) -> Vec<(EngineRef, u32)> {
         let mut reported = lock(&self.waiting);
         let updates = reported.iter_mut().filter(|(_, (_, new))| *new);
@@ -190,8 +192,8 @@ impl EngineHub {
         updates
     }
 
-    /// Records an engine's waiting-call count. An unchanged count is also treated as an update,
-    /// because other calls may have started and ended in between.
+    /// Records an engine's count of waiting calls. Even an unchanged count is treated as new,
+    /// because other calls may have started and ended in the meantime.
     fn record_waiting(&self, engine: EngineRef, waiting: u32) {
         let mut reported = lock(&self.waiting);
         if waiting > 0 || reported.contains_key(&engine) {
@@ -276,8 +278,7 @@ impl EngineHub {
         let before = table.status(&engine, now);
         let mut decision = table.heartbeat(engine, reported, leader, now);
         if decision == RenewalDecision::Rejected(RenewalRejection::NotRegistered) {
-            // The registration may have been applied without the lease table being synchronized
-            // yet.
+            // The engine may have registered since the lease table was last synchronized.
             drop(table);
             self.sync_registrations();
             table = lock(&self.table);

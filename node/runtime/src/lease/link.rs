@@ -25,8 +25,8 @@ use super::own::Renewal;
 /// Delay between connection attempts. Shorter than an election, so that a new leader is found
 /// promptly.
 const RECONNECT_DELAY: Duration = Duration::from_millis(200);
-/// Timeout for registering and for opening the stream, so that a lost response does not cost the
-/// engine its lease. Longer than a leader needs to report that it has no quorum.
+/// Timeout for registering and for opening the stream. Short enough that a lost response does not
+/// make the lease expire, and long enough for a leader to report that it has no quorum.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of messages queued for the leader: all unacknowledged batches, plus some read
 /// responses.
@@ -44,8 +44,8 @@ pub trait LeaderConnector: Send + Sync {
     /// Subscribes to the id of the leader, as known to this member.
     fn leader(&self) -> watch::Receiver<Option<u64>>;
 
-    /// Registers an engine on this member's host, superseding the incarnation in the local replica.
-    /// Returns the new incarnation once the local replica has applied it.
+    /// Registers an engine on this member's host, replacing the registration recorded in the local
+    /// replica. Returns the new incarnation once the local replica has applied it.
     async fn register(
         &self,
         leader: u64,

@@ -1,8 +1,8 @@
 //! Engine registration, heartbeats, leases and expiry.
 //!
-//! `own` and `table` contain the lease logic of the engine and the leader respectively, and do no
-//! I/O. `link` and `hub` are the corresponding ends of an engine's stream. None of these modules
-//! depends on the work that runs under a lease.
+//! The lease logic does no I/O, and is in `own` for the engine and `table` for the leader. `link`
+//! is the engine's end of the stream between them, and `hub` is the leader's end. None of these
+//! modules depends on the work that runs under a lease.
 
 pub mod clock;
 pub mod connector;

@@ -1,8 +1,8 @@
 //! The engine's conservative view of when its lease expires.
 //!
-//! This module does no I/O. The lease period starts when the heartbeat was sent, minus the age of
-//! the leader's last quorum acknowledgement. Neither a slow response nor a leader that was deposed
-//! without noticing can therefore extend the lease.
+//! The lease period is counted from the time the heartbeat was sent, minus the age of the leader's
+//! last quorum acknowledgement. This ensures that the lease is not extended by a slow response, or
+//! by a leader that does not know it was deposed. This module does no I/O.
 
 use std::collections::VecDeque;
 
@@ -30,7 +30,8 @@ pub struct OwnLease {
     last_sequence: u64,
     outstanding: VecDeque<(u64, BootTime)>,
     end: Option<BootTime>,
-    /// A state time, and a local time at which that state time had not yet been exceeded.
+    /// Maps the state machine's clock to the local clock. Holds the state time from the last
+    /// renewal and the local time at which its heartbeat was sent.
     state_time: Option<(u64, BootTime)>,
 }
 
@@ -80,9 +81,9 @@ impl OwnLease {
         self.end.is_some_and(|end| now < end)
     }
 
-    /// Returns the earliest local time at which the state time may reach `state_time_ms`, or `None`
-    /// before the first renewal. The estimate is never late, because state time runs no faster than
-    /// the clock, and slower across a leader change.
+    /// Returns the earliest local time at which the state machine's clock can reach
+    /// `state_time_ms`, or `None` before the first renewal. The estimate is never late, because
+    /// that clock runs no faster than real time, and slower across a leader change.
     pub fn to_boot_time(&self, state_time_ms: u64) -> Option<BootTime> {
         let (known_ms, sent) = self.state_time?;
         Some(sent.plus_ms(state_time_ms.saturating_sub(known_ms)))

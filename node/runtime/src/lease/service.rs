@@ -55,8 +55,8 @@ impl Engines for EngineService {
             .level()
             .admit(advertised_level(request.metadata()))?;
         let request = request.into_inner();
-        // An engine of a removed member would keep its host alive, which would prevent the host
-        // from being forgotten.
+        // Reject the engine of a removed member. It would keep its host alive, so the host could
+        // never be forgotten.
         let membership = self.replica.membership();
         let ids = [request.member_id, hosting_member(request.member_id)];
         if request.member_id != 0 && ids.iter().all(|id| membership.get_node(id).is_none()) {

@@ -94,7 +94,8 @@ pub enum LeaseStatus {
 struct LeaseEntry {
     renewed_at: BootTime,
     applied_index: u64,
-    /// When the engine's applied index last advanced or matched the leader's index.
+    /// The last time the engine's replica made progress or was level with the leader's applied
+    /// index.
     progressed_at: BootTime,
     draining: bool,
     /// Whether the engine's expiry has ever been proposed. If so, the lease is never renewed, even
@@ -104,7 +105,8 @@ struct LeaseEntry {
     proposed: bool,
 }
 
-/// The leases of one leadership. `E` identifies an engine incarnation.
+/// The engine leases that a leader tracks during one term. `E` identifies a single run
+/// (incarnation) of an engine.
 #[derive(Debug)]
 pub struct LeaseTable<E> {
     settings: LeaseSettings,
@@ -122,8 +124,8 @@ impl<E: Ord + Copy> LeaseTable<E> {
         }
     }
 
-    /// Replaces the set of registered engines. A new engine starts with a full lease period.
-    /// Returns whether any engine is new.
+    /// Replaces the set of registered engines, giving each new engine a full lease period. Returns
+    /// `true` if an engine was added.
     pub fn set_registered(&mut self, engines: impl IntoIterator<Item = E>, now: BootTime) -> bool {
         let mut leases = BTreeMap::new();
         let mut any_new = false;
@@ -195,8 +197,8 @@ impl<E: Ord + Copy> LeaseTable<E> {
         due
     }
 
-    /// Makes `expire_due` return the engine again, after an expiry proposal with an unknown
-    /// outcome. The lease is still not renewed, because that proposal may yet be committed.
+    /// Makes `expire_due` return the engine again. Called when the outcome of its expiry proposal
+    /// is unknown. The lease remains unrenewable, because that proposal may still be committed.
     pub fn retry_expiry(&mut self, engine: E) {
         if let Some(lease) = self.leases.get_mut(&engine) {
             lease.proposed = false;

@@ -1,5 +1,5 @@
-//! Watches the engine's lease on the suspend-aware clock, and wakes running calls when the lease
-//! expires.
+//! Wakes running provider calls when the engine's lease expires. Uses a clock that keeps counting
+//! while the machine is suspended.
 
 use std::io;
 use std::sync::Arc;
@@ -18,8 +18,8 @@ pub fn spawn_watchdog(engine: Arc<Engine>) -> io::Result<JoinHandle<()>> {
     let timer = BootTimer::new()?;
     Ok(tokio::spawn(async move {
         if let Err(error) = watch(&engine, &timer).await {
-            // Until the member has stopped, calls are still aborted by their own, less precise,
-            // timers.
+            // Without the watchdog, each call is still aborted by its own, less precise timer until
+            // the member has stopped.
             anneal_telemetry::error!(%error, "the lease timer failed");
         }
     }))

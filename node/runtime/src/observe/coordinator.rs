@@ -1,5 +1,5 @@
-//! The leader's side of drift detection. Schedules reads, sends them to engines and proposes the
-//! differences.
+//! The leader's side of drift detection. Schedules reads, sends them to engines, and proposes any
+//! differences they find to the Raft log.
 
 mod active_checks;
 mod persistent_checks;
@@ -34,19 +34,19 @@ use crate::lease::hub::{EngineHub, ReadResponse};
 /// Maximum number of outstanding reads across all engines. Batched reads count as a fraction of a
 /// read.
 const MAX_PENDING_READS: usize = 256;
-/// Maximum number of pages scanned before other work is handled.
+/// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
 /// How long to wait for an engine's response. Longer than the engine's own read timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
-/// How long a check waits for a suitable engine, since a member that has just started has none.
-/// Longer than a lease, after which a lost engine's work has been reassigned.
+/// How long a check waits for a suitable engine to become available, for example just after
+/// startup. Longer than a lease, so that the work of a lost engine is reassigned in time.
 const ENGINE_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Polling interval while a check waits for an engine.
 const ENGINE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of differences per log entry.
 const MAX_ENTRY_ITEMS: usize = 256;
 
-/// A read that was requested from an engine and has no response yet.
+/// A read request that was sent to an engine and is awaiting its response.
 struct PendingRead {
     resource: Text,
     deadline: Instant,
@@ -73,12 +73,12 @@ struct ActiveCheck {
 enum CheckRequester {
     /// A caller that is waiting for the result.
     Caller(oneshot::Sender<DriftReport>),
-    /// The result is stored with the stack. Contains the log index of the entry that started the
+    /// Store the result with the stack. The value is the log index of the entry that started the
     /// check.
     Stack(u64),
 }
 
-/// Coordinates drift detection for one leadership.
+/// Coordinates drift detection for as long as this member is the leader.
 pub(super) struct DriftCoordinator {
     replica: Replica,
     leadership: Leadership,
@@ -89,7 +89,7 @@ pub(super) struct DriftCoordinator {
     /// Types whose providers batch concurrent reads.
     batched_types: BTreeSet<Text>,
     pending: BTreeMap<InstanceId, PendingRead>,
-    /// Total cost of the pending reads, in budget parts.
+    /// Total cost of the pending reads. An unbatched read costs `PARTS_PER_TOKEN`.
     pending_parts: usize,
     checks: BTreeMap<u64, ActiveCheck>,
     last_check: u64,
@@ -221,13 +221,14 @@ impl DriftCoordinator {
 
     // Background refresh
 
-    /// Requests the reads that are due and within budget. Returns how long the caller may sleep.
+    /// Sends the background reads that are due, as far as the rate limit allows. Returns how long
+    /// the caller may sleep.
     fn advance_scans(&mut self) -> Duration {
         let mut pages = 0;
         loop {
             if pages == MAX_PAGES {
-                // Yield to other work. Pages without readable resources use no budget, so the
-                // budget does not bound this loop.
+                // Yield to other work. The rate limit alone does not bound this loop, because a
+                // page with no readable resources costs nothing.
                 return Duration::ZERO;
             }
             let now_ms = self.now_ms();
@@ -265,7 +266,7 @@ impl DriftCoordinator {
         }
     }
 
-    /// Returns the remaining capacity for pending reads, in budget parts.
+    /// Returns the remaining capacity for pending reads, in the same unit as `pending_parts`.
     fn free_parts(&self) -> usize {
         (MAX_PENDING_READS * PARTS_PER_TOKEN).saturating_sub(self.pending_parts)
     }
@@ -286,8 +287,8 @@ impl DriftCoordinator {
 
     // Read requests
 
-    /// Sends read requests to engines. Returns the targets that could not be requested, each with a
-    /// reason.
+    /// Sends read requests to engines. Returns the targets for which no request could be sent, each
+    /// with the reason.
     fn request_reads(
         &mut self,
         targets: Vec<ReadTarget>,

@@ -56,7 +56,8 @@ impl Default for RefreshSettings {
 pub struct DriftReport {
     /// Number of instances that were read.
     pub read: u64,
-    /// Log index by which all differences were committed, or 0 if no difference was proposed.
+    /// Log index at or before which all differences were committed, or 0 if no difference was
+    /// proposed.
     pub index: u64,
     /// Resources that have drifted.
     pub drifts: Vec<DriftedResource>,
@@ -146,8 +147,8 @@ impl Observer {
     }
 }
 
-/// Creates the leader's side of drift detection. Returns a handle for requesting checks, and the
-/// future to run for the duration of the leadership.
+/// Sets up drift detection on the leader. Returns a handle for requesting checks, and a future that
+/// the caller must run for as long as this member is the leader.
 pub(crate) fn start(
     replica: Replica,
     leadership: Leadership,

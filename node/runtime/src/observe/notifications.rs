@@ -17,10 +17,12 @@ use tokio::task::JoinSet;
 
 use super::read::{DriftReader, RefreshOutcome};
 
-/// Sequence number of an unsolicited response. Request sequence numbers start at 1.
+/// Sequence number that marks a response which the leader did not request. Real requests are
+/// numbered from 1.
 pub(super) const UNSOLICITED: u64 = 0;
-/// Delays before successive reads of a notified instance. Retries are needed because the instance
-/// may not be settled in the local replica yet, or the report may be lost in a leader change.
+/// Delays before each attempt to read an instance after a notification. One attempt is not enough:
+/// the instance may not be settled in the local replica yet, or the report may be lost in a leader
+/// change.
 const READ_DELAYS_MS: [u64; 8] = [0, 250, 500, 1_000, 2_000, 4_000, 8_000, 16_000];
 
 /// Forwards provider notifications for this cluster's instances to the read loop.
@@ -49,8 +51,8 @@ impl ChangeListener for NotificationSender {
     }
 }
 
-/// Starts every provider's watch on this host, and reads the notified instances until the member
-/// shuts down.
+/// Subscribes to every provider's change notifications on this host, and reads each affected
+/// instance. Runs until the member shuts down.
 pub(super) async fn run(reader: Arc<DriftReader>) {
     let (instances, mut notifications) = mpsc::unbounded_channel();
     // Holding the sender here keeps the channel open.
@@ -66,8 +68,8 @@ pub(super) async fn run(reader: Arc<DriftReader>) {
         watches.spawn(async move { provider.watch(&host_dir, &*listener).await });
     }
     let mut reads = JoinSet::new();
-    // Instances that are being read, and whether another notification has arrived since the read
-    // started.
+    // Maps each instance that is being read to whether another notification arrived during the
+    // read.
     let mut in_progress: BTreeMap<InstanceId, bool> = BTreeMap::new();
     loop {
         let instance = tokio::select! {

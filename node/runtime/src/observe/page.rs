@@ -8,12 +8,14 @@ use anneal_statemachine::view::Phase;
 
 use crate::budget::PARTS_PER_TOKEN;
 
-/// Cost of a batched read, where an individual read costs [`PARTS_PER_TOKEN`]. The cost is not
-/// zero, because each result is still compared separately.
-/// [`MAX_QUEUED_READ_RESPONSES`](crate::lease::hub::MAX_QUEUED_READ_RESPONSES) must cover the
-/// number of reads that this allows.
+/// Cost of a batched read, compared with [`PARTS_PER_TOKEN`] for an individual read. Batched reads
+/// are not free, because each result is still compared separately.
+///
+/// A lower cost allows more reads in flight, and
+/// [`MAX_QUEUED_READ_RESPONSES`](crate::lease::hub::MAX_QUEUED_READ_RESPONSES) must be large enough
+/// to hold all their responses.
 const BATCHED_READ_PARTS: usize = PARTS_PER_TOKEN / 10;
-/// Maximum number of resources examined per acquisition of the replica's lock.
+/// Maximum number of resources to examine before releasing the replica's lock.
 const PAGE_SIZE: usize = 256;
 
 /// An instance to read.
@@ -45,7 +47,8 @@ pub(super) struct ReadPage {
     pub(super) ended: bool,
 }
 
-/// Returns the next readable, settled instances after `after`, up to a total cost of `max_parts`.
+/// Returns the next page of settled, readable instances, starting after `after`. Their total read
+/// cost is at most `max_parts`.
 pub(super) fn page(
     machine: &StateMachine,
     stack: StackId,

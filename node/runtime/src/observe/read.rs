@@ -312,7 +312,8 @@ impl DriftReader {
                         differences,
                     ));
                 }
-                // A match only needs a log entry if it clears previously recorded drift.
+                // The object is in sync. That only needs to be logged if drift was recorded earlier
+                // and must now be cleared.
                 if settled.drifted {
                     RefreshOutcome::Different(DriftObservation::InSync, Vec::new())
                 } else {

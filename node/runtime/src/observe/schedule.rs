@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Number of reads per stack before the next stack is served.
+/// Number of reads that a stack gets in one turn, before the scheduler moves on to the next stack.
 pub const READS_PER_TURN: usize = 64;
 
 /// Maximum amount by which a scan starts early, as a percentage of the interval. The jitter spreads
@@ -41,9 +41,10 @@ impl<S, R> Default for ScanSchedule<S, R> {
 }
 
 impl<S: Ord + Copy, R: Clone> ScanSchedule<S, R> {
-    /// Sets a stack's scan interval, where 0 disables scanning. After a change, the first scan
-    /// starts at a random point within the interval, so that a new leader does not scan all stacks
-    /// at once.
+    /// Sets a stack's scan interval. An interval of 0 disables scanning.
+    ///
+    /// Whenever the interval changes, the first scan starts at a random point within it, so that a
+    /// new leader does not scan all stacks at once.
     pub fn set_interval(&mut self, stack: S, interval_ms: u64, now_ms: u64, random: u64) {
         if self
             .scans
@@ -101,8 +102,8 @@ impl<S: Ord + Copy, R: Clone> ScanSchedule<S, R> {
         Some((stack, cursor))
     }
 
-    /// Records the progress of a turn. `ended` indicates that the stack has no resources after
-    /// `last`.
+    /// Records how far the scan got in the turn returned by `next_turn`. `ended` is true if `last`
+    /// is the stack's final resource.
     pub fn record_progress(
         &mut self,
         stack: S,

@@ -44,10 +44,10 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const DECLARE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Limit on the number of workers connected to one member.
 const MAX_WORKERS: u64 = 1 << 12;
-/// Maximum number of concurrent calls that a worker may request.
+/// Upper limit on the number of concurrent calls that a worker can offer to handle.
 const MAX_CAPACITY: u32 = 10_000;
-/// How long a departing worker's results may take to reach the leader. Instances with unreported
-/// results are probed later.
+/// How long to wait for the last results of a worker that is shutting down to reach the leader. If
+/// a result does not arrive, its instance is probed later.
 const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum size of a message from a worker. Larger than a log entry, so that an oversized result is
@@ -253,7 +253,7 @@ struct WorkerConnection {
 impl WorkerConnection {
     async fn run_stream(self, mut inbound: Streaming<FromWorker>, messages: mpsc::Sender<Message>) {
         let mut incarnation = self.engine.incarnation();
-        // The engine may already be registered.
+        // Force an initial check, because the engine may already be registered.
         incarnation.mark_changed();
         let mut lease = self.engine.lease_end();
         let stop = self.service.context.stop.clone();

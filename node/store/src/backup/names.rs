@@ -12,7 +12,8 @@ use crate::replica::Replica;
 
 /// Maximum number of stack names recorded in a backup header.
 const MAX_NAMES: usize = 10_000;
-/// Associated data that binds the encrypted name list to its purpose.
+/// Associated data for encrypting the name list, so that the ciphertext is not valid in any other
+/// context.
 const ASSOCIATED_DATA: &[u8] = b"names of stacks in a backup";
 
 pub(super) fn qualified_names(state: &StateMachine) -> Vec<String> {
@@ -30,7 +31,8 @@ pub(super) fn seal(replica: &Replica) -> Vec<u8> {
 /// Decrypts the stack names of an encrypted backup, and returns an encoded [`StackNames`].
 ///
 /// # Errors
-/// Fails if `seals` lacks the key, or if the bytes are damaged.
+///
+/// Returns an error if `seals` lacks the key or the data is corrupt.
 pub fn unseal_names(head: &Head, seals: &Seals) -> Result<Vec<u8>, KeyError> {
     seals.unseal(ASSOCIATED_DATA, head.sealed_names.to_vec())
 }

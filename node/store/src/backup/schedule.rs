@@ -57,8 +57,8 @@ async fn backup_loop(
         tokio::time::sleep(wait).await;
         let alarms = replica.alarms();
         if !replica.has_active_leader() {
-            // Without a leader the state may be stale, yet the backup would carry a recent
-            // timestamp.
+            // Do not back up without a leader: the state may be stale, but the backup's timestamp
+            // would make it look recent.
             alarms.raise(
                 BACKUP_FAILED_ALARM,
                 "backups are suspended because no leader is known".into(),
@@ -138,8 +138,8 @@ fn write_private_file(
 
 /// Abbreviates a cluster ID for use in file names.
 ///
-/// The re-bootstrap suffix is kept, so that a restored cluster does not prune the backups of its
-/// predecessor.
+/// The suffix that a restore appends to the ID is kept, so that a restored cluster does not prune
+/// the backups of the original cluster.
 fn short_cluster_id(cluster_id: &str) -> String {
     let (first, suffix) = cluster_id.split_at(cluster_id.find('.').unwrap_or(cluster_id.len()));
     format!("{}{suffix}", &first[..first.len().min(8)])

@@ -53,7 +53,8 @@ const MAX_LEVEL_COMMAND_BYTES: usize = 32;
 
 /// Returns the new feature level if `entry` holds a `FeatureLevel` command.
 ///
-/// Nearly all other commands are ruled out by their length, without being decoded.
+/// Most other commands are too long to be a `FeatureLevel` command, and are skipped without
+/// decoding.
 pub fn level_raised_by(entry: &Entry) -> Option<u32> {
     let EntryPayload::Normal(proposal) = &entry.payload else {
         return None;

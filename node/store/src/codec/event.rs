@@ -12,8 +12,8 @@ use prost::Message;
 
 use super::{DecodeError, decode_strict, key, operation, parts};
 
-/// Maximum number of events per row. Bounds the extra decoding when a reader needs only a few
-/// events.
+/// Maximum number of events per row. A row is decoded as a whole, so this limits the wasted work
+/// when a reader needs only a few events.
 const MAX_EVENTS_PER_ROW: usize = 64;
 
 /// Encodes the events of one log entry as key-value rows, grouped by stack.

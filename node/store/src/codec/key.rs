@@ -163,7 +163,8 @@ pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
     }
 }
 
-/// Returns the key prefix of an instance's named attributes, which excludes the reference ID.
+/// Returns the key prefix of an instance's named attributes. The row with the instance's reference
+/// ID is not under this prefix.
 pub fn attributes_prefix(instance: InstanceId) -> Vec<u8> {
     build(ATTRIBUTE, &[instance.0], b"")
 }
@@ -178,8 +179,8 @@ pub fn revisions_prefix(stack: StackId) -> Vec<u8> {
     build(REVISION, &[stack.0], b"")
 }
 
-/// Returns the key prefix of the per-resource rows that record the declarations replaced by
-/// `revision`.
+/// Returns the key prefix of the rows that hold the resource declarations replaced by `revision`,
+/// one row per resource.
 pub fn past_prefix(stack: StackId, revision: Revision) -> Vec<u8> {
     build(PAST, &[stack.0, revision.0], b"")
 }
@@ -193,8 +194,8 @@ pub fn event(stack: Option<StackId>, index: u64, ordinal: u32) -> Vec<u8> {
     key
 }
 
-/// Returns the key that stores the log index at which a stack, along with its events, was last
-/// removed from `namespace`.
+/// Returns the key of the row that records the most recent removal of a stack and its events from
+/// `namespace`. The row holds the log index of that removal.
 ///
 /// The key starts with `u64::MAX`, which is never a stack ID, so it cannot collide with an event
 /// key.

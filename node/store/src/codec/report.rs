@@ -60,7 +60,8 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
     })
 }
 
-/// Omits the default scope, so that the encoding of unscoped reports and rows is unchanged.
+/// Converts an ID scope to protobuf. The default scope is omitted, so that reports and rows without
+/// a scope keep their original encoding.
 pub(super) fn id_scope(scope: IdScope) -> Option<proto::IdScope> {
     let IdScope { location, account } = scope;
     scope

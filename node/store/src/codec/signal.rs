@@ -1,4 +1,4 @@
-//! Encoding of signals, hooks and the rows that track waiting for them.
+//! Encoding of signals and hooks, and of the rows that record which instances are waiting for them.
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{

@@ -57,9 +57,9 @@ impl Identity {
     ///
     /// # Errors
     ///
-    /// Fails if `der` is not exactly one certificate, or if a name or key usage extension is
-    /// malformed or duplicated. A partially parsed identity could be mistaken for a complete
-    /// identity.
+    /// Returns an error if `der` is not exactly one certificate, or if a name or key usage
+    /// extension is malformed or duplicated. Such extensions are not skipped, because a partial
+    /// identity could be mistaken for a complete one.
     pub fn from_der(der: &[u8]) -> Result<Self, CertificateParseError> {
         let (rest, certificate) = X509Certificate::from_der(der).map_err(|_| {
             CertificateParseError("the data is not a valid X.509 certificate".into())

@@ -107,8 +107,8 @@ pub struct PeerConnection {
     level: ClusterLevel,
     channel: Result<Channel, String>,
     purpose: Purpose,
-    /// Number of failed stream opens and withheld encrypted checkpoints since a stream was last
-    /// opened.
+    /// Number of consecutive failures since a stream was last opened. Also counts encrypted
+    /// checkpoints that were not sent because the peer cannot read them.
     failures: u32,
 }
 
@@ -147,7 +147,7 @@ impl PeerConnection {
             .map_err(|status| unreachable(&status))?;
         let admitted = self.level.admit(advertised_level(opened.metadata()));
         admitted.map_err(|error| too_old(&error))?;
-        // A heartbeat stream has already dropped the receiver.
+        // Sending fails for a heartbeat stream, which does not wait for this signal.
         let _ = level_ok_tx.send(());
         Ok(opened.into_inner())
     }

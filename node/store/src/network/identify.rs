@@ -1,4 +1,4 @@
-//! Asks which member of which cluster listens at an address.
+//! Queries an address to find out which member, of which cluster, is listening there.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -46,7 +46,7 @@ pub async fn identify(channels: &Channels, address: &str) -> Result<PeerInfo, St
     })
 }
 
-/// Returns an admission client for a member of which only the address is known.
+/// Returns an admission client for `address`. The member's ID does not need to be known.
 pub fn connect_admission(
     channels: &Channels,
     address: &str,
@@ -56,7 +56,7 @@ pub fn connect_admission(
     Ok(AdmissionClient::new(channel))
 }
 
-/// Returns an address at which a member of the given cluster responds and has a leader, if any.
+/// Searches for a reachable member of the given cluster that has a leader, and returns its address.
 pub async fn find_member_with_leader(
     channels: &Channels,
     cluster_id: &str,

@@ -251,8 +251,8 @@ mod tests {
         );
     }
 
-    /// A mutation of a checkpoint stream. Checksums are recomputed, so that the checks behind the
-    /// checksum are exercised.
+    /// A way to corrupt a checkpoint stream. Checksums are recomputed afterwards, so that the test
+    /// reaches the validation that follows the checksum check.
     #[derive(Clone, Debug)]
     enum Mutation {
         Drop(usize),

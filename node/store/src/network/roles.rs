@@ -22,8 +22,8 @@ impl CertificateRoles {
     ///
     /// # Errors
     ///
-    /// Fails if an `anneal:` URI is malformed, because guessing could grant more or less access
-    /// than intended.
+    /// Returns an error if an `anneal:` URI is malformed. Guessing its meaning could grant more or
+    /// less access than intended.
     pub fn parse(certificate: &Identity) -> Result<Self, String> {
         let mut roles = Self::default();
         for claim in certificate
@@ -53,8 +53,8 @@ impl CertificateRoles {
                 namespace: namespace.map(Into::into),
             });
         }
-        // Members also connect to other members, so a server-only certificate must not confer
-        // membership.
+        // Members both accept and open connections, so a member certificate must be valid for
+        // server and client authentication.
         if roles.is_member && !(certificate.for_servers && certificate.for_clients) {
             return Err(format!(
                 "the certificate of {} has the member role, but is not valid for both server \

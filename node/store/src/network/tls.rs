@@ -28,7 +28,8 @@ use super::{certificate::Identity, roles::CertificateRoles};
 const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
 
-/// The verification result for a certificate whose private key the peer has proven to hold.
+/// The result of verifying a peer's certificate. In both cases, the peer has proven that it holds
+/// the private key.
 #[derive(Clone, Debug)]
 pub enum PeerCertificate {
     /// The certificate is signed by a trusted CA and is currently valid.
@@ -101,8 +102,8 @@ impl Tls {
     ///
     /// # Errors
     ///
-    /// Fails in the same cases as [`read`](Self::read). The previous certificates then remain in
-    /// use.
+    /// Returns an error in the same cases as [`read`](Self::read). The previous certificates then
+    /// remain in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         if self.current().file_contents == read_files(&self.files)? {
             return Ok(false);
@@ -144,8 +145,9 @@ impl Tls {
         )
     }
 
-    /// Verifies that a server's certificate belongs to a member, since a client's certificate may
-    /// also be valid for server authentication.
+    /// Verifies that a server's certificate belongs to a member. TLS verification alone is not
+    /// enough, because a certificate issued to a client may also be valid for server
+    /// authentication.
     ///
     /// # Errors
     ///
@@ -218,8 +220,9 @@ impl LoadedCertificates {
         let own = own.map_err(|error| unusable(&files.certificate, error))?;
         check_own_certificate(&own, any_certificate)
             .map_err(|reason| unusable(&files.certificate, reason))?;
-        // Fail early if other members would reject this certificate. Validity period errors are
-        // left for the peers to report, because the files can be replaced while the member runs.
+        // Fail early if other members would reject this certificate. An expired or not yet valid
+        // certificate is tolerated here and reported by the peers, because it can be replaced while
+        // the member runs.
         match client_verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()) {
             Err(error) if !is_validity_period_error(&error) => {
                 return Err(unusable(&files.certificate, describe_error(&error, &own)));

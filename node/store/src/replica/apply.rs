@@ -121,8 +121,8 @@ impl ApplyBatch<'_> {
         Ok(applied.outcome)
     }
 
-    /// Tracks a change of the feature level. The directory's format is raised before the new rows
-    /// reach the disk, so that an older release never opens them.
+    /// Handles a change of the feature level. Raises the data directory's format version before the
+    /// new rows reach the disk, so that an older release never opens them.
     fn track_feature_level(
         &self,
         machine: &StateMachine,
@@ -139,8 +139,8 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// Records the removal of a stack, so that readers of the namespace's history can detect the
-    /// missing events.
+    /// Records the removal of a stack, so that clients reading the namespace's events can tell that
+    /// some are missing.
     ///
     /// If a record of the deleted stack is retained, its events are kept until that record is
     /// removed or the events expire.
@@ -155,7 +155,7 @@ impl ApplyBatch<'_> {
         }
         let namespace = match self.changes.names.get(&stack) {
             Some((namespace, _)) => Some(namespace.clone()),
-            // Fall back to the row from earlier batches, since the stack predates this batch.
+            // The stack's row was not written in this batch, so read its namespace from the store.
             None => match rows::read_stored(self.store, &RowKey::Stack(stack))? {
                 Some(RowValue::Stack(row)) => Some(row.namespace),
                 _ => None,
@@ -195,7 +195,7 @@ impl DecodedPayload {
     }
 }
 
-/// A decoded log entry and the responder of its proposer, if any.
+/// A decoded log entry, with the channel for replying to its proposer, if any.
 pub(super) struct DecodedEntry {
     pub(super) log_id: LogId,
     pub(super) payload: DecodedPayload,

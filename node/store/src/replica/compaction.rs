@@ -10,8 +10,8 @@ use super::Replica;
 /// Interval between checks of the log size.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time after which a checkpoint is requested again if none has appeared. Raft ignores the request
-/// while a checkpoint is being built.
+/// How long to wait for a requested checkpoint before requesting it again. A retry is needed
+/// because Raft ignores requests while it is building a checkpoint.
 const CHECKPOINT_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Thresholds for creating checkpoints and purging the log.
@@ -72,11 +72,11 @@ pub(super) async fn run(replica: Replica, limits: LogLimits) {
     }
 }
 
-/// Returns whether a checkpoint should be requested. `last_request` holds the checkpoint index and
-/// the time at the previous request.
+/// Returns whether a checkpoint may be requested again. `last_request` holds the checkpoint index
+/// and the time as of the previous request.
 ///
-/// A request is due if any checkpoint has appeared since, even a checkpoint that Raft had already
-/// started on its own, or if `CHECKPOINT_RETRY_DELAY` has elapsed.
+/// Returns `true` once `CHECKPOINT_RETRY_DELAY` has elapsed or any new checkpoint has appeared,
+/// including one that Raft had started before the request.
 fn is_due(last_request: Option<(u64, Instant)>, checkpoint: u64, now: Instant) -> bool {
     last_request.is_none_or(|(before, at)| {
         before != checkpoint || now.duration_since(at) >= CHECKPOINT_RETRY_DELAY

@@ -11,8 +11,8 @@ use std::{
 use super::{Replica, machine::AppliedState};
 use crate::digest::Digests;
 
-/// Average time between digest requests per peer. The polling period grows with the cluster size,
-/// so the request rate at each member stays constant.
+/// Average interval between digest requests, per member of the cluster. A larger cluster polls
+/// proportionally less often, so that each member receives requests at a constant rate.
 const POLL_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(500);
 
 /// The state digests reported by one member.
@@ -89,7 +89,8 @@ fn compare_reports(
         for (member, digest) in at_index {
             let differs_at = comparison.checked.entry(member).or_default();
             *differs_at = match digest == agreed {
-                // A member that differed at an earlier index has since installed a checkpoint.
+                // The digests match, which clears any earlier mismatch: the member must have
+                // installed a checkpoint since then.
                 true => None,
                 false => differs_at.or(Some(index)),
             };
@@ -151,7 +152,8 @@ impl Replica {
         self.leader().map(|leader| leader.member_id)
     }
 
-    /// Stops this member permanently, since a restart would resume from the same diverged state.
+    /// Stops this member and prevents it from restarting, since it would resume from the same
+    /// diverged state.
     fn stop_diverged(&self, index: u64) {
         let me = self.member_id();
         let membership = self.membership();

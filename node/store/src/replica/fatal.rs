@@ -18,8 +18,8 @@ use tokio::{sync::watch, task::JoinHandle};
 
 use super::Replica;
 
-/// Shared slot for a fatal error. Only the first error is kept, since later errors are consequences
-/// of the first.
+/// Shared slot for a fatal error. Only the first error is kept, since later errors usually result
+/// from it.
 #[derive(Clone, Debug)]
 pub(super) struct FatalErrorSlot {
     error: watch::Sender<Option<String>>,
@@ -115,7 +115,8 @@ impl Replica {
     }
 
     fn fail_on_unexpected_exit(&self, name: &str) {
-        // If Raft has already stopped, the task's exit is a consequence and not the cause.
+        // Do not report the exit if Raft has already stopped, because that is what made the task
+        // exit.
         if self.stopped().now_or_never().is_none() {
             self.fail(format_args!("{name} exited unexpectedly"));
         }

@@ -23,7 +23,8 @@ pub struct Leadership {
     pub id: LeadershipId,
     /// Local time at which the leadership began.
     pub since: Instant,
-    /// State time of the last command before this leadership began, in milliseconds.
+    /// The state machine's clock (state time) at the last command before this member became leader,
+    /// in milliseconds.
     base_ms: u64,
 }
 

@@ -21,8 +21,8 @@ use anneal_statemachine::{
 use super::{LeadershipView, ProposeError, Replica, StartError};
 use crate::{codec, network::ClusterLevel, types::Entry};
 
-/// Maximum and minimum interval between polls of the members' supported levels while an upgrade is
-/// possible. Within these limits, the interval is a tenth of the upgrade delay.
+/// Upper and lower bound on the interval at which the leader polls the members' supported levels
+/// while an upgrade is possible. Within these bounds, the interval is a tenth of the upgrade delay.
 const POLL_INTERVAL_LIMITS: [Duration; 2] = [Duration::from_secs(10), Duration::from_millis(200)];
 
 /// The release and alarms reported by a member.
@@ -68,7 +68,7 @@ impl fmt::Display for MemberRelease {
     }
 }
 
-/// Returns the members that prevent an upgrade to the highest level supported by any member.
+/// Returns the members that block an upgrade to the highest level that any member supports.
 pub fn blocking_members(members: &[MemberRelease], present: u32) -> Vec<&MemberRelease> {
     let known = members.iter().filter_map(MemberRelease::newest_level);
     let newest = known.max().unwrap_or(0);
@@ -79,10 +79,11 @@ pub fn blocking_members(members: &[MemberRelease], present: u32) -> Vec<&MemberR
     }
 }
 
-/// Returns the highest level that all members support, if that is above `present`.
+/// Returns the level that the cluster can move to from `present`, which is the highest level that
+/// all members support.
 ///
-/// Otherwise returns `present` if no member supports a higher level, or an error that lists the
-/// members blocking the upgrade.
+/// Returns `present` if no member supports a higher level. If some members do but others block the
+/// upgrade, returns an error that lists the blocking members.
 fn next_level(members: &[MemberRelease], present: u32) -> Result<u32, RaiseError> {
     let known: Option<Vec<u32>> = members.iter().map(MemberRelease::newest_level).collect();
     let lowest = known.into_iter().flatten().min();
@@ -169,8 +170,8 @@ impl Replica {
         Ok(level)
     }
 
-    /// Raises the data directory's format before `entries` are appended, if they raise the feature
-    /// level.
+    /// Raises the data directory's format version if any of `entries` raises the feature level.
+    /// Must be called before the entries are appended.
     ///
     /// An older release could otherwise open the log and apply the subsequent entries under its own
     /// rules.
@@ -216,7 +217,7 @@ impl Replica {
         let outcome = outcome.map_err(|error| failed(error.to_string()))?;
         if outcome != Outcome::Accepted {
             anneal_telemetry::warn!(
-                ?outcome,
+                said = ?outcome,
                 "the initial settings were rejected; using the defaults of the first release"
             );
         }
@@ -243,9 +244,9 @@ impl Replica {
         let is_embedded = nodes
             .next()
             .is_some_and(|(_, node)| node.address.is_empty());
-        // Upgrade immediately if a rollback is moot: the directory's format already excludes older
-        // releases, or this is a lone embedded member. Encryption also raises the format, but only
-        // for this directory, so it does not count.
+        // The delay leaves time to downgrade. Skip it if the directory's format already locks out
+        // older releases, or if this is a lone embedded member. A format raised by encryption does
+        // not count, because it affects only this member's directory.
         let is_encrypted = self.checkpoints().seals().is_on();
         let format_raised =
             !is_encrypted && self.inner.shared.format_marker().level() > self.level().get();
@@ -265,8 +266,8 @@ pub(super) async fn run(replica: Replica, after: Option<Duration>) {
         let Ok(leadership) = leading.await.map(|view| view.clone()) else {
             return;
         };
-        // Restart the timer for each leadership, since members may have changed unobserved in
-        // between.
+        // Restart the timer whenever this member becomes leader, since other members may have
+        // changed their release in the meantime.
         let mut supported_since = None;
         while *view.borrow() == leadership {
             let delay = replica.upgrade_delay(after);

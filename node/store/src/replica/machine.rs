@@ -45,10 +45,11 @@ use crate::{
     types::{CheckpointMeta, LogId, StoredMembership, TypeConfig},
 };
 
-/// Maximum number of entries decoded before the lock is taken, which also bounds a row batch.
+/// Maximum number of entries to decode before taking the write lock. This also limits the size of a
+/// row batch.
 const MAX_BATCH_ENTRIES: usize = 512;
-/// Limit on the command bytes decoded before the lock is taken. The last entry may exceed the
-/// limit. Decoded commands use several times as much memory.
+/// Maximum number of command bytes to decode before taking the write lock. The last entry may
+/// exceed the limit. Decoded commands use several times as much memory.
 const MAX_BATCH_BYTES: usize = 8 << 20;
 /// Time after which `apply` releases the write lock so that readers can run.
 const MAX_LOCK_TIME: Duration = Duration::from_millis(3);
@@ -71,8 +72,8 @@ pub struct AppliedChanges {
     pub engines: bool,
     /// Events emitted by the batch, in order.
     pub events: Vec<Event>,
-    /// Namespace and name of each stack whose row changed. Lets a subscriber name a new stack even
-    /// if the stack is deleted before the subscriber reads the state.
+    /// Namespace and name of each stack whose row changed. Subscribers need these for a stack that
+    /// is created and deleted again before they read the state.
     pub names: BTreeMap<StackId, (Text, Text)>,
 }
 

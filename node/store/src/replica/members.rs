@@ -22,12 +22,13 @@ use super::{
 };
 use crate::types::{MemberNode, Membership, TypeConfig};
 
-/// Maximum time to wait for a concurrent membership change or a new leader's first entry to commit.
+/// How long a membership change waits for another change to finish, or for a new leader to commit
+/// its first entry.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between attempts at a membership change.
 const CHANGE_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Maximum lag, in entries, at which a learner counts as caught up. Less than one replication
-/// message.
+/// A learner counts as caught up when it is at most this many entries behind. A single replication
+/// message can close such a gap.
 const CAUGHT_UP_ENTRIES: u64 = 100;
 /// Interval between checks for learners that are ready for promotion.
 const PROMOTION_INTERVAL: Duration = Duration::from_millis(200);
@@ -153,8 +154,8 @@ impl Replica {
 
     /// Adds a learner, or updates the address of an existing member.
     ///
-    /// `must_exist` indicates that the member joined earlier. If such a member is no longer in the
-    /// membership, it was removed and cannot rejoin under its old ID.
+    /// `must_exist` is set for a member that joined earlier. If it is no longer in the membership,
+    /// it was removed and cannot rejoin under its old ID.
     ///
     /// The change runs in its own task, so that a cancelled request cannot add a member without an
     /// audit record.
@@ -268,7 +269,7 @@ impl Replica {
         .await
     }
 
-    /// Sets whether the member is promoted automatically whenever it is a learner.
+    /// Sets whether the member is automatically promoted from learner to voter.
     async fn set_becomes_voter(
         &self,
         member_id: u64,
@@ -301,8 +302,8 @@ impl Replica {
             self.prepare_voter_removal(member_id).await?;
             self.audit_membership_change("remove", member_id, &node)
                 .await?;
-            // Set the flag so that a later leader can distinguish an interrupted removal from a
-            // demotion.
+            // Set `becomes_voter`, which a demotion clears. If this change is interrupted, the next
+            // leader uses the flag to tell a removal from a demotion.
             self.set_becomes_voter(member_id, node, true).await?;
             self.change_membership(ChangeMembers::RemoveVoters(ids), false)
                 .await
@@ -378,8 +379,8 @@ impl Replica {
         node.ok_or(MembershipError::NoSuchMember(member_id))
     }
 
-    /// Checks with a fresh heartbeat that the other voters form a quorum without `member_id`.
-    /// Transfers leadership if `member_id` is this member.
+    /// Prepares to remove or demote the voter `member_id`. Sends a heartbeat to check that the
+    /// other voters form a quorum, and transfers leadership if the voter is this member.
     async fn prepare_voter_removal(&self, member_id: u64) -> Result<(), MembershipError> {
         let started = TypeConfig::now();
         let triggered = self.raft().trigger().heartbeat().await;
@@ -477,10 +478,11 @@ impl Replica {
     }
 }
 
-/// Returns whether the voters leaving a joint config should be retained as learners.
+/// Returns whether the voters that a joint config drops should stay on as learners, which is the
+/// case for a demotion but not for a removal.
 ///
-/// A demotion clears `becomes_voter` beforehand, whereas a removal sets the flag. A removed voter
-/// must not be retained, or it would be promoted again.
+/// The two are told apart by `becomes_voter`: a demotion clears it beforehand, and a removal sets
+/// it. A removed voter must not stay on, or it would be promoted again.
 fn retains_leaving_voters(membership: &Membership) -> bool {
     let joint = membership.get_joint_config();
     let Some((stay, before)) = joint.split_last() else {

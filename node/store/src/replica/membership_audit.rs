@@ -1,7 +1,7 @@
 //! Audit records for membership changes.
 //!
-//! Raft changes the membership directly, without a state machine command, so a separate entry adds
-//! the request to the audit log.
+//! Raft changes the membership without going through a state machine command, so each change is
+//! recorded in the audit log by a separate entry.
 
 use anneal_statemachine::{command::CommandKind, id::RequestId};
 
@@ -28,7 +28,8 @@ impl Replica {
             target: format!("member {member_id} at {}", node.address).into(),
         };
         match self.propose(kind).await {
-            // A cluster at the first release's feature level has no audit log.
+            // `LevelTooLow` is not a failure: the cluster is still at the first release's feature
+            // level, which has no audit log.
             Ok(_) | Err(ProposeError::LevelTooLow { .. }) => Ok(()),
             Err(ProposeError::NotLeader(leader)) => Err(MembershipError::NotLeader(leader)),
             Err(error) => Err(MembershipError::Unavailable(error.to_string())),

@@ -99,8 +99,8 @@ struct ReplicaInner {
     activity: Activity,
     /// See [`Replica::host_seals`].
     host_seals: OnceLock<Seals>,
-    /// The same instant on Raft's metrics clock and on the local clock, used to convert between
-    /// them. The local reading is never the later of the two.
+    /// A single moment, read from both Raft's metrics clock and the local clock, for converting
+    /// between them. The local reading is never later than Raft's.
     anchor: (InstantOf<TypeConfig>, Instant),
 }
 
@@ -118,7 +118,7 @@ impl Replica {
             .read(|state| f(&state.machine, state.position.index()))
     }
 
-    /// Reads the in-memory state and then the stored rows, both as of the same applied index.
+    /// Reads the in-memory state and then the stored rows. Both reads see the same applied index.
     pub fn read_then<A, R>(
         &self,
         memory: impl FnOnce(&StateMachine) -> A,
@@ -158,7 +158,8 @@ impl Replica {
         RowReader::new(store, self.inner.fatal.clone())
     }
 
-    /// Returns the state time of the last applied command, in milliseconds.
+    /// Returns the state machine's clock (state time) as of the last applied command, in
+    /// milliseconds.
     pub fn state_ms(&self) -> u64 {
         self.inner.shared.read(|state| state.position.state_ms)
     }

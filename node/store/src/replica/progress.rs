@@ -37,7 +37,7 @@ impl Replica {
         }
     }
 
-    /// Clears an alarm on the given member and returns whether the alarm was raised.
+    /// Clears an alarm on the given member. Returns `true` if the alarm was active.
     ///
     /// # Errors
     ///

@@ -30,15 +30,16 @@ use crate::{
     types::{Proposal, TypeConfig},
 };
 
-/// Time that a leader waits for a quorum acknowledgement, after an election or with slow followers,
-/// before the quorum is considered lost.
+/// How long a leader waits for a quorum to acknowledge it before treating the quorum as lost. The
+/// wait occurs after an election, or when followers are slow.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay between attempts in `propose_until_applied`.
 const PROPOSE_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Delay between attempts while the leader waits for a quorum.
 const QUORUM_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Time without any quorum acknowledgement after which a pending proposal is reported as undecided.
+/// If no quorum acknowledges the leader for this long, pending proposals are reported as having an
+/// unknown outcome.
 ///
 /// A quorum that has been lost for this long is unlikely to return soon. A slow but responsive
 /// quorum does not trigger the timeout.
@@ -48,9 +49,10 @@ const QUORUM_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Maximum size of an encoded command.
 ///
-/// An entry that does not fit into a gRPC message could never be replicated and would block all
-/// later entries. The limit fits a resource with a single 16 MiB scalar (the template size limit),
-/// stored both as definition and as source, and leaves room for the rest of the message.
+/// An entry that does not fit into a gRPC message could never be replicated, and would block all
+/// later entries. The limit is large enough for a resource with a 16 MiB scalar (the template size
+/// limit) that is stored twice, as definition and as source. It also leaves room for the rest of
+/// the message.
 pub const COMMAND_BYTES: usize = 40 << 20;
 const _: () = assert!(COMMAND_BYTES + (16 << 20) <= MAX_MESSAGE_BYTES);
 
@@ -207,8 +209,8 @@ impl Replica {
         self.submit_command(leadership, &command).await
     }
 
-    /// Builds the command for the log: timestamped by `leadership` and adapted to the cluster's
-    /// feature level.
+    /// Builds the command to append to the log. The command gets its timestamp from `leadership`
+    /// and is adapted to the cluster's feature level.
     fn build_command(
         &self,
         leadership: &Leadership,

@@ -104,8 +104,8 @@ impl Replica {
         }
     }
 
-    /// Confirms leadership with a quorum. Returns an instant, no earlier than the call, at which
-    /// this member was the leader.
+    /// Confirms with a quorum that this member is still the leader. Returns a time at which this
+    /// was true, which is no earlier than the start of the call.
     pub async fn confirm_leadership(&self) -> Result<Instant, ReadError> {
         let started = Instant::now();
         self.read_index().await?;
@@ -129,9 +129,10 @@ impl Replica {
 
     /// Returns whether the cluster has an active leader, as far as this member can tell.
     ///
-    /// A leader needs a quorum acknowledgement, and a follower needs a message from the leader,
-    /// within the maximum election timeout. Raft's own metrics are not enough, because they report
-    /// the last leader until a new leader is elected.
+    /// On the leader, this means that a quorum acknowledged it within the maximum election timeout.
+    /// On a follower, it means that a message from the leader arrived within that time. Raft's own
+    /// metrics are not enough, because they keep reporting the last leader until a new one is
+    /// elected.
     pub fn has_active_leader(&self) -> bool {
         let since = match &*self.leadership().borrow() {
             LeadershipView::Elected | LeadershipView::Leading(_) => {
@@ -156,8 +157,8 @@ impl Replica {
         leads && acknowledged.is_some_and(|at| at.elapsed() < time)
     }
 
-    /// Returns the send time of the latest request from this leader that a quorum acknowledged. A
-    /// single voter is its own quorum, so the result is then the current time.
+    /// Returns when this leader sent the most recent request that a quorum acknowledged. A sole
+    /// voter is its own quorum, so in that case the current time is returned.
     pub fn quorum_acknowledged(&self) -> Option<Instant> {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
@@ -165,8 +166,8 @@ impl Replica {
         if metrics.state.is_leader() && voters.eq([metrics.id]) {
             return Some(Instant::now());
         }
-        // Convert through a fixed anchor, so that an acknowledgement always maps to the same
-        // instant and never to a later time than the real one.
+        // Convert from Raft's clock using a fixed reference point. The same acknowledgement then
+        // always maps to the same instant, which is never later than the true time.
         let (raft_anchor, anchor) = self.inner.anchor;
         metrics
             .last_quorum_acked

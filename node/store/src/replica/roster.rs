@@ -24,8 +24,8 @@ use crate::{
 /// The Raft state that a member has acknowledged: the leader it last voted for or followed, and the
 /// last entry it acknowledged to that leader.
 ///
-/// Promises only increase, because votes never go backwards and a leader never replaces entries
-/// acknowledged during its own term.
+/// A member's `Promise` never decreases, because votes never go backwards and a leader never
+/// replaces entries acknowledged during its own term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Promise {
     /// Raft term of the vote.
@@ -48,8 +48,8 @@ pub struct Sighting {
 }
 
 impl Sighting {
-    /// Merges a peer's information, keeping the address of the latest process and the highest
-    /// promise.
+    /// Merges in a peer's record of the same member, keeping the most recent address and the higher
+    /// `Promise`.
     fn merge(&mut self, received: Self) -> RosterChange {
         let before = self.clone();
         if received.process > self.process || self.address.is_empty() {
@@ -80,7 +80,7 @@ impl Sighting {
 pub struct RolledBack {
     /// ID of the member that was rolled back.
     pub member_id: u64,
-    /// ID of the peer that reported the higher promise.
+    /// ID of the peer that reported the discrepancy.
     pub reported_by: u64,
     /// The state that the member acknowledged, according to the peer.
     pub promised: Promise,
@@ -195,8 +195,8 @@ impl Roster {
     fn message_of(&self, known: &BTreeMap<u64, Sighting>) -> proto::Roster {
         let last = self.0.log.last();
         let mut known = known.clone();
-        // Every member that this member voted for or followed was a candidate in that term, so it
-        // has at least voted for itself.
+        // The vote history also gives a lower bound for other members. Any member that this one
+        // voted for or followed in a term must have voted for itself in that term.
         for (leader_id, term) in self.0.log.vote_history() {
             let promise = Promise {
                 term,
@@ -297,8 +297,8 @@ impl Roster {
         Ok(())
     }
 
-    /// Detects a rolled-back data directory by comparing a peer's record of this member's promise
-    /// with the local log.
+    /// Detects a rolled-back data directory by checking that the local log contains everything that
+    /// a peer says this member acknowledged.
     pub fn check(&self, received: &proto::Roster) -> Result<(), RolledBack> {
         let me = self.0.owner.member_id;
         let own = received.sightings.iter().find(|it| it.member_id == me);

@@ -1,9 +1,9 @@
-//! Routes Raft messages to each member's last known address from the roster, overriding the
-//! membership.
+//! Sends Raft messages to each member's last known address in the roster, rather than to its
+//! address in the Raft membership.
 //!
-//! If all members change address at once, the membership cannot be updated until they find each
-//! other. Existing connections also do not follow membership updates. This module does not depend
-//! on message contents.
+//! The membership alone is not enough. If all members change address at once, it cannot be updated
+//! until they find each other, and existing connections do not follow membership updates. This
+//! module does not depend on message contents.
 
 use std::future::Future;
 

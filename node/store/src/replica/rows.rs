@@ -1,9 +1,9 @@
 //! Typed point reads and range scans of the stored rows.
 //!
-//! Unpinned reads may be ahead of an earlier read of the in-memory state. Pinned [`Rows`],
-//! including those passed by [`super::Replica::read_then`], are a consistent snapshot. Every read
-//! failure is reported as fatal, because a member with unreadable rows would respond and act
-//! incorrectly. This module does not depend on how rows are produced.
+//! By default, a read sees the latest rows, which may be newer than in-memory state that was read
+//! earlier. Pinned [`Rows`], including those passed by [`super::Replica::read_then`], are a
+//! consistent snapshot. Every read failure is fatal, because a member with unreadable rows would
+//! respond and act incorrectly. This module does not depend on how rows are produced.
 
 use std::{io, sync::Arc};
 
@@ -391,7 +391,7 @@ impl Rows<'_> {
     }
 }
 
-/// Reads a row as of the last submitted batch.
+/// Reads a row from the store. Changes in a batch that has not been submitted yet are not visible.
 pub(super) fn read_stored(store: &StateStore, row: &RowKey) -> io::Result<Option<RowValue>> {
     let bytes = store.get(key::family(row), &key::encode(row))?;
     decode_optional(row, bytes)

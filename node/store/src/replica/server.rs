@@ -24,7 +24,7 @@ use crate::{
     types::{CheckpointMeta, TypeConfig},
 };
 
-/// The name by which operators select this module's events in `ANNEAL_LOG`.
+/// Log target of this module, which operators use in `ANNEAL_LOG` filters.
 const LOG_TARGET: &str = "anneal_node::network::server";
 
 /// gRPC service that handles peer RPCs for one member.
@@ -91,7 +91,8 @@ impl Peer for PeerService {
             Ok(result) => Ok(codec::peer::append_response(&result)),
             Err(fatal) => Err(stopped(fatal)),
         });
-        // End the stream when the replica stops, which an idle stream would not otherwise detect.
+        // End the stream explicitly when the replica stops. An idle stream would otherwise stay
+        // open.
         let replica = self.replica.clone();
         let end = async move { replica.stopped().await };
         let responses: Self::AppendStream = Box::pin(responses.take_until(Box::pin(end)));

@@ -162,7 +162,7 @@ impl ReplicaStorage {
         let mut machine = RaftMachine {
             shared: self.shared.clone(),
         };
-        // These entries have no responders.
+        // No proposer is waiting for these entries, so they have no responders.
         let entries = entries.map(|entry| entry.map(|entry| (entry, None)));
         machine.apply(std::pin::pin!(entries)).await
     }
@@ -388,8 +388,8 @@ fn raft_config(
         install_snapshot_timeout: ms(CHECKPOINT_TIMEOUT),
         max_payload_entries: MAX_MESSAGE_ENTRIES,
         snapshot_policy: SnapshotPolicy::Never,
-        // The `compaction` module purges the log instead, because it also considers the size in
-        // bytes.
+        // Disable Raft's own log purging. The `compaction` module purges instead, because it also
+        // considers the size in bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
         // Must be at least a leader lease plus an election timeout.
         quorum_loss_probe_interval: Some(2 * timeouts.lease_ms + ms(config.heartbeat)),
@@ -415,8 +415,8 @@ struct ElectionTimeouts {
 }
 
 impl ElectionTimeouts {
-    /// Chooses timeouts such that an election starts after a total silence between `min_ms` and
-    /// `max_ms`.
+    /// Chooses the timeouts so that a follower starts an election between `min_ms` and `max_ms`
+    /// after it last heard from the leader.
     ///
     /// The lease is half of `max_ms`. The minimum timeout is kept above the heartbeat interval, as
     /// openraft requires.

@@ -241,8 +241,8 @@ impl Checkpoints {
         Ok(staging)
     }
 
-    /// Copies a finished checkpoint into this store and finalizes the copy, unless the checkpoint
-    /// is already current.
+    /// Makes a finished checkpoint the current one by copying it into this store. Does nothing if
+    /// it is already current.
     pub fn adopt(&self, checkpoint: Arc<Checkpoint>) -> io::Result<Arc<Checkpoint>> {
         if self
             .current()
@@ -280,8 +280,10 @@ impl Checkpoints {
         read_metadata(staging.path()).map(|(position, key)| (position, key != 0))
     }
 
-    /// Promotes a fully synced staged checkpoint to the current checkpoint, unless the current
-    /// checkpoint is newer, or equally new and encrypted with the same key.
+    /// Makes a staged checkpoint the current one and returns it. Its files must already be synced.
+    ///
+    /// The existing checkpoint is kept and returned instead if it is newer, or if it has the same
+    /// position and encryption key.
     pub fn finish(&self, mut staging: Staging) -> io::Result<Arc<Checkpoint>> {
         let (position, key) = read_metadata(staging.path())?;
         let mut current = self
@@ -298,8 +300,8 @@ impl Checkpoints {
             Some(last) => format!("{}-{last}", last.index),
             None => "empty".into(),
         };
-        // Add the key ID to the name. The replaced checkpoint may be for the same entry and must
-        // survive until the rename completes.
+        // Include the key ID in the name. When re-encrypting, the old checkpoint may be for the
+        // same entry, and it must not be overwritten before the rename completes.
         if key != 0 {
             name += &format!("-{key:08x}");
         }

@@ -19,7 +19,7 @@ use super::files;
 
 /// Highest directory format that this release can read.
 const NEWEST_FORMAT: u32 = format_of(NEWEST);
-/// Lowest feature level whose releases can read encrypted data.
+/// Lowest feature level that supports encryption at rest.
 pub const MIN_ENCRYPTION_LEVEL: u32 = 1;
 /// Owner-only permissions, because definitions can contain secrets.
 const DIRECTORY_MODE: u32 = 0o700;

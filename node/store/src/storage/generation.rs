@@ -27,7 +27,8 @@ pub(super) enum RowOp {
     },
 }
 
-/// Row changes from a run of consecutive entries. Immutable once sealed.
+/// Row changes from a run of consecutive log entries. Once sealed, a generation accepts no further
+/// changes.
 #[derive(Default)]
 pub(crate) struct Generation {
     /// Point writes per column family. These take effect after the range deletions in `removed`.

@@ -17,8 +17,8 @@ use std::{io, ops::Deref};
 
 use tokio::sync::watch;
 
-/// RocksDB handle that signals when the database has released its files, which is later than the
-/// drop of the last reference.
+/// RocksDB handle that signals when the database has released its files. Checking the reference
+/// count is not enough, because the files are released only after the last reference is dropped.
 pub(crate) struct Database {
     // Field order matters: `db` must be dropped before `open`.
     db: rocksdb::DB,
@@ -31,7 +31,8 @@ impl Database {
         Self { db, open }
     }
 
-    /// Returns a watch whose `changed` method fails once the database is closed.
+    /// Returns a receiver for detecting that the database has closed, at which point `changed`
+    /// returns an error.
     fn closed(&self) -> watch::Receiver<()> {
         self.open.subscribe()
     }

@@ -65,14 +65,14 @@ pub(super) const APPLIED: &[u8] = b"applied";
 /// Name suffix of a state directory that is still being populated.
 const UNFINISHED_SUFFIX: &str = ".unfinished";
 
-/// The point in the log up to which the rows have been applied, with the metadata at that point.
+/// The last log entry that has been applied to the rows, and the cluster metadata as of that entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AppliedPosition {
     /// ID of the last applied entry.
     pub last: Option<LogId>,
     /// The last applied membership config.
     pub membership: StoredMembership,
-    /// State time of the last applied command, in milliseconds.
+    /// The state machine's clock (state time) as of the last applied command, in milliseconds.
     pub state_ms: u64,
     /// The cluster's feature level as of the last applied entry.
     pub level: u32,
@@ -131,8 +131,8 @@ pub struct RowBatch<'a> {
 }
 
 impl StateStore {
-    /// Opens the newest state under `root`, or creates an empty state. Leftovers of other states
-    /// are removed.
+    /// Opens the newest state directory under `root`, or creates an empty one. Any other state
+    /// directories are removed.
     pub fn open(root: &Path, families: &[&str]) -> io::Result<Arc<Self>> {
         Self::open_sealed(root, families, &Seals::default())
     }
@@ -220,7 +220,8 @@ impl StateStore {
         self.rows().db()
     }
 
-    /// Returns a watch whose `changed` method fails once the database is closed.
+    /// Returns a receiver for detecting that the database has closed, at which point `changed`
+    /// returns an error.
     pub(crate) fn closed(&self) -> watch::Receiver<()> {
         self.rows().db().closed()
     }

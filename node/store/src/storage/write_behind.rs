@@ -34,7 +34,8 @@ const MAX_DELAY: Duration = Duration::from_millis(100);
 const WRITE_THRESHOLD_BYTES: usize = 2 << 20;
 /// Buffer size above which callers block until the writer catches up.
 const MAX_BUFFERED_BYTES: usize = 8 << 20;
-/// Number of sealed generations that triggers a write, since reads must search each generation.
+/// A write starts once this many generations are sealed, because each one adds a lookup to every
+/// read.
 const WRITE_THRESHOLD_GENERATIONS: usize = 8;
 
 /// A database with a write-behind buffer and its writer thread.

@@ -270,10 +270,10 @@ impl Caller {
         self
     }
 
-    /// Sends a request in which every nested message is present but empty.
+    /// Calls `method` with a request whose nested messages are all present but empty.
     ///
-    /// The member periodically closes the connections of untrusted callers. A call that is in
-    /// flight at that moment gets no response, and is sent again.
+    /// Retries after a transport error, because the member periodically closes the connections of
+    /// untrusted callers, which interrupts any call in flight.
     pub(crate) async fn call(&self, service: &str, method: &str) -> CallResult {
         for _ in 0..MAX_RECONNECTS {
             match self.call_once(service, method).await {

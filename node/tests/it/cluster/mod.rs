@@ -50,8 +50,9 @@ pub(crate) async fn start_with(config: Config, registry: Registry) -> Member {
         .expect("the member starts")
 }
 
-/// Starts a member, waiting for a predecessor's lock and port to be released: when a concurrent
-/// test forks, the child holds copies of those descriptors until it execs.
+/// Starts a member, retrying until the previous member's directory lock and port are released.
+/// Their release can be delayed when a concurrent test forks, because the child holds copies of the
+/// descriptors until it execs.
 pub(crate) async fn try_start(config: Config, registry: Registry) -> Result<Member, MemberError> {
     // Set `RUST_LOG` to see the logs of a failing test.
     let _ = tracing_subscriber::fmt()
@@ -87,7 +88,7 @@ pub(crate) async fn until_leading(replica: &Replica) {
 /// First fake member id. Fake members do not run, and appear only in engine commands.
 pub(crate) const FIRST_FAKE_MEMBER: u64 = 1000;
 
-/// Host name length, chosen so that a thousand commands overflow a small disk.
+/// Length of a fake engine's host name. Long enough that a thousand commands fill a small disk.
 const HOST_BYTES: usize = 2000;
 
 /// Returns a command that writes a row by registering the engine of a fake member.

@@ -1,5 +1,5 @@
-//! Tests that small stacks are not starved by a large stack on a few engines, and that all stacks
-//! converge.
+//! Tests that a large stack does not starve small stacks when there are few engines, and that all
+//! stacks converge.
 //!
 //! Each seeded run includes lost engines, leader changes and slow actions.
 
@@ -69,10 +69,10 @@ struct FairnessSimulation {
     /// Completion time of each running action.
     ends: BTreeMap<(InstanceId, Token), u64>,
     engines: Vec<(u64, u32)>,
-    /// Number of decisions that assigned work of a type only to other stacks while this stack had
-    /// such work ready.
+    /// For each stack and type, the number of consecutive decisions that skipped the stack's ready
+    /// work in favour of other stacks.
     waits: BTreeMap<(StackId, &'static str), u64>,
-    /// Time until which a stack may have rejected or declined work in cooldown.
+    /// For each stack, the time until which its rejected or declined work may still be in cooldown.
     cooldowns: BTreeMap<StackId, u64>,
     stacks: Vec<StackId>,
     longest_wait: u64,
@@ -271,8 +271,8 @@ impl FairnessSimulation {
         self.waits.clear();
     }
 
-    /// Returns the assignments that `engine` is executing: all standalone assignments and the first
-    /// of each chunk.
+    /// Returns the assignments that `engine` is executing. A chunk of assignments runs in sequence,
+    /// so only its first is included.
     fn running(&self, engine: EngineRef) -> Vec<AssignmentView> {
         let mut first: BTreeMap<(Token, u32), AssignmentView> = BTreeMap::new();
         let mut running = Vec::new();

@@ -73,8 +73,8 @@ impl RealDispatcher {
     }
 }
 
-/// Returns the types of the calls running on `engine`: all standalone calls and the current call of
-/// each chunk.
+/// Returns the resource types of the calls running on `engine`. A chunk of calls runs in sequence,
+/// so only its current call is included.
 fn running_calls(
     machine: &StateMachine,
     engine: EngineRef,

@@ -33,10 +33,10 @@ pub(crate) fn short_lease_config(directory: &Path, join: &[&str], host: &str) ->
     config
 }
 
-/// Updates to this value always fail.
+/// Property value that makes every update fail.
 pub(crate) const IMPOSSIBLE: &str = "impossible";
 
-/// Updates to this value require a replacement, which the plan does not predict.
+/// Property value that makes an update require a replacement which the plan did not predict.
 pub(crate) const NEEDS_REPLACEMENT: &str = "needs-replacement";
 
 /// Reads of `Test::Listed` objects block until this many are in progress.

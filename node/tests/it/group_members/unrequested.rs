@@ -1,4 +1,5 @@
-//! A group deletes no member without a request, and previews show the replacements of an update.
+//! Tests that a group never deletes a member unless asked to, and that previews show the
+//! replacements that an update causes.
 
 use super::*;
 

@@ -52,8 +52,8 @@ fn is_attached_to(volume: &Value, server: &str) -> bool {
         .any(|attachment| attachment["server_id"] == server)
 }
 
-/// Converts a rejection into a transient failure. Nova attaches or detaches a multi-attach volume
-/// for a single server at a time, and rejects concurrent requests.
+/// Converts Nova's rejection into a transient failure. Nova rejects concurrent requests to attach
+/// or detach the same multi-attach volume, so a retry may succeed.
 fn busy_error(response: &ServiceResponse) -> Failure {
     Failure::nothing_done(FailureClass::Transient, response.failure().message)
 }

@@ -38,8 +38,8 @@ const ASSOCIATION: TypeDescriptor = TypeDescriptor {
     ..row("OS::Cinder::QoSAssociation")
 };
 
-/// The `OS::Cinder::QoSSpecs` type. The ownership tag is stored as a spec key, and is removed as
-/// soon as the ID is known because storage drivers interpret these keys.
+/// The `OS::Cinder::QoSSpecs` type. The ownership tag is stored among the specs. Storage drivers
+/// interpret the specs, so the tag is removed as soon as the object's ID is known.
 pub(super) struct QosSpecs;
 
 async fn delete_keys(call: &Call<'_>, id: &str, keys: &[&str]) -> Result<(), Failure> {

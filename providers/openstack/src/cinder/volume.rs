@@ -135,7 +135,8 @@ impl ResourceType for Volume {
                 restored = declared_backup(call, previous).await?;
             }
             let backup = declared_backup(call, properties).await?;
-            // Declaring the same backup again, as a rollback does, must not overwrite newer data.
+            // Skip a backup that was already restored. A rollback declares the same backup again,
+            // and restoring it would overwrite newer data.
             if let Some(wanted) = backup.as_str().filter(|_| backup != restored) {
                 restore(call, object, wanted).await?;
                 restored = backup;
@@ -302,7 +303,7 @@ impl ResourceType for Volume {
                 true => Ok(None),
                 false => Ok(mismatch(name, declared, &object[name])),
             },
-            // The volume type decides this.
+            // `multiattach` is determined by the volume type, so it is not compared.
             ("multiattach", _) => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }
@@ -319,8 +320,9 @@ impl ResourceType for Volume {
     }
 }
 
-/// The id of the declared backup, or its name if the backup no longer exists. Null if none is declared.
-/// [`ObjectRecord::own`] holds this value for the backup that was restored last.
+/// Resolves `backup_id` to a backup ID. Returns the declared value unchanged if the backup no
+/// longer exists, and null if no backup is declared. After a restore, the result is persisted in
+/// [`ObjectRecord::own`].
 async fn declared_backup(call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
     let Some(backup) = properties.get("backup_id").filter(|backup| **backup != "") else {
         return Ok(Value::Null);

@@ -15,8 +15,8 @@ const GENERIC_MESSAGES: [&str; 2] = ["The resource could not be found", "Not Fou
 /// Length of a UUID with dashes, in bytes.
 const UUID_BYTES: usize = 36;
 
-/// Returns whether a 404 body is `service`'s own confirmation that an object named in `request` is
-/// missing.
+/// Returns whether a 404 response came from `service` itself and confirms that the requested object
+/// is missing.
 ///
 /// `request` is the path and body that were sent. A missing parent also counts if the request names
 /// the parent, because OpenStack deletes child objects together with their parent.
@@ -45,7 +45,8 @@ fn not_found_message(service: Service, body: &Value) -> Option<&str> {
             error["message"].as_str().filter(|_| is_envelope)
         }
         Service::LoadBalancer if body["faultcode"].is_string() => body["faultstring"].as_str(),
-        // Octavia reports a missing parent while it routes the request, in its framework's format.
+        // Octavia detects a missing parent during routing, so that error has its web framework's
+        // format.
         Service::LoadBalancer => body["description"]
             .as_str()
             .filter(|message| uuids(message).next().is_some()),
@@ -63,7 +64,8 @@ fn is_generic(message: &str) -> bool {
 fn names_other_object(message: &str, request: &str) -> bool {
     let request = request.to_ascii_lowercase();
     let is_requested = |id: &str| request.contains(&id.to_ascii_lowercase());
-    // A key pair is addressed by name, and its message also has the id of its user.
+    // A key pair is addressed by name. The UUID in its error message is the user's ID, not another
+    // object.
     let is_key_pair = request.starts_with("os-keypairs/");
     !is_key_pair && uuids(message).next().is_some() && !uuids(message).any(is_requested)
 }

@@ -1,6 +1,7 @@
-//! The service catalog of a token: which region and endpoints a configuration resolves to.
+//! Reads a token's service catalog to determine the region and endpoints that a configuration
+//! resolves to.
 //!
-//! Values come from Keystone, so they do not depend on how the configuration spells the cloud.
+//! The values come from Keystone, so equivalent configurations yield the same result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,23 +12,23 @@ use reqwest::Url;
 
 use crate::cloud::Service;
 
-/// The deployment of one service that a session sends its requests to.
+/// The region and endpoints at which a session reaches a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Deployment {
     /// `None` if neither the configuration nor the catalog names a region.
     pub(crate) region: Option<String>,
-    /// The normalized URLs of all its interfaces, or the endpoint override. Never empty.
+    /// The normalized URLs of all the service's interfaces, or the endpoint override. Never empty.
     pub(crate) endpoints: BTreeSet<String>,
-    /// Every region that has the service. The region used when none is configured comes first.
+    /// All regions that offer the service, with the default region first.
     pub(crate) regions: Vec<String>,
 }
 
-/// The identity of a session and the deployments that it uses.
+/// The identity of a session, and the region and endpoints that it uses for each service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Catalog {
     pub(crate) project: Option<String>,
     pub(crate) user: Option<String>,
-    /// Whether the token has the `admin` role, which shows the objects of all projects.
+    /// Whether the token has the `admin` role, and can therefore see the objects of all projects.
     pub(crate) is_admin: bool,
     pub(crate) deployments: BTreeMap<Service, Deployment>,
 }
@@ -48,7 +49,8 @@ impl Catalog {
     }
 }
 
-/// The catalog types of a service: the official type, then its aliases in order of preference.
+/// Returns the type names under which the catalog may list `service`: the official name, then its
+/// aliases in order of preference.
 fn catalog_types(service: Service) -> &'static [&'static str] {
     match service {
         Service::Network => &["network"],
@@ -66,7 +68,8 @@ fn catalog_types(service: Service) -> &'static [&'static str] {
     }
 }
 
-/// Selects a deployment by the same rules as the SDK selects the endpoint for requests.
+/// Selects the region and endpoints of a service, following the rules that the SDK uses to route
+/// requests.
 fn deployment(
     service: Service,
     entries: &[ServiceEndpoints],
@@ -79,7 +82,8 @@ fn deployment(
         let of_type = entries.iter().filter(|entry| entry.service_type == *name);
         let start = listed.len();
         listed.extend(of_type.flat_map(|entry| &entry.endpoints));
-        // Without a region, the SDK takes the first endpoint of an alias, whatever its interface.
+        // Sort by interface only for the official type. For an alias, the SDK takes the first
+        // endpoint regardless of its interface when no region is configured.
         if *name == types[0] {
             listed[start..].sort_by_key(|endpoint| endpoint.interface != interface);
         }
@@ -120,8 +124,8 @@ fn deployment(
     })
 }
 
-/// Reduces a URL to host, port and the path before the API version. The scheme, the version and a
-/// project suffix vary between spellings of the same deployment.
+/// Reduces a URL to its host, port and the path before the API version. The scheme, version and
+/// project suffix are dropped, because they can differ between URLs of the same service.
 fn normalize(url: &str) -> String {
     let Ok(parsed) = Url::parse(url) else {
         return url.to_owned();

@@ -89,7 +89,8 @@ impl<'a> ServiceRequest<'a> {
         self
     }
 
-    /// The path and the body, which name the objects that the request is about.
+    /// Returns the path and body as a string, which is searched for the objects that the request
+    /// refers to.
     fn subject(&self) -> String {
         format!("{} {}", self.path, self.body.unwrap_or(&Value::Null))
     }
@@ -141,7 +142,8 @@ impl ServiceResponse {
         matches!(self.status, StatusCode::NOT_FOUND | StatusCode::GONE) && !self.is_absent
     }
 
-    /// Whether a 200 response cannot be the service's, such as a proxy's maintenance page.
+    /// Returns whether a 200 response came from another server than the service, such as a proxy
+    /// that serves a maintenance page.
     fn is_foreign_page(&self, method: &Method) -> bool {
         let is_expected = match *method {
             Method::GET => self.body.is_object(),
@@ -232,7 +234,7 @@ impl Default for ReadBackoff {
 const LOAD_BALANCER_BUSY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Backoff after a 429 or 503 response without a `Retry-After` header.
 const DEFAULT_BACKOFF: Duration = Duration::from_secs(2);
-/// Maximum backoff for reads. Writes do not wait here: their failure reports the delay to the
+/// Maximum backoff for reads. Writes fail instead of waiting, and pass the requested delay to the
 /// leader.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 

@@ -1,14 +1,15 @@
 //! Applies a listing's filters on the client.
 //!
-//! Services and their backends may ignore a filter and return every object. Callers adopt and
-//! delete listed objects, so the server's filtering only saves bandwidth.
+//! Services and their backends may ignore a filter and return every object. Callers adopt or delete
+//! the listed objects, so the server's filtering cannot be trusted and serves only to save
+//! bandwidth.
 
 use reqwest::Url;
 use serde_json::Value;
 
 use crate::cloud::Service;
 
-/// Query parameters that page or widen a listing, and do not select by a field.
+/// Query parameters that control paging or visibility instead of filtering by a field.
 const NOT_FILTERS: [&str; 4] = ["limit", "marker", "is_public", "all_tenants"];
 
 /// Parses a query string into decoded name-value pairs.
@@ -23,7 +24,8 @@ pub(crate) fn parameters(query: &str) -> Vec<(String, String)> {
 /// Each filter must name a top-level field. A repeated filter matches any of its values.
 pub(crate) fn retain_matching(service: Service, query: &str, objects: &mut Vec<Value>) {
     let mut filters = parameters(query);
-    // Nova takes a regular expression as `name`; callers compare the name or the ownership tag.
+    // Nova treats `name` as a regular expression, so skip that filter. Callers check the name or
+    // ownership tag themselves.
     let is_pattern = |field: &str| service == Service::Compute && field == "name";
     filters.retain(|(field, _)| !NOT_FILTERS.contains(&field.as_str()) && !is_pattern(field));
     objects.retain(|object| {

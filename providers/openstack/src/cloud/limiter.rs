@@ -1,9 +1,9 @@
 //! Limits the number of concurrent write requests to each service.
 //!
-//! An overloaded service delays all requests equally, so a stack's last network would be created
-//! before its first server, although servers take longest. Waiting requests are therefore served
-//! newest first: the newest request depends on objects that already exist, and is furthest along
-//! its dependency chain.
+//! Without a limit, an overloaded service delays all requests equally. A stack would then finish
+//! all its networks before starting its first server, although servers take longest. Waiting
+//! requests are served newest first, because the newest request is the furthest along its
+//! dependency chain.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

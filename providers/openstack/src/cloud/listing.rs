@@ -122,8 +122,8 @@ const MAX_CONCURRENT_READS: usize = 8;
 const MAX_IDS_PER_QUERY: usize = 100;
 /// Number of objects to request per page.
 const PAGE_SIZE: usize = 1_000;
-/// Number of batched reads that justify fetching an additional page. Limits paging when a project
-/// has many more objects than the batch needs.
+/// A batch may fetch an additional page for every this many reads. Limits paging when a project has
+/// many more objects than the batch needs.
 const READS_PER_EXTRA_PAGE: usize = 50;
 
 type ReadResult = Result<Option<Value>, Failure>;
@@ -172,18 +172,19 @@ pub(crate) fn with_string_id(mut object: Value) -> Value {
     object
 }
 
-/// A response to a listing request, unfiltered.
+/// A single page of a listing, before filters are applied.
 #[derive(Default)]
 struct Page {
     objects: Vec<Value>,
     /// The link to the next page.
     next: Option<String>,
-    /// Keystone cut the listing at its `list_limit`, and has no way to return the rest.
+    /// Whether Keystone truncated the listing at its `list_limit`. The remaining objects cannot be
+    /// requested.
     is_truncated: bool,
 }
 
-/// The error for a successful response without the expected content. Treating such a response as
-/// empty would make existing objects look deleted.
+/// Returns the error for a successful response that lacks the expected content. Treating such a
+/// response as empty would make existing objects look deleted.
 fn malformed(collection: &Collection, problem: &str) -> Failure {
     let (service, path) = (collection.service, collection.path);
     let message = format!("GET {service:?} /{path}: {problem}; check the endpoint and any proxy");
@@ -198,7 +199,7 @@ fn listed_objects(collection: &Collection, body: &mut Value) -> Result<Vec<Value
     }
 }
 
-/// The `marker` parameter of a link to another page.
+/// Extracts the `marker` parameter from a pagination link.
 fn marker_of(link: &str) -> Option<String> {
     let mut parameters = filter::parameters(link.split_once('?')?.1).into_iter();
     parameters.find_map(|(name, value)| (name == "marker").then_some(value))
@@ -249,8 +250,8 @@ impl Cloud {
                 }
             }
         }
-        // Request objects that the listing missed individually, because pages can shift between
-        // requests.
+        // Pages can shift between requests, so an object missing from the listing may still exist.
+        // Read it individually.
         let resolve_read = async |(id, sender): (String, oneshot::Sender<ReadResult>)| {
             let result = match found.get(&id) {
                 Some(object) => Ok(Some(Value::clone(object))),
@@ -270,7 +271,7 @@ impl Cloud {
         let Some(mut body) = response.into_optional_body()? else {
             return Ok(None);
         };
-        // Glance alone returns an object without an envelope.
+        // Only Glance returns an object without an envelope.
         let object = match collection.key {
             "" => body.get("id").is_some().then_some(body),
             key => body.get_mut(key).map(Value::take),
@@ -405,8 +406,8 @@ impl Cloud {
             .collect())
     }
 
-    /// The objects that match a query, verified on the client. Requests further pages only if the
-    /// service links to them, so a short listing costs one request.
+    /// Lists the objects that match a query, rechecking the filters on the client. Follows only the
+    /// service's pagination links, so a short listing costs a single request.
     pub(crate) async fn list(
         &self,
         collection: &Collection,
@@ -415,15 +416,16 @@ impl Cloud {
         Ok(self.matching(collection, query, false).await?.objects)
     }
 
-    /// Like [`list`](Self::list), for callers that conclude from the result that an object does not
-    /// exist. Requests pages until one has nothing new, even if the service sends no links.
+    /// Like [`list`](Self::list), but keeps paging until a page has no new objects, even if the
+    /// service sends no links. Use this method when the result must prove that an object does not
+    /// exist.
     pub(crate) async fn list_all(
         &self,
         collection: &Collection,
         query: &str,
     ) -> Result<Vec<Value>, Failure> {
         let listing = match collection.service {
-            // Keystone has no pages, and refuses `limit` for some collections.
+            // Keystone does not paginate, and rejects `limit` for some collections.
             Service::Identity => self.matching(collection, query, false).await?,
             _ => {
                 let query = format!("limit={PAGE_SIZE}&{query}");
@@ -479,7 +481,7 @@ impl Cloud {
         let objects = listed_objects(collection, &mut body)?;
         let links = body[format!("{}_links", collection.list_key)].as_array();
         let link = links.and_then(|links| links.iter().find(|link| link["rel"] == "next"));
-        // Glance has the link at the top level.
+        // Glance returns the link as a top-level field.
         let next = link.map_or(&body["next"], |link| &link["href"]);
         Ok(Page {
             objects: objects.into_iter().map(with_string_id).collect(),

@@ -1,7 +1,7 @@
 //! Logs in to Keystone, and remembers rejected credentials.
 //!
-//! Keystone and the directories behind it lock an account after a few failed logins. Every
-//! resource needs a session, so a rotated password would lock the account within a second.
+//! Keystone and its backing directories lock an account after a few failed logins. Every resource
+//! needs a session, so retrying with an outdated password would lock the account within a second.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,18 +20,21 @@ use crate::trust::without_scope;
 /// Timeout of one HTTP request. A busy service can take much longer than an interactive client
 /// would wait.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// Idle connections kept open to one service.
+/// Maximum number of idle connections kept open per service.
 const IDLE_CONNECTIONS: usize = 32;
 
-/// Pause after the first rejection. Short, because the user or role may be about to be created.
+/// Delay before retrying credentials after their first rejection. The delay is short, because the
+/// user or role may be about to be created.
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
 /// Factor by which the pause grows with each further rejection.
 const PAUSE_GROWTH: u32 = 4;
-/// Longest pause, so that an account that was unlocked is used again without a restart.
+/// Maximum delay between login attempts. The cap ensures that an unlocked account is used again
+/// without restarting the engine.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
-/// How long after a successful login an account's logins may run concurrently.
+/// After a successful login, further logins to the same account may run concurrently for this long.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);
-/// Number of accounts above which those without a rejection are dropped, to bound memory.
+/// Limit on tracked accounts, to bound memory. At the limit, accounts without an active rejection
+/// are evicted.
 const MAX_ACCOUNTS: usize = 4096;
 
 /// Digest of a set of credentials, including their secrets.
@@ -56,12 +59,12 @@ impl Rejection {
         }
     }
 
-    /// Whether the pause is still running.
+    /// Returns whether the credentials are still blocked at `now`.
     pub(crate) fn is_active(&self, now: Instant) -> bool {
         now < self.at + self.pause
     }
 
-    /// The error message for callers during the pause.
+    /// Returns the error message that callers receive while the credentials are blocked.
     pub(crate) fn message(&self) -> String {
         format!(
             "{}. To avoid locking the account, these credentials are not sent again for {}. \
@@ -72,7 +75,7 @@ impl Rejection {
     }
 }
 
-/// A user with a given secret, across all projects and trusts.
+/// The login state of a user and secret, shared across all projects and trusts.
 #[derive(Default)]
 struct Account {
     /// Serializes logins until one has succeeded, so that a wrong password is sent only once.
@@ -83,7 +86,8 @@ struct Account {
 #[derive(Default)]
 struct History {
     verified_at: Option<Instant>,
-    /// By scoped credentials. The entry for the unscoped credentials blocks the whole account.
+    /// Rejections, keyed by credentials and scope. A rejected unscoped login blocks the whole
+    /// account.
     rejections: HashMap<CredentialsKey, Rejection>,
 }
 
@@ -157,8 +161,9 @@ impl Logins {
             (!history.is_verified()).then_some(turn)
         };
         let result = account.attempt(config).await;
-        // Keystone returns the same 401 for a wrong password and for a project without access.
-        // Once two scopes are rejected, an unscoped login shows whether all others would be too.
+        // Keystone returns the same 401 for a wrong password and for an inaccessible project. After
+        // rejections in two scopes, try an unscoped login to find out whether the password itself
+        // is wrong.
         let is_rejected = |failure: &Failure| failure.class == FailureClass::Permanent;
         let needs_probe = result.as_ref().is_err_and(is_rejected) && {
             let history = account.history();
@@ -186,7 +191,8 @@ fn credentials_key(config: &CloudConfig) -> CredentialsKey {
 }
 
 async fn connect(config: &CloudConfig) -> Result<AsyncOpenStack, OpenStackError> {
-    // The SDK finds its auth plugins among the linked crates. This reference keeps one linked.
+    // The SDK discovers auth plugins among the linked crates. Reference this plugin so that the
+    // linker does not drop it.
     std::hint::black_box(&openstack_sdk_auth_applicationcredential::ANCHOR);
     AsyncOpenStack::builder(&with_identity_endpoint(config))
         // Tokens stay in memory: a cache file would expose them to anyone who can read it.
@@ -199,8 +205,9 @@ async fn connect(config: &CloudConfig) -> Result<AsyncOpenStack, OpenStackError>
         .await
 }
 
-/// Pins Keystone's endpoint if the interface is not `public`. The SDK files `auth_url` under that
-/// interface, so for any other it skips discovery and sends the login to the wrong path.
+/// Overrides Keystone's endpoint if the configured interface is not `public`. The SDK registers
+/// `auth_url` as the public endpoint. With any other interface, it would skip discovery and send
+/// the login to the wrong path.
 fn with_identity_endpoint(config: &CloudConfig) -> CloudConfig {
     let mut config = config.clone();
     let auth_url = config.auth.as_ref().and_then(|it| it.auth_url.as_deref());

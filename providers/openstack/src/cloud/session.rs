@@ -20,7 +20,8 @@ use crate::cloud::catalog::{Catalog, Deployment};
 use crate::cloud::login::Logins;
 use crate::cloud::{Service, configuration, error_chain};
 
-/// Minimum age at which a suspect session is retired. Limits the logins that an outage causes.
+/// Minimum age before a session may be retired because its endpoints look stale. Limits the rate of
+/// logins during an outage.
 const MIN_AGE_TO_RETIRE: Duration = Duration::from_secs(10);
 
 /// The inputs of a login. Files are read again for each login, so rotated secrets are picked up.
@@ -55,8 +56,8 @@ pub(crate) struct Session {
     client: Mutex<Arc<AsyncOpenStack>>,
     /// Held during renewal, so that concurrent 401 responses cause one login.
     renewal: tokio::sync::Mutex<()>,
-    /// The client of the first login, which `catalog` describes. Locked during discovery, because
-    /// a catalog refresh inside the SDK drops the versions that it has just discovered.
+    /// The client from the first login, from which `catalog` was read. Locked during discovery,
+    /// because a concurrent catalog refresh in the SDK would discard the discovered versions.
     discovery: tokio::sync::Mutex<Arc<AsyncOpenStack>>,
     /// Base URLs, including the API version.
     base_urls: Mutex<BTreeMap<Service, Url>>,
@@ -86,10 +87,10 @@ impl Session {
         Arc::clone(&self.client.lock().expect("lock poisoned"))
     }
 
-    /// Replaces a client whose token a service has refused.
+    /// Logs in again after a service rejected the token of `expired`.
     ///
-    /// Every failure is transient: an operation that is waiting for a server must not give the
-    /// server up because its password was rotated.
+    /// All failures are transient, so that a password rotation does not make an operation abandon
+    /// the server it is waiting for.
     pub(crate) async fn renew(&self, expired: &Arc<AsyncOpenStack>) -> Result<(), Failure> {
         let _renewal = self.renewal.lock().await;
         if !Arc::ptr_eq(&self.client(), expired) {
@@ -110,7 +111,7 @@ impl Session {
         Ok(())
     }
 
-    /// Whether new operations need a new session.
+    /// Returns whether the session has been retired, so that new operations must open another.
     pub(crate) fn is_retired(&self) -> bool {
         self.retired.load(Ordering::Relaxed)
     }
@@ -119,14 +120,15 @@ impl Session {
         self.retired.store(true, Ordering::Relaxed);
     }
 
-    /// Reports a response which suggests that the catalog or a discovered URL is out of date.
+    /// Retires the session unless it was opened very recently. Called when a response suggests that
+    /// the catalog or a discovered URL is out of date.
     pub(crate) fn suspect(&self) {
         if self.opened_at.elapsed() >= MIN_AGE_TO_RETIRE {
             self.retire();
         }
     }
 
-    /// The deployment of `service` that this session uses.
+    /// Returns the region and endpoints that this session uses for `service`.
     pub(crate) fn deployment(&self, service: Service) -> Result<&Deployment, Failure> {
         self.catalog.deployments.get(&service).ok_or_else(|| {
             self.suspect();
@@ -139,7 +141,7 @@ impl Session {
         })
     }
 
-    /// The URL of a path below a service's versioned endpoint.
+    /// Builds the URL of `path`, relative to the service's versioned endpoint.
     pub(crate) async fn url(&self, service: Service, path: &str) -> Result<String, Failure> {
         let url = self.base_url(service).await?.join(path);
         url.map(String::from)
@@ -172,8 +174,8 @@ async fn discover(client: &AsyncOpenStack, service: Service) -> Result<Url, Fail
     let discovery = client.discover_service_endpoint(&kind).await;
     let endpoint = client.get_service_endpoint(&kind, None).await;
     let endpoint = endpoint.map_err(|error| refused(&error))?;
-    // Without discovery, the SDK falls back to the catalog's URL. That URL is usable only if it
-    // includes a version: below an unversioned URL, every object appears to be missing.
+    // If discovery fails, the SDK falls back to the URL in the catalog. Reject that URL unless it
+    // includes an API version, because every object would appear to be missing.
     if discovery.is_err() && endpoint.version().major == 0 {
         let message = format!(
             "cannot discover the API version of the {kind} service at {}: the service is \

@@ -14,7 +14,7 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// less often.
 const POLL_INTERVAL_DIVISOR: u32 = 8;
 
-/// Paces a polling loop, and reports the call as waiting from the first pause until the poller is
+/// Paces a polling loop. The call is reported as waiting from the first sleep until the poller is
 /// dropped.
 pub(crate) struct Poller<'a> {
     ctx: &'a CallContext,

@@ -1,5 +1,5 @@
-//! Finds the object that a lost cluster created for a resource, for `up --adopt`. The search is
-//! read-only.
+//! Supports `up --adopt` by finding the object that an earlier cluster, whose state is lost,
+//! created for a resource. The search is read-only.
 
 use anneal_provider::{Failure, Values, is_physical_name_of};
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::object::Leftovers;
 use crate::object::descriptor::{id, is_labelled};
 use crate::object::tag::{KEY, TagLocation};
 
-/// Properties that identify an object of a type without names.
+/// Properties that identify an object if its type has no name.
 const IDENTIFYING: [&str; 5] = [
     "floating_ip",
     "floating_ip_address",
@@ -18,12 +18,12 @@ const IDENTIFYING: [&str; 5] = [
     "security_group",
 ];
 
-/// How well an object is tied to a resource.
+/// The kind of evidence that an object belongs to a resource.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Evidence {
     /// The object has the resource's name, or was created under the resource's generated name.
     Name,
-    /// The object has no name, and its properties must match.
+    /// The object has no name, so it belongs to the resource only if its properties match.
     Properties,
 }
 
@@ -34,8 +34,8 @@ impl Flow<'_> {
     ///
     /// # Errors
     ///
-    /// Fails if several objects qualify, or if the only candidate cannot be proven to belong to the
-    /// resource.
+    /// Returns an error if several objects qualify, or if the only candidate cannot be proven to
+    /// belong to the resource.
     pub(crate) async fn find_leftover(
         &self,
         properties: &Values,
@@ -77,7 +77,7 @@ impl Flow<'_> {
         }
     }
 
-    /// The instance whose ownership tag is on the object. Images have the tag in a property.
+    /// Returns the instance ID in the object's ownership tag. Images store the tag in a property.
     fn owner<'o>(&self, object: &'o Value) -> Option<&'o str> {
         let tagged = self.descriptor().tag.instance_on(object);
         tagged.or_else(|| object[KEY].as_str())

@@ -28,7 +28,7 @@ const DISRUPTIVE: &[(&str, &[&str])] = &[
     ("OS::Neutron::Port", &["fixed_ips", "no_fixed_ips"]),
 ];
 
-/// The properties that differ from the template, by name.
+/// The properties that differ from the template, keyed by property name.
 pub(super) type Mismatches = BTreeMap<String, Mismatch>;
 
 impl Flow<'_> {
@@ -51,7 +51,7 @@ impl Flow<'_> {
         let mismatches = self.mismatches(&object, properties).await?;
         self.refuse_conflicts(&mismatches)?;
         let kind = self.kind;
-        // A call without an assignment is a preview.
+        // A preview has fencing token 0, and must not write the tag.
         if self.call.ctx.fencing_token != 0 {
             kind.write_tag(&self.call, &object).await?;
             let tagged = read_live(&self.call, kind, id(&object)?).await?;
@@ -72,8 +72,9 @@ impl Flow<'_> {
         self.build_result_with(&object, record).await
     }
 
-    /// Reads an object by id alone, for an import preview or an `external_id`. A plan on the result
-    /// is a replacement exactly when [`import`](Self::import) would find a conflict.
+    /// Reads an object that has no persisted state, for an import preview or an `external_id`.
+    /// Planning against the result yields a replacement if and only if [`import`](Self::import)
+    /// would report a conflict.
     pub(super) async fn inspect(
         &self,
         given: &str,
@@ -99,7 +100,8 @@ impl Flow<'_> {
                 found,
             });
         }
-        // A disruptive difference is accepted, whatever the server's update policies say.
+        // Record disruptive properties as already applied, so that a server's update policies
+        // cannot turn the difference into a replacement.
         for (name, value) in properties {
             if self.is_disruptive(name) {
                 actual.insert(name.clone(), value.clone());
@@ -127,7 +129,8 @@ impl Flow<'_> {
         }
     }
 
-    /// Compares every property of the type. Some properties also matter when they are not declared.
+    /// Compares every property of the type with the object, because even an undeclared property can
+    /// cause a mismatch.
     pub(super) async fn mismatches(
         &self,
         object: &Value,
@@ -204,10 +207,11 @@ impl Flow<'_> {
     }
 }
 
-/// Resolves the import id of a type that links other objects, and is identified by its properties.
+/// Resolves the import ID of a link between objects. The link itself is identified by its
+/// properties.
 ///
-/// Heat spells these ids as `ROUTER:subnet_id=SUBNET`, as the id of one end, or as a database key that
-/// means nothing outside Heat. Every UUID in `given` must be a part of the declared link.
+/// Heat exports such IDs as `ROUTER:subnet_id=SUBNET`, as the ID of one linked object, or as an
+/// internal database key. Every UUID in `given` must occur in the declared link.
 pub(crate) async fn link_id<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,

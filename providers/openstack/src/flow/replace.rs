@@ -20,8 +20,8 @@ const UNCHANGEABLE: [(&str, &str); 4] = [
     ("OS::Neutron::Trunk", "port"),
 ];
 
-/// Pauses between attempts to restore a predecessor. Together they outlast a restart of an API
-/// worker, and the time that Nova needs to unbind the ports of a deleted server.
+/// Delays between attempts to restore the old object after a failed replacement. The total is long
+/// enough for an API worker to restart, or for Nova to unbind the ports of a deleted server.
 const RESTORE_PAUSES: [Duration; 4] = [
     Duration::from_secs(1),
     Duration::from_secs(2),
@@ -44,8 +44,8 @@ impl Flow<'_> {
         }
     }
 
-    /// Whether two values of a property refer to the same objects, by name or by id. This covers
-    /// references that the object does not report, such as the image of a volume.
+    /// Returns whether two values of a property resolve to the same objects, by name or by ID. Also
+    /// works for references that the service does not report, such as the image of a volume.
     pub(super) async fn is_same_reference(
         &self,
         name: &str,
@@ -92,7 +92,8 @@ impl Flow<'_> {
             properties: prior.properties.unwrap_or(&unknown),
             attributes: prior.attributes,
         };
-        // The engine repeats every other step, but only logs the failure of a restore.
+        // Retry a restore here, because the engine only logs its failure. The engine retries the
+        // other steps itself.
         if matches!(step, HandoverStep::Restore) {
             for pause in RESTORE_PAUSES {
                 match self.kind.hand_over(&self.call, &predecessor, step).await {

@@ -1,8 +1,9 @@
 //! Resource types that link two objects: router interfaces, router gateways and floating IP
 //! associations.
 //!
-//! A link is identified by its ends, so a lost create can be found without an ownership tag. A
-//! gateway or floating IP that is already linked to a different object is never reassigned.
+//! A link is identified by the two objects it connects, so it can be found without an ownership tag
+//! if the create response is lost. A gateway or floating IP that is already linked to a different
+//! object is never reassigned.
 
 mod gateway;
 
@@ -160,7 +161,8 @@ impl ResourceType for RouterInterface {
         id: &str,
         _record: Option<&ObjectRecord>,
     ) -> Result<(), Failure> {
-        // Removal by subnet would also remove an interface that someone else has added since.
+        // Stop if our interface is gone. Removing by subnet could otherwise remove an interface
+        // that was added later outside this resource.
         if self.read(call, id).await?.is_none() {
             return Ok(());
         }
@@ -484,7 +486,8 @@ impl ResourceType for FloatingIpAssociation {
         properties: &Values,
         name: &str,
     ) -> Comparison {
-        // `import_id` has matched both ends.
+        // `import_id` has already checked both linked objects, so only the fixed IP remains to be
+        // compared.
         if name != "fixed_ip_address" {
             return Ok(None);
         }

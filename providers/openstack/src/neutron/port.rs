@@ -134,7 +134,8 @@ impl ResourceType for Port {
                 let recorded = predecessor
                     .attributes
                     .and_then(|it| it.get("fixed_ips")?.as_array());
-                // Any other difference is not the result of a release.
+                // A release only removes addresses. If the port has gained an address, it was
+                // changed by other means, so leave it alone.
                 match recorded.filter(|recorded| current.iter().all(|it| recorded.contains(it))) {
                     Some(recorded) => recorded.clone(),
                     None => return Ok(()),
@@ -208,7 +209,7 @@ pub(super) async fn addresses_body(call: &Call<'_>, addresses: &[Value]) -> Resu
     Ok(entries.into())
 }
 
-/// The addresses of a port that its successor does not declare.
+/// Filters out the addresses that the replacement port declares.
 fn without_addresses_of(successor: &Values, addresses: &[Value]) -> Vec<Value> {
     let declared = successor.get("fixed_ips").and_then(Value::as_array);
     let is_needed = |address: &Value| {

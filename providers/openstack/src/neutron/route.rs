@@ -83,8 +83,8 @@ async fn router(call: &Call<'_>, properties: &Values, property: &str) -> Result<
     Ok(id.as_str().unwrap_or_default().to_owned())
 }
 
-/// Orders routes after the router's interfaces and gateway, through which the next hop must be
-/// reachable.
+/// Makes routes depend on the router's interfaces and gateway, because the next hop must be
+/// reachable through them.
 fn after_interfaces(schema: &mut TypeSchema, property: &'static str) {
     comes_after(
         schema,

@@ -1,4 +1,4 @@
-//! `OS::Neutron::Router`.
+//! The `OS::Neutron::Router` resource type.
 
 use std::collections::BTreeSet;
 

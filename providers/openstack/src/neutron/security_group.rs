@@ -184,7 +184,8 @@ impl ResourceType for SecurityGroup {
     }
 }
 
-/// The ids of the rules that match these declared ones, except rules of other resources.
+/// Returns the IDs of the group's rules that match `declared`, skipping rules owned by other
+/// resources in this cluster.
 fn matching_rules(call: &Call<'_>, group: &Value, declared: &[Value]) -> Vec<Value> {
     let is_unclaimed = |rule: &Value| {
         let owner = TagLocation::Description.instance_on(rule);
@@ -195,8 +196,8 @@ fn matching_rules(call: &Call<'_>, group: &Value, declared: &[Value]) -> Vec<Val
     rules.iter().map(|rule| rule["id"].clone()).collect()
 }
 
-/// The ids of the untagged rules that belong to the template: those recorded by an import, and those
-/// that the previous template declared.
+/// Returns the IDs of untagged rules that this resource owns, because an import recorded them or
+/// the previous template declared them.
 async fn imported_rules(
     call: &Call<'_>,
     group: &Value,
@@ -272,7 +273,7 @@ async fn default_egress_rules(
     let mut chosen = response.into_body()?;
     let chosen = chosen["default_security_group_rules"].as_array_mut();
     for rule in chosen.into_iter().flatten() {
-        // The query's filter may have been ignored.
+        // Filter again, because Neutron may have ignored the filter in the query.
         if rule["used_in_non_default_sg"] == false {
             continue;
         }

@@ -318,8 +318,8 @@ impl ResourceType for NetworkObject {
     ) -> Result<UpdateOutcome, Failure> {
         let mut changed = changed.clone();
         if self.descriptor().type_name == "OS::Neutron::FloatingIP" {
-            // Neutron accepts the DNS fields only on creation, and a DNS change does not justify a
-            // new address.
+            // Ignore DNS changes. Neutron accepts these fields only on creation, and they do not
+            // justify replacing the floating IP.
             changed.retain(|name| !name.starts_with("dns_"));
         }
         let joined = ["port_id", "fixed_ip_address"];
@@ -349,7 +349,8 @@ impl ResourceType for NetworkObject {
     ) -> Comparison {
         let is_declared = properties.get(name).is_some_and(|value| *value != "");
         match (self.descriptor().type_name, name) {
-            // A rule with a restriction that the template lacks is a different rule.
+            // Compare undeclared fields too: an existing rule with an extra restriction is a
+            // different rule.
             (RULE, _)
                 if !is_declared
                     && name != "description"

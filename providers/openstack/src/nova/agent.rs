@@ -39,8 +39,7 @@ impl AgentConfig {
     }
 }
 
-/// Returns a boot script that writes the metadata URL to the first configuration file that the
-/// agent reads.
+/// Returns a boot script that writes the metadata URL to the agent's first configuration file.
 fn script(url: &str) -> String {
     let config = json!({
         "os-collect-config": {

@@ -123,7 +123,7 @@ async fn source(call: &Call<'_>, disk: &Values, boot_index: i64) -> Result<Value
     ))
 }
 
-/// The entries of both kinds of block device mapping.
+/// Iterates over the entries of `block_device_mapping` and `block_device_mapping_v2`.
 pub(super) fn disks(properties: &Values) -> impl Iterator<Item = &Value> {
     let mappings = ["block_device_mapping", "block_device_mapping_v2"].into_iter();
     mappings
@@ -131,7 +131,7 @@ pub(super) fn disks(properties: &Values) -> impl Iterator<Item = &Value> {
         .flatten()
 }
 
-/// The ids of the existing volumes that the properties attach.
+/// Returns the IDs of the existing volumes that the block device mappings refer to.
 pub(super) async fn declared_volumes(
     call: &Call<'_>,
     properties: &Values,
@@ -144,7 +144,7 @@ pub(super) async fn declared_volumes(
     Ok(volumes)
 }
 
-/// The ids of the volumes that are attached to a server. `None`: Nova does not report them.
+/// Returns the IDs of the volumes attached to `server`, or `None` if Nova does not report them.
 pub(super) fn attached_volumes(server: &Value) -> Option<BTreeSet<String>> {
     let volumes = server["os-extended-volumes:volumes_attached"].as_array()?;
     Some(volumes.iter().filter_map(|it| as_text(&it["id"])).collect())

@@ -1,5 +1,5 @@
-//! Replacement of a server in Heat's order: the old server gives up its ports, and is deleted only
-//! after its successor is active.
+//! Replaces a server in the same order as Heat: the old server releases its ports first, and is
+//! deleted only after the new server is active.
 
 use anneal_provider::{Failure, HandoverStep, Values};
 use serde_json::Value;

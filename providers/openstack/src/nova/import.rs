@@ -16,8 +16,8 @@ use crate::object::descriptor::{id, resolve_ids, string_set};
 use crate::object::tag::TagLocation;
 use crate::object::{Call, ObjectRecord};
 
-/// The key in [`ObjectRecord::own`] of the imported implicit ports: the `port_extra_properties` by port id.
-/// The first change of `networks` tags these ports and drops the key.
+/// Key in [`ObjectRecord::own`] that maps the ID of each imported implicit port to its
+/// `port_extra_properties`. The first change to `networks` tags these ports and removes the key.
 pub(super) const PORTS_KEY: &str = "imported_ports";
 
 /// Carries the value of [`PORTS_KEY`] in the server object until it is persisted.
@@ -83,8 +83,8 @@ pub(super) async fn compare(
     })
 }
 
-/// Notes the interfaces that the template declares, and the implicit ports behind them. All other
-/// interfaces count as added by the operator, and are never detached.
+/// Records the interfaces that the template declares, and their implicit ports. Any other interface
+/// is assumed to have been added by the operator, and is never detached.
 pub(super) async fn annotate(
     call: &Call<'_>,
     server: &mut Value,
@@ -110,7 +110,8 @@ pub(super) async fn annotate(
     Ok(())
 }
 
-/// The imported implicit ports that still exist, except those that another resource has claimed.
+/// Returns the imported implicit ports that still exist and have not been claimed by another
+/// resource.
 pub(super) async fn imported_ports(
     call: &Call<'_>,
     record: &ObjectRecord,
@@ -131,7 +132,8 @@ pub(super) async fn imported_ports(
     Ok(ports)
 }
 
-/// Deletes the imported implicit ports of a deleted server, unless another device uses them by now.
+/// Deletes the imported implicit ports of a deleted server, skipping ports that another device now
+/// uses.
 pub(super) async fn delete_ports(call: &Call<'_>, record: &ObjectRecord) -> Result<(), Failure> {
     for port in imported_ports(call, record).await? {
         if port["device_id"] == "" {

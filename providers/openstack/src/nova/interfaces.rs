@@ -124,8 +124,8 @@ fn is_addressless(interface: &Value) -> bool {
     interface["fixed_ips"].as_array().is_none_or(Vec::is_empty)
 }
 
-/// Fails if a declared interface would be detached although no entry was removed or changed. A name
-/// in the template then refers to another network or port than when the interface was attached.
+/// Fails if a declared interface would be detached although its entry is unchanged. This happens
+/// when a name in the template now resolves to a different network or port.
 fn refuse_reused_name(
     before: &ObjectRecord,
     properties: &Values,
@@ -294,8 +294,8 @@ async fn attach(call: &Call<'_>, server: &str, network: &Value) -> Result<Value,
     Ok(call.send(request).await?["interfaceAttachment"].take())
 }
 
-/// Applies the server's security groups to a port that Nova created for a running server, which
-/// Nova does only at boot. Also tags the port, so that a retry recognizes it.
+/// Applies the server's security groups to a port that Nova created for a running server. Nova
+/// itself applies them only at boot. Also tags the port, so that a retry recognizes it.
 async fn configure_port(
     call: &Call<'_>,
     interface: &Value,
@@ -382,7 +382,8 @@ async fn associate(call: &Call<'_>, address: &str, port: &Value) -> Result<(), F
     call.send(request).await.map(drop)
 }
 
-/// Associates a floating IP with `port`, unless the address is gone or leads to a device.
+/// Associates a floating IP with `port`, unless the floating IP was deleted or its current port is
+/// attached to a device.
 pub(super) async fn associate_if_unused(
     call: &Call<'_>,
     address: &str,

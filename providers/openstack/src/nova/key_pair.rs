@@ -47,12 +47,13 @@ const PAIR: TypeDescriptor = TypeDescriptor {
 const KEY_TYPE_VERSION: &str = "2.2";
 const USER_ID_VERSION: &str = "2.10";
 
-/// A key pair, with the stored facts that identify the pair across users.
+/// The `OS::Nova::KeyPair` type, with the stored data needed to identify a pair that belongs to
+/// another user.
 #[derive(Default)]
 pub(crate) struct KeyPair {
     /// ID of the user who created the pair, or `None` if the owner was not recorded.
     owner: Option<String>,
-    /// The pair as the last create, import or update reported it.
+    /// The pair's JSON from the last create, import or update.
     last_reported: Option<Value>,
 }
 
@@ -67,7 +68,8 @@ enum Lookup {
 impl KeyPair {
     pub(crate) const TYPE_NAME: &'static str = "OS::Nova::KeyPair";
 
-    /// The key pair of an instance. A pair that is not stored yet belongs to the session's user.
+    /// Loads an instance's key pair from its stored state. Without stored state, the owner is the
+    /// session's user.
     pub(crate) fn from_prior(cloud: &Cloud, prior: Prior<'_>) -> Self {
         let last_reported = last_reported(prior).cloned();
         let reported_user = || Some(last_reported.as_ref()?["user_id"].as_str()?.to_owned());
@@ -81,7 +83,7 @@ impl KeyPair {
         }
     }
 
-    /// The user to store with the pair.
+    /// Returns the owner's user ID, to be persisted with the pair.
     pub(crate) fn owner(&self) -> Option<String> {
         self.owner.clone()
     }
@@ -106,7 +108,8 @@ impl KeyPair {
         if !is_own && response.status == StatusCode::FORBIDDEN {
             return Ok(Lookup::Hidden);
         }
-        // A Nova that ignores `user_id` searches the caller's pairs. Its error names that user.
+        // Nova may ignore `user_id` and search the caller's pairs instead. Its error message
+        // reveals which user it searched.
         let searched_owner = is_own || user.is_some_and(|user| response.message().contains(user));
         let Some(mut body) = response.into_optional_body()? else {
             return Ok(match searched_owner {
@@ -171,7 +174,8 @@ fn with_physical_id(mut pair: Value, id: &str) -> Value {
     pair
 }
 
-/// Addresses a request to the pairs of `user`, unless that is the session's own user.
+/// Directs a request at the key pairs of `user`. Leaves the request unchanged for the session's own
+/// user.
 fn for_user<'a>(
     call: &Call<'_>,
     request: ServiceRequest<'a>,
@@ -343,7 +347,7 @@ impl ResourceType for KeyPair {
         given: &str,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Heat exports the name alone, also for a key pair of another user.
+        // Heat exports only the name, even if the key pair belongs to another user.
         let declared = id_of(call, properties).await?;
         let is_declared = given == text(properties, "name");
         Ok(Some(if is_declared {

@@ -270,8 +270,8 @@ pub(super) async fn abandon(call: &Call<'_>, setup: NetworkSetup) {
     }
 }
 
-/// Whether a port of a deleted server now serves another device. Nova may unbind a port only after
-/// its server has disappeared.
+/// Returns whether a deleted server's port is now used by another device. The port may still name
+/// the deleted server, because Nova can unbind it late.
 async fn is_reused(call: &Call<'_>, port: &Value) -> Result<bool, Failure> {
     let Some(device) = port["device_id"].as_str().filter(|it| !it.is_empty()) else {
         return Ok(false);

@@ -37,7 +37,8 @@ pub(super) async fn implicit_ports(
     Ok(ports)
 }
 
-/// The name of each entry's implicit port. `None`: the entry names a port, or Nova creates it.
+/// Returns the name of each entry's implicit port, or `None` for an entry that names an existing
+/// port or lets Nova create it.
 fn port_names(call: &Call<'_>, entries: &[Values]) -> Vec<Option<String>> {
     let name = |(index, entry): (usize, &Values)| {
         let equal = entries[..index].iter().filter(|other| *other == entry);
@@ -46,7 +47,7 @@ fn port_names(call: &Call<'_>, entries: &[Values]) -> Vec<Option<String>> {
     entries.iter().enumerate().map(name).collect()
 }
 
-/// The server's ports and entries before the change.
+/// The server's ports and `networks` entries before the update.
 struct Previous<'a> {
     kept: &'a ObjectRecord,
     implicit: Vec<Value>,
@@ -55,7 +56,7 @@ struct Previous<'a> {
 }
 
 impl Previous<'_> {
-    /// The implicit port behind an interface, unless Nova created that port.
+    /// Returns the implicit port of an interface, or `None` if Nova created the port.
     fn port(&self, interface: &Value) -> Option<&Value> {
         let mut ports = self.implicit.iter();
         let port = ports.find(|port| port["id"] == interface["port_id"])?;
@@ -85,14 +86,15 @@ impl Previous<'_> {
         match (self.names.iter().position(is_match), self.imported(port)) {
             (Some(index), _) => self.entries[index].get(EXTRA).cloned().unwrap_or_default(),
             (None, Some(extra)) => extra.clone(),
-            // The previous properties are unknown, so assume those whose removal matters most.
+            // The previous properties are unknown. Assume that the most important properties were
+            // set, so that they are cleared if no longer declared.
             (None, None) => json!({ "allowed_address_pairs": [], "qos_policy": "" }),
         }
     }
 }
 
-/// Applies changed entries to the ports that already serve them, and frees the addresses of ports
-/// that cannot be kept.
+/// Updates existing ports to match their changed entries. Ports that cannot be reused release their
+/// addresses.
 pub(super) async fn update(
     call: &Call<'_>,
     server: &str,
@@ -121,7 +123,7 @@ pub(super) async fn update(
         None if !selectors[index].port.is_null() => true,
         None => previous.port(it).is_none() && previous.entries.contains(&entries[index]),
     });
-    // A changed entry prefers the port of the entry that had the same position.
+    // Match a changed entry to the port of the previous entry at the same index, if possible.
     matching.assign(|index, it| {
         previous.is_named(it, previous.names.get(index).and_then(Option::as_ref))
     });
@@ -159,8 +161,8 @@ pub(super) async fn update(
     detach(call, server, &blocking, &previous.implicit).await
 }
 
-/// The ids of the ports that these entries name. If a name no longer resolves, any attached port may
-/// have been meant.
+/// Returns the IDs of the ports that `entries` specify with `port`. If a name no longer resolves,
+/// includes all attached ports, because the name could have referred to any of them.
 async fn explicit_ports(
     call: &Call<'_>,
     entries: &[Values],
@@ -176,7 +178,8 @@ async fn explicit_ports(
     Ok(explicit)
 }
 
-/// The fields in which a port differs from its entry. Removed properties return to their defaults.
+/// Returns the fields to update so that a port matches its entry. Removed properties are reset to
+/// their defaults.
 async fn changed_fields(
     call: &Call<'_>,
     port: &Value,
@@ -210,7 +213,8 @@ async fn changed_fields(
         Some(found) => !satisfies(field, value, found),
         None => !value.is_null(),
     });
-    // A port has security groups exactly when it has port security.
+    // Security groups require port security, so set or clear them whenever port security is
+    // toggled.
     if let Some(is_enabled) = body.get(SECURITY).and_then(Value::as_bool) {
         let declared = properties.get("security_groups");
         let groups = match declared.filter(|groups| **groups != json!([])) {

@@ -19,7 +19,7 @@ pub(super) struct Selector {
     mac_address: Value,
 }
 
-/// The selectors of all entries, except `allocate_network`.
+/// Builds a selector for each entry of `networks`, skipping `allocate_network` entries.
 pub(super) async fn selectors(
     call: &Call<'_>,
     properties: &Values,
@@ -62,7 +62,7 @@ impl Selector {
         satisfies("mac_address", &self.mac_address, &interface["mac_addr"])
     }
 
-    /// Whether the interface can serve this entry.
+    /// Returns whether `interface` satisfies this entry.
     pub(super) fn fits(&self, interface: &Value) -> bool {
         if !self.port.is_null() {
             return interface["port_id"] == self.port;
@@ -88,12 +88,12 @@ impl Selector {
     }
 }
 
-/// A matching of entries and interfaces, built in several passes.
+/// Pairs `networks` entries with interfaces, over several calls to `assign`.
 pub(super) struct Matching<'a> {
     selectors: &'a [Selector],
-    /// The interface of each selector.
+    /// The interface matched to each selector, by index.
     pub(super) assigned: Vec<Option<Value>>,
-    /// The interfaces that no selector has.
+    /// The interfaces that have not been matched yet.
     pub(super) unassigned: Vec<Value>,
 }
 
@@ -106,8 +106,8 @@ impl<'a> Matching<'a> {
         }
     }
 
-    /// Gives each open selector the first interface that fits and that `accepts(index, interface)`
-    /// allows. Specific selectors choose first.
+    /// Matches each unmatched selector to the first free interface that satisfies it and passes
+    /// `accepts(index, interface)`. The most specific selectors are matched first.
     pub(super) fn assign(&mut self, accepts: impl Fn(usize, &Value) -> bool) {
         let mut order: Vec<usize> = (0..self.selectors.len()).collect();
         order.sort_by_key(|index| {
@@ -124,13 +124,13 @@ impl<'a> Matching<'a> {
         }
     }
 
-    /// The selectors that have an interface, with that interface.
+    /// Iterates over `(selector, interface)` pairs, skipping selectors that matched no interface.
     pub(super) fn pairs(&self) -> impl Iterator<Item = (&Selector, &Value)> {
         let all = self.selectors.iter().zip(&self.assigned);
         all.filter_map(|(selector, interface)| Some((selector, interface.as_ref()?)))
     }
 
-    /// The selectors that have no interface.
+    /// Iterates over the selectors that matched no interface.
     pub(super) fn open(&self) -> impl Iterator<Item = &Selector> {
         let all = self.selectors.iter().zip(&self.assigned);
         all.filter_map(|(selector, interface)| interface.is_none().then_some(selector))

@@ -161,8 +161,8 @@ impl ResourceType for Server {
         // versions accept.
         request.version = networks.version;
         let created = call.send(request).await;
-        // If the outcome is unknown, the server may exist. The probe that follows handles its
-        // ports.
+        // Clean up only after a definite rejection. If the outcome is unknown, the server may
+        // exist, and the next probe handles its ports.
         let is_refused = |failure: &Failure| failure.verdict == FailureEffect::NothingDone;
         if created.as_ref().is_err_and(is_refused) {
             networks::abandon(call, networks).await;

@@ -91,8 +91,8 @@ impl ResourceType for ServerGroup {
         if let Err(failure) = &created
             && failure.verdict == FailureEffect::Unknown
         {
-            // If exactly one matching group appeared during the request, the request created that
-            // group.
+            // If exactly one matching group appeared in the meantime, assume that our request
+            // created it.
             let now = candidate_ids(call, properties).await?;
             if let [only] = &now
                 .iter()

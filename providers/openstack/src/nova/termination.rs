@@ -18,15 +18,15 @@ use crate::cloud::find::{Named, is_uuid};
 use crate::object::compare::if_resolved;
 use crate::object::{Call, ObjectRecord};
 
-/// A server reports `delete_on_termination` of its volumes since this microversion.
+/// First Nova microversion that reports `delete_on_termination` for a server's volumes.
 const REPORTED_FLAGS: &str = "2.3";
-/// `delete_on_termination` of an attached volume can be changed since this microversion.
+/// First Nova microversion that can change `delete_on_termination` on an attached volume.
 const MUTABLE_ATTACHMENTS: &str = "2.85";
 
-/// The key in [`ObjectRecord::own`] of the volumes of a server whose creation has not completed.
+/// Key in [`ObjectRecord::own`] that lists the server's volumes until its creation completes.
 const KEY: &str = "volumes";
 
-/// An existing volume that a server's properties attach.
+/// A pre-existing volume that the template attaches to a server.
 #[derive(Serialize, Deserialize)]
 pub(super) struct DeclaredVolume {
     /// The volume's id or name.
@@ -34,7 +34,7 @@ pub(super) struct DeclaredVolume {
     delete_on_termination: bool,
 }
 
-/// The existing volumes in both kinds of block device mapping.
+/// Returns the pre-existing volumes in `block_device_mapping` and `block_device_mapping_v2`.
 pub(super) fn declared(properties: &Values) -> Vec<DeclaredVolume> {
     let volume = |disk: &Value| {
         let reference = disk["volume_id"].as_str().filter(|it| !it.is_empty())?;
@@ -46,14 +46,15 @@ pub(super) fn declared(properties: &Values) -> Vec<DeclaredVolume> {
     disks(properties).filter_map(volume).collect()
 }
 
-/// [`ObjectRecord::own`] of a server that is being created. The engine stores no properties for a tainted
-/// instance.
+/// Builds [`ObjectRecord::own`] for a server that is being created. The volumes are recorded here
+/// because the engine stores no properties for a tainted instance.
 pub(super) fn record(properties: &Values) -> Value {
     json!({ KEY: declared(properties) })
 }
 
-/// The volumes that must survive every deletion of this server: all existing volumes if its creation
-/// failed, and otherwise those without `delete_on_termination` in the template.
+/// Returns the pre-existing volumes that must survive the server's deletion. If the server's
+/// creation failed, all of them are protected. Otherwise, volumes declared with
+/// `delete_on_termination` are excluded.
 pub(super) fn protected(record: &ObjectRecord) -> Vec<DeclaredVolume> {
     let mut volumes = record.previous.as_ref().map(declared).unwrap_or_default();
     if record.whole {
@@ -96,7 +97,8 @@ pub(super) async fn preserve(
             continue;
         };
         let is_named = |it: &Value| id.as_ref().is_some_and(|id| it["id"] == *id);
-        // The name may have passed to another volume, so any attachment could be the declared one.
+        // If no attached volume has the declared name, the volume may have been renamed, so any
+        // attachment could be the declared volume.
         let is_unknown = !is_uuid(&volume.reference) && !attached.iter().any(is_named);
         let is_deleted = |it: &Value| {
             as_boolean(&it["delete_on_termination"]).unwrap_or(volume.delete_on_termination)

@@ -41,8 +41,8 @@ pub(crate) fn missing(wanted: &BTreeSet<String>, present: &BTreeSet<String>) -> 
     })
 }
 
-/// Converts a failure to resolve a name into `None`. The flavor or image of a running server may
-/// have been deleted long ago.
+/// Returns `None` instead of an error if a name cannot be resolved. For example, the flavor or
+/// image of a running server may have been deleted long ago.
 pub(crate) fn if_resolved<T>(resolved: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match resolved {
         Err(failure) if failure.class == FailureClass::Permanent => Ok(None),
@@ -50,7 +50,7 @@ pub(crate) fn if_resolved<T>(resolved: Result<T, Failure>) -> Result<Option<T>, 
     }
 }
 
-/// Compares a property by the request fields that the type would send for it.
+/// Compares a property by converting it to request fields and comparing those with the object.
 pub(crate) async fn by_fields<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,
@@ -99,8 +99,9 @@ pub(crate) async fn by_access(
     Ok(missing(&wanted, &present))
 }
 
-/// Whether a service's value fulfils a declared one. Services add keys to maps, reorder lists, and
-/// report some numbers and booleans as strings.
+/// Returns whether the service's value satisfies the declared value. The comparison is loose,
+/// because services add keys to maps, reorder lists, and report some numbers and booleans as
+/// strings.
 pub(crate) fn satisfies(field: &str, desired: &Value, found: &Value) -> bool {
     match (desired, found) {
         (Value::Object(desired), found) => desired
@@ -135,7 +136,7 @@ fn normalised(field: &str, value: &Value) -> String {
         "mac_address" | "protocol" => text.to_lowercase(),
         "remote_ip_prefix" if text.ends_with("/0") => String::new(),
         "cidr" | "remote_ip_prefix" => network_of(text),
-        // The algorithm and the key, without the comment.
+        // Compare only the algorithm and the key, ignoring the comment.
         "public_key" => text.split_whitespace().take(2).collect(),
         _ => match text.parse::<IpAddr>() {
             Ok(address) => address.to_string(),

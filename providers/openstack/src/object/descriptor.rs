@@ -256,8 +256,8 @@ pub(crate) fn set_name_and_tag(
     descriptor.tag.add_to(call.ctx, body);
 }
 
-/// Whether the generated name goes into the description. A floating IP has no name, and `up --adopt`
-/// could not otherwise tell which resource an unassociated address belongs to.
+/// Returns whether the type stores its generated name in the description. Floating IPs have no name
+/// field, so `up --adopt` needs the description to match an unassociated address to its resource.
 pub(crate) fn is_labelled(descriptor: &TypeDescriptor) -> bool {
     descriptor.collection.path == "floatingips"
 }

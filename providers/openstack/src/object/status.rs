@@ -1,7 +1,8 @@
 //! Polls an object until it is ready or deleted.
 //!
-//! A waiting call occupies neither an engine slot nor a connection. Calls that wait on the same
-//! collection poll at the same time, so a single listing serves all of them.
+//! A waiting call holds no connection and does not count against the engine's concurrency limit.
+//! Calls that wait on the same collection poll at the same time, so a single listing serves all of
+//! them.
 
 use std::time::Duration;
 

@@ -46,7 +46,7 @@ pub(crate) fn strip_tag(text: &str) -> &str {
     }
 }
 
-/// The instance named by the ownership tag at the end of a text.
+/// Extracts the instance ID from the ownership tag at the end of `text`.
 pub(crate) fn instance_in(text: &str) -> Option<&str> {
     text.rsplit_once(TAG_PREFIX)?.1.strip_suffix(']')
 }
@@ -174,8 +174,8 @@ pub(crate) fn require_properties(properties: Option<&Values>) -> Result<&Values,
 ///
 /// # Errors
 ///
-/// Fails if ownership is ambiguous: the type is tagged by its name, and an object with the declared
-/// name exists.
+/// Returns an error if the type uses its name as the tag and an object with the declared name
+/// exists, because the owner of that object cannot be determined.
 pub(crate) async fn find_owned<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,

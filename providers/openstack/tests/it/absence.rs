@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::engine::{Engine, NET, Resource, VOLUME};
 use crate::support::Cloud;
 
-/// A resource of each service, with the service's name in the fake.
+/// Creates a resource in each service, and pairs it with the fake cloud's name for that service.
 async fn resource_per_service(admin: &Engine<'_>) -> Vec<(&'static str, Resource)> {
     let image = json!({
         "location": "http://images.invalid/disk", "disk_format": "raw", "container_format": "bare",
@@ -31,7 +31,7 @@ async fn resource_per_service(admin: &Engine<'_>) -> Vec<(&'static str, Resource
     resources
 }
 
-/// Responses that an existing object can cause.
+/// Returns responses that could be mistaken for "not found" although the object exists.
 fn misleading_responses() -> Vec<(u16, Value)> {
     let generic = "The resource could not be found.";
     let other = "Secret 0b1e7a52-3c64-4d7f-9a10-5e2f8c6d4b33 could not be found.";

@@ -1,4 +1,4 @@
-//! Volumes, interfaces and links survive operations that were not meant to remove them.
+//! Tests that volumes, interfaces and links survive operations that are not meant to remove them.
 
 use anneal_openstack_fake::Fault;
 use anneal_provider::{Applied, FailureEffect, HandoverStep, Provider};

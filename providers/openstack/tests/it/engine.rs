@@ -1,4 +1,5 @@
-//! An engine with its own sessions and an editable configuration, whose calls return their errors.
+//! A simulated engine with its own sessions and an editable configuration. Its calls return errors,
+//! so that tests can assert on them.
 
 use std::sync::Arc;
 
@@ -29,7 +30,6 @@ pub(crate) struct Resource {
 }
 
 impl Resource {
-    /// Edits the private data.
     pub(crate) fn edited(mut self, edit: impl FnOnce(&mut Values)) -> Self {
         let mut private =
             serde_json::from_slice(&self.made.private).expect("private data is a JSON object");
@@ -38,7 +38,8 @@ impl Resource {
         self
     }
 
-    /// The resource as the first release stored it, with only a `place` string.
+    /// Converts the stored state to the first release's format, which records the location only as
+    /// a `place` string.
     pub(crate) fn in_first_release_format(self) -> Self {
         self.edited(|private| drop(private.remove("location")))
     }
@@ -51,7 +52,7 @@ pub(crate) struct Engine<'a> {
 }
 
 impl<'a> Engine<'a> {
-    /// An engine for the fake's user `demo`. `None` on a real cloud.
+    /// Creates an engine for the fake cloud's user `demo`. Returns `None` on a real cloud.
     pub(crate) fn on(cloud: &'a Cloud) -> Option<(Self, &'a FakeOpenStack)> {
         let fake = cloud.fake.as_ref()?;
         let engine = Self {
@@ -62,7 +63,7 @@ impl<'a> Engine<'a> {
         Some((engine, fake))
     }
 
-    /// Another engine, without sessions, whose configuration is an edited copy.
+    /// Creates a second engine with an edited copy of the configuration and no cached sessions.
     pub(crate) fn with(&self, edit: impl FnOnce(&mut Value)) -> Self {
         let mut config = self.config.clone();
         edit(&mut config);
@@ -73,7 +74,7 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Another engine that logs in as `user` to `project`.
+    /// Creates a second engine that logs in to `project` as `user`.
     pub(crate) fn as_user(&self, user: &str, project: &str) -> Self {
         self.with(|config| {
             config["auth"]["username"] = user.into();
@@ -163,7 +164,7 @@ impl<'a> Engine<'a> {
         self.provider.apply(&context, request).await
     }
 
-    /// Sends a handover step about the resource.
+    /// Runs a handover step with the resource as the object being replaced.
     pub(crate) async fn hand_over(
         &self,
         resource: &Resource,
@@ -181,7 +182,7 @@ impl<'a> Engine<'a> {
         self.provider.hand_over(&context, request).await
     }
 
-    /// Where the resource's id is unique.
+    /// Returns the scope in which the resource's ID is unique.
     pub(crate) fn id_scope(&self, resource: &Resource) -> IdScope {
         self.provider.id_scope(IdScopeRequest {
             type_name: resource.type_name,

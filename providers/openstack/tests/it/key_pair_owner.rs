@@ -34,7 +34,7 @@ async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
             assert!(failure.message.contains("belongs to user"), "{failure}");
         }
     };
-    // The fake ignores `user_id` from a member, and searches Bob's own pairs.
+    // The fake ignores `user_id` from a non-admin user, and searches Bob's own pairs instead.
     assert_untouched().await;
     let properties = json!({ "name": "key", "public_key": PUBLIC_KEY });
     let bobs_own = bob.create("own", KEY_PAIR, properties).await;

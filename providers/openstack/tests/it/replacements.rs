@@ -1,4 +1,5 @@
-//! Changes that must not replace an object, and the handover between a server and its replacement.
+//! Tests of changes that must not replace an object, and of the handover between a server and its
+//! replacement.
 
 use anneal_provider::{Applied, FailureEffect, HandoverStep, PlannedAction, Provider};
 use serde_json::{Value, json};
@@ -26,7 +27,7 @@ fn is_deleted_first(cloud: &Cloud, resource: &Resource<'_>) -> bool {
 #[tokio::test]
 async fn removing_backup_id_keeps_the_volume_and_a_rollback_keeps_its_data() {
     let cloud = Cloud::start().await;
-    // Imported, because a real cloud may have no backup service.
+    // Import the volume instead of restoring it, because a real cloud may have no backup service.
     let original = Resource::create(&cloud, "volume", VOLUME, json!({ "size": 1 })).await;
     let mut volume = original.in_new_cluster();
     let restored = json!({ "size": 1, "backup_id": BACKUP });

@@ -65,8 +65,8 @@ impl CommandProvider {
             environment,
             working_directory: invocation.spec.working_directory.clone(),
             timeout: Some(invocation.spec.timeout),
-            // A background refresh (token 0) takes no lock, so a refresh neither blocks an action
-            // nor waits for the action.
+            // A background refresh (token 0) takes no lock, so it neither blocks an action nor
+            // waits for one.
             exclusive: ctx.fencing_token > 0,
             log: output.as_ref().map(|output| output.path.clone()),
             log_key: output.as_ref().and_then(|output| output.key.clone()),
@@ -145,8 +145,8 @@ impl CommandProvider {
         let changed = self
             .run_update(ctx, program, &spec, id.clone(), printed)
             .await;
-        // Ownership only transfers once the update succeeds. Do not report the object as left
-        // behind, or the engine would delete the object.
+        // Ownership transfers only once the update succeeds. Do not report the object as left
+        // behind, or the engine would delete it.
         let changed = changed.map_err(|failure| match failure.verdict {
             FailureEffect::LeftBehind(_) => Failure::nothing_done(failure.class, failure.message),
             _ => failure,
@@ -155,8 +155,9 @@ impl CommandProvider {
         Ok(changed)
     }
 
-    /// Builds the failure for a `create` that did not exit with 0. An object is reported as left
-    /// behind, and thus deleted, only if the object certainly did not exist before the create.
+    /// Builds the failure for a `create` that did not exit with 0. The engine deletes objects that
+    /// are reported as left behind, so an object is reported only if it certainly did not exist
+    /// before the create.
     async fn create_failed(
         &self,
         ctx: &CallContext,
@@ -229,8 +230,9 @@ impl CommandProvider {
         }
         let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
         let before = prior.attributes.cloned().unwrap_or_default();
-        // Skip the command if the changed properties only affect stored state. No detected change
-        // means drift or unknown previous properties, and then the command runs.
+        // Skip the command if the changed properties affect only stored state. If no property
+        // changed, the update is due to drift or unknown previous properties, so the command must
+        // run.
         let skip_command = !changed.is_empty() && changed.iter().all(|path| effect(path).is_none());
         let Some(program) = spec.update.as_ref().filter(|_| !skip_command) else {
             return Ok(Applied::Done(spec.to_object(physical_id, before)));
@@ -377,8 +379,8 @@ fn background_warning(action: &str, ended: &CommandExit) -> Option<String> {
     ))
 }
 
-/// Adds the background process warning as an attribute, so that the warning stays visible until the
-/// next successful create or update.
+/// Stores the warning about killed background processes as an attribute, so that it stays visible
+/// until the next successful create or update.
 fn with_background_warning(mut attributes: Values, action: &str, ended: &CommandExit) -> Values {
     if let Some(left) = background_warning(action, ended) {
         attributes.insert(ENDED_ATTRIBUTE.to_owned(), left.into());

@@ -15,7 +15,7 @@ use crate::read_values::digest;
 
 /// The subdirectory of the host directory that contains the logs.
 const DIR: &str = "output";
-/// A log that is not modified for this long is removed, on the assumption that its instance was
+/// Logs are removed after this long without a write, on the assumption that the instance was
 /// removed without a delete call.
 const LOG_RETENTION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 

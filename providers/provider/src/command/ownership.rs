@@ -1,9 +1,9 @@
-//! Determines who owns the object found by `read`. An instance may only update or delete an object
-//! that is known to belong to the instance.
+//! Determines who owns the object found by `read`. An instance may update or delete only objects
+//! that it is known to own.
 //!
 //! `read` does not report who created an object, so the provider also runs `read` before `create`.
-//! An object belongs to the instance only if the object was absent at that point. The result is
-//! recorded before `create` starts, so that a later probe can use the result.
+//! The instance owns the object only if it was absent at that point. The result is recorded before
+//! `create` starts, so that a later probe can use it.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub(super) enum ReadOutcome {
     Inconclusive(Failure),
 }
 
-/// The decision based on running `read` before a create.
+/// The action to take, based on the `read` that runs before a create.
 pub(super) enum CreateCheck {
     /// Run the create. `ours` is `true` if the object was certainly absent, so any object found
     /// later belongs to this create.
@@ -49,7 +49,7 @@ pub(super) enum ObjectOwnership {
 }
 
 impl CommandProvider {
-    /// Runs `read` to decide whether to create the object, adopt the object or report a conflict.
+    /// Runs `read` to decide whether to create the object, adopt it or report a conflict.
     pub(super) async fn check_before_create(
         &self,
         ctx: &CallContext,
@@ -142,7 +142,7 @@ pub(super) fn determine_ownership(
         Some(None | Some(true)) => ObjectOwnership::Ours,
         // Without a record on this host, the `create` command never started.
         None if ctx.host_bound => ObjectOwnership::Foreign,
-        // Claiming the object is harmless if the resource never deletes the object.
+        // Claiming the object is harmless if the resource has no `delete` command.
         _ if spec.delete.is_none() => ObjectOwnership::Ours,
         None | Some(Some(false)) => ObjectOwnership::Unknown,
     })
@@ -160,7 +160,7 @@ pub(super) fn record_absence(ctx: &CallContext) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The last object that a resource owned at the location checked by its `read` command.
+/// Records the object that a resource last owned. Stored per resource and `read` command.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct LastObject {
     /// `None` if the object outlived its instance because the resource has no `delete` command.
@@ -195,7 +195,7 @@ pub(super) fn record_owner(ctx: &CallContext, spec: &CommandSpec, physical_id: &
 }
 
 /// Updates the `LastObject` record after an instance is deleted. Without a `delete` command the
-/// object remains, and the resource's next instance may reuse the object.
+/// object remains, and the resource's next instance may reuse it.
 pub(super) fn release_ownership(ctx: &CallContext, spec: &CommandSpec, physical_id: Option<&str>) {
     let Ok(last) = last_object(ctx, spec) else {
         // The read error is reported by the next call that needs the record.

@@ -111,8 +111,8 @@ pub(super) fn schema() -> TypeSchema {
     schema.capabilities = Capabilities {
         looks: When::WithProperty("read".to_owned()),
         finds: When::WithProperty("read".to_owned()),
-        // A probe also runs under the guard and takes the instance lock, so no earlier command is
-        // still running. A delayed guard sees that its lease has expired and does not start its
+        // A probe also runs under the guard and takes the instance lock, so it cannot overlap an
+        // earlier command. A guard that starts late finds its lease expired and does not run its
         // command.
         fences: When::Always,
         cancellable: true,

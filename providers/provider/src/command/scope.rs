@@ -10,7 +10,7 @@ use crate::identity::{IdScope, IdScopeRequest};
 
 impl CommandSpec {
     pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        // Without `delete`, only `adopt` can harm the object of another resource.
+        // Without `delete`, the resource can harm another resource's object only by adopting it.
         let adopts_by = self.read.as_ref().filter(|_| self.adopt);
         let Some(program) = self.delete.as_ref().or(adopts_by) else {
             return IdScope::Instance;

@@ -33,8 +33,8 @@ pub(super) struct CommandSpec {
     /// Digests of the last applied properties. `None` if the object may not match them, for example
     /// after a failed update.
     pub(super) made_of: Option<PropertyDigests>,
-    /// Whether the object found by `read` belongs to this instance because the object was absent
-    /// before the create. `None` in data written by the first release, which did not check.
+    /// Whether the object was absent before the create, and therefore belongs to this instance.
+    /// `None` in data written by the first release, which did not check.
     #[serde(default)]
     pub(super) ours: Option<bool>,
 }

@@ -52,8 +52,8 @@ impl<'a> TextWindow<'a> {
         })
     }
 
-    /// Returns the full text if short enough. Otherwise returns the characters around byte
-    /// `differs_at`, followed by the total length and that offset.
+    /// Returns the full text if it is short enough. Otherwise returns the characters around the
+    /// byte offset `differs_at`, followed by the total length and the offset.
     pub(super) fn excerpt(self, differs_at: usize) -> String {
         let Self {
             text,

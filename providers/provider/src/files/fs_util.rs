@@ -32,14 +32,15 @@ pub(super) fn absolute(path: &str) -> Result<PathBuf, Failure> {
     normalize(path, Path::new(path))
 }
 
-/// The base directory for relative paths, per cluster: the engine's working directory when the
-/// cluster first used a relative path on this host.
+/// Records each cluster's base directory for relative paths. The base is the engine's working
+/// directory at the time the cluster first used a relative path on this host.
 const BASE_DIRECTORIES: InstanceRecords = InstanceRecords {
     kind: "working_directories",
 };
 
-/// Resolves `path` against the cluster's recorded base directory, as long as that directory exists.
-/// Otherwise, an engine restarted in another directory would create a second object.
+/// Resolves `path` against the cluster's recorded base directory, if that directory still exists.
+/// Using the current working directory would create a duplicate object after the engine restarts
+/// elsewhere.
 pub(super) fn absolute_for(ctx: &CallContext, path: &str) -> Result<PathBuf, Failure> {
     if path.is_empty() || Path::new(path).is_absolute() {
         return absolute(path);

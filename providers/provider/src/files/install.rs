@@ -1,5 +1,5 @@
-//! Installs an object atomically: creates the object under a temporary name, tags the object, and
-//! renames it to the final path. Readers never see a partial or untagged object.
+//! Installs an object atomically: creates it under a temporary name, tags it, and renames it to the
+//! final path. Readers never see a partial or untagged object.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -46,8 +46,7 @@ pub(super) fn recorded_path_of(ctx: &CallContext, instance_id: &str) -> Option<P
 
 /// Removes the instance's staged object, if any, and its install record.
 pub(super) fn clear_record(ctx: &CallContext) {
-    // Keep the record if the cleanup failed, because the staged object can only be found through
-    // the record.
+    // Keep the record if the cleanup failed, because it is the only way to find the staged object.
     if remove_stale_staged(ctx).is_ok() {
         RECORDS.remove(ctx);
     }

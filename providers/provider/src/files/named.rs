@@ -384,7 +384,7 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
         Some(TagOwner::Untagged) if is_hidden_by_mount::<T>(path) => {
             return Ok(Applied::Done(to_object_state(&wanted)));
         }
-        // An untagged file may have been rewritten by an editor and is repaired. An untagged
+        // An editor may drop a file's tag when saving, so an untagged file is repaired. An untagged
         // directory is not ours.
         Some(TagOwner::Untagged) if !T::RECREATE_ON_CHANGE => return Ok(Applied::Gone),
         None | Some(TagOwner::Other(_)) => return Ok(Applied::Gone),
@@ -406,7 +406,7 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
     Ok(Applied::Done(to_object_state(&wanted)))
 }
 
-/// Records the inode identity of a tagged object if the engine's user owns the object. No other
+/// Records the inode identity of a tagged object, provided that the engine's user owns it. No other
 /// user could have created such an object, so this is safe even after a lost call.
 pub(super) fn record_identity<T: FsObject>(wanted: &mut T, existing: &OpenedObject) {
     if existing.owner_ids.0 == geteuid().as_raw() {

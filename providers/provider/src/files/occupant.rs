@@ -8,10 +8,11 @@ use super::tag::{OwnershipTags, TagOwner};
 use crate::call::CallContext;
 use crate::identity::Occupant;
 
-/// Returns the occupant of a path, or `None` if the calling instance owns the object.
+/// Describes the object that a create at this path would claim. Returns `None` if the calling
+/// instance already owns it.
 ///
-/// A path without a tagged object is also reported, because its owner may be about to repair a file
-/// that was removed or rewritten by an editor.
+/// The path is reported even if it is empty or untagged, because another instance may be about to
+/// repair a file that was deleted or rewritten by an editor.
 pub(super) fn occupant_at(ctx: &CallContext, place: &Placement) -> Option<Occupant> {
     let tagged_by = match OwnershipTags::new(ctx).owner(&place.path, &ctx.instance_id) {
         Ok(TagOwner::Ours) => return None,

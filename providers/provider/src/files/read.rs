@@ -67,7 +67,8 @@ fn unreadable(path: &Path, error: &io::Error) -> Failure {
     }
 }
 
-/// Compares the object at `path` with `wanted`. `tag` is reported if the ownership tag is missing.
+/// Compares the object at `path` with `wanted`. If the ownership tag is missing, the difference
+/// shows `tag` as the expected value.
 fn compare<T: FsObject>(
     path: &Path,
     wanted: Option<T>,

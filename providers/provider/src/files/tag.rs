@@ -1,9 +1,9 @@
 //! Ownership tags, which record the instance that owns a file or directory.
 //!
-//! The tag is an extended attribute, so the tag moves with the object. On file systems without
-//! extended attributes, the tag is a record in the host directory, bound to the object's device,
-//! inode and creation time. Such records contain no secrets and are never encrypted, because
-//! clusters with different keys on the same host must be able to read them.
+//! The tag is an extended attribute, so it moves with the object. File systems without extended
+//! attributes use a record in the host directory instead, bound to the object's device, inode and
+//! creation time. Such records contain no secrets and are never encrypted, because clusters with
+//! different keys on the same host must be able to read them.
 
 use std::fs::{self, File};
 use std::io;

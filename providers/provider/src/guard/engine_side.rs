@@ -146,9 +146,9 @@ pub(crate) async fn run(
     }
 }
 
-/// Kills the processes left by a guard that was itself killed. The command dies with its guard, and
-/// its descendants are found by their environment tags. Processes that cleared those tags are
-/// missed.
+/// Kills the processes left behind when a guard is killed. The command dies with its guard, but its
+/// descendants must be found by marker variables in their environment. Processes that cleared those
+/// variables are missed.
 async fn kill_orphans(ctx: &CallContext) {
     for _ in 0..KILL_ROUNDS {
         let orphans = started_by(&ctx.instance_id, ctx.fencing_token);

@@ -1,5 +1,5 @@
-//! The shim between the guard and the command. The shim arranges to be killed when the guard dies,
-//! checks the lease, and then calls `exec`.
+//! A shim that runs between the guard and the command. It asks the kernel to kill it when the guard
+//! dies, checks the lease, and then calls `exec`.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -14,8 +14,8 @@ pub(super) const CANNOT_RUN: u8 = 126;
 /// The error that the shim prints if the lease has already expired. The guard matches on this text.
 pub(super) const LEASE_EXPIRED: &str = "the lease ended before the command began";
 
-/// Returns the shim arguments that execute `program` unless `lease_end` has passed. The shim
-/// prefixes its own errors with `marker` to distinguish them from the command's stderr.
+/// Builds the shim's arguments for running `program` before `lease_end`. The shim prefixes its own
+/// errors with `marker` to distinguish them from the command's stderr.
 pub(crate) fn start_arguments(
     lease_end: BootTime,
     marker: &str,

@@ -358,7 +358,7 @@ fn wait_for_stop(
 }
 
 /// Kills the command's process group. With `include_strays`, also kills descendants that left the
-/// group. A daemon that detached from a command that exited on its own keeps running.
+/// group. If the command exited on its own, any daemon that detached from it keeps running.
 fn kill_all(group: Pid, include_strays: bool) {
     for _ in 0..KILL_ROUNDS {
         // Fails if the group is already empty.

@@ -1,8 +1,8 @@
 //! `OS::Heat::SoftwareConfig` and related types: scripts and configuration for servers.
 //!
-//! Heat stores a config and refers to the config by id. In Anneal, `get_resource` returns the
-//! config text, which is the form that a server's `user_data` needs. Deployments receive the full
-//! config through the `definition` attribute.
+//! Heat stores a config and refers to it by id. In Anneal, `get_resource` returns the config text,
+//! which can be passed directly to a server's `user_data`. Deployments receive the full config
+//! through the `definition` attribute.
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -58,7 +58,8 @@ fn group() -> PropertySchema {
 fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> TypeSchema {
     let mut schema = TypeSchema::new(name, description);
     schema.properties = properties;
-    // The text escapes or encodes this property, so a search would miss its secrets.
+    // Declare which property the config text is computed from. The text escapes or encodes that
+    // property, so searching the text for secret values would miss them.
     let source = match name {
         CLOUD => "cloud_config",
         PARTS => "parts",

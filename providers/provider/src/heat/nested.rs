@@ -1,6 +1,6 @@
-//! `Anneal::Nested`: a placeholder that the compiler generates for a referenced nested template or
-//! group. The placeholder depends on all expanded resources and exposes the referenced values as
-//! attributes.
+//! `Anneal::Nested`: a placeholder that the compiler generates when a template references a nested
+//! template or group. The placeholder depends on every resource inside, and exposes the referenced
+//! values as attributes.
 
 use std::time::Duration;
 
@@ -123,8 +123,8 @@ fn build_object(
     })
 }
 
-/// Returns the pause that the resource still has to wait for, if any. The cluster's clock times the
-/// pause, so no engine is occupied in the meantime.
+/// Returns the remaining pause, if any. The cluster times the pause, so it does not occupy an
+/// engine.
 fn remaining_pause(
     properties: &Values,
     prior: Option<Prior<'_>>,
@@ -179,7 +179,8 @@ impl Provider for NestedProvider {
             if let Some(reason) = optional_text(properties, "refused")? {
                 return Err(Failure::refused(reason));
             }
-            // Wait until a new revision, expanded with the current values, cancels this call.
+            // The template was expanded with outdated values. Block until a new revision with the
+            // current values cancels this call.
             wait_seconds(ctx, -1.0).await?;
         }
         let (prior, properties, received) = match request {

@@ -182,8 +182,8 @@ impl StringGenerator {
             characters.extend((0..source.min).map(|_| random_character(source, rng)));
         }
         while characters.len() < self.length {
-            // A uniform choice among all sets is equivalent to Heat's weighted choice between
-            // classes and sequences, followed by a uniform choice within that category.
+            // Heat makes a weighted choice between classes and sequences, then a uniform choice
+            // within the category. A uniform choice among all sets is equivalent.
             characters.push(random_character(
                 &self.sources[rng.random_range(0..self.sources.len())],
                 rng,

@@ -100,7 +100,7 @@ fn applied(physical_id: String, state: &ScalingPolicyState) -> Applied {
     Applied::Done(ObjectState {
         physical_id,
         attributes: attributes.as_object().cloned().unwrap_or_default(),
-        // The token is part of the secret URL, so the token must be secret too.
+        // The token is part of the secret URL, so it must be secret too.
         secret_attributes: vec!["token".to_owned()],
         private: to_private(state),
         ..ObjectState::default()

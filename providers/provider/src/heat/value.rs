@@ -91,7 +91,7 @@ fn typed(properties: &Values) -> Result<Value, String> {
     converted.ok_or_else(|| format!("the value is not of type {type_name}"))
 }
 
-/// Returns the empty value of a type, which replaces null.
+/// Returns the empty value of a type, used in place of null.
 fn empty_value(type_name: &str) -> Option<Value> {
     Some(match type_name {
         "string" => "".into(),

@@ -38,8 +38,8 @@ impl ApiResponse {
         serde_json::from_str(&self.text).unwrap_or_default()
     }
 
-    /// Parses the body of a read response as JSON. A non-JSON body is a transient failure, because
-    /// such a body carries no information about the object.
+    /// Parses the body of a read response as JSON. A non-JSON body says nothing about the object,
+    /// so it is a transient failure.
     pub(super) fn parsed(&self, operation: &str) -> Result<Value, Failure> {
         serde_json::from_str(&self.text).map_err(|error| {
             let message = format!("{operation} request returned invalid JSON: {error}");
@@ -88,7 +88,7 @@ pub(super) async fn exchange(
     let ctx = placeholders.ctx;
     ensure_active(ctx)?;
     let refused = |error: &dyn std::fmt::Display| {
-        // Omit the URL from the message, because the URL may contain a password.
+        // Omit the URL from the message, because it may contain a password.
         Failure::refused(format!("{} {}: {error}", action.method, action.path))
     };
     let url = format!("{}{}", spec.url, placeholders.expand_path(&action.path));

@@ -43,9 +43,9 @@ pub(super) fn differences(
     differences
 }
 
-/// Checks the ownership tags that the request body `sent` placed in the object `found`. `accept`
-/// receives each placeholder and the value at its position. Returns `None` if the object contains
-/// no tag.
+/// Checks the ownership tags in the object `found`. For each tag placeholder in the request body
+/// `sent`, calls `accept` with the placeholder and the value at the same position in `found`.
+/// Returns `None` if the object contains no tag.
 pub(super) fn check_tags(
     sent: &Value,
     found: &Value,

@@ -1,5 +1,5 @@
-//! Finds the object that a lost cluster created for a resource, so that it is adopted and not
-//! created a second time.
+//! Finds the object that an earlier cluster, whose state is lost, created for a resource. The
+//! object can then be adopted instead of created a second time.
 //!
 //! The lost cluster's instance ids and idempotency keys are unknown, so neither a search by
 //! ownership tag nor a repeated request can find such an object.
@@ -20,8 +20,8 @@ impl HttpSpec {
         finder.or_else(by_url)
     }
 
-    /// Returns `find` without the query parameters that filter by ownership tag, provided that no
-    /// other part of the request uses the tag.
+    /// Returns the `find` request with its ownership tag filters removed from the query. Returns
+    /// `None` if another part of the request also uses the tag.
     fn unfiltered_finder(&self) -> Option<Finder> {
         let mut find = self.find.clone().filter(|find| find.method == "GET")?;
         let (path, query) = find.path.split_once('?')?;
@@ -67,11 +67,11 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
 }
 
 impl HttpProvider {
-    /// Returns the object at the resource's URL, or the single listed object that matches the
-    /// declared body. A listed object that differs could belong to anybody and is ignored.
+    /// Returns the object at the resource's URL, or the only listed object that matches the
+    /// declared body. Listed objects that differ are ignored, because their owner is unknown.
     ///
-    /// An object with this instance's own tag takes precedence, because a cluster restored to an
-    /// older state has forgotten creating that object.
+    /// An object with this instance's own tag takes precedence. Such an object exists if the
+    /// cluster was restored to a state from before the create.
     pub(super) async fn orphan(
         &self,
         ctx: &CallContext,
@@ -106,11 +106,12 @@ impl HttpProvider {
         Ok(found.pop())
     }
 
-    /// Lists the collection without the tag filter, and returns the single object that matches the
-    /// declared body and carries the tag of a predecessor cluster.
+    /// Finds an object left by a cluster from which this cluster was restored. Lists the collection
+    /// without the tag filter, and returns the only object that has that cluster's tag and matches
+    /// the declared body.
     ///
-    /// The template does not guarantee that this request works, so a failure only means "not
-    /// found". Previews warn about that case.
+    /// The template does not guarantee that an unfiltered listing works, so a failure is treated as
+    /// "not found". Previews warn about that case.
     async fn tagged_by_predecessor(&self, ctx: &CallContext, spec: &HttpSpec) -> Option<Candidate> {
         let finder = spec.unfiltered_finder().filter(|_| ctx.has_predecessor())?;
         let mut found = self.search(ctx, spec, &finder).await.ok()?;
@@ -118,7 +119,8 @@ impl HttpProvider {
         found.pop().filter(|_| found.is_empty())
     }
 
-    /// Imports the object of a resource without `read`, if the search for orphans finds that object.
+    /// Imports an object for a resource that has no `read` request, by locating it with the orphan
+    /// search.
     pub(super) async fn import_by_search(
         &self,
         ctx: &CallContext,

@@ -1,8 +1,8 @@
 //! Determines whether an object found on the server belongs to the calling instance.
 //!
-//! An object belongs to the instance if the search request or the object's fields contain the
-//! ownership tag (the instance id or idempotency key). An untagged object belongs to the instance
-//! only if the object did not exist before the create.
+//! The instance owns an object if the search request or the object's fields contain the ownership
+//! tag (the instance id or idempotency key). It owns an untagged object only if that object did not
+//! exist before the create.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -77,8 +77,8 @@ impl HttpSpec {
         Some(Finder::at(read.clone()))
     }
 
-    /// Returns a request that reads the object which `create` would overwrite. Only a PUT to a
-    /// fixed path can overwrite an object.
+    /// Returns a request that reads the object that `create` would overwrite. Only a PUT to a fixed
+    /// path can overwrite an object.
     pub(super) fn overwrite_finder(&self, create: &RequestSpec) -> Option<Finder> {
         if create.method != "PUT" || contains_tag_placeholder(&create.path) || create.needs_id() {
             return None;

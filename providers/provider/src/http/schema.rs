@@ -162,7 +162,7 @@ pub(super) fn schema() -> TypeSchema {
         cancellable: true,
         ..Capabilities::plain()
     };
-    // A loose cap that still prevents a large stack from flooding an API. A server that needs a
+    // A generous limit that still keeps a large stack from flooding an API. A server that needs a
     // lower rate can respond with 429.
     schema.limits.max_calls_per_second = Some(500);
     schema

@@ -8,7 +8,7 @@ use super::ownership::contains_tag_placeholder;
 use super::spec::{HttpSpec, RequestSpec};
 use crate::identity::IdScope;
 
-/// Headers that never select an account.
+/// Headers that only affect the transport, and therefore never select an account.
 const TRANSPORT_HEADERS: [&str; 4] = ["accept", "accept-encoding", "content-type", "user-agent"];
 
 impl HttpSpec {
@@ -52,9 +52,8 @@ impl HttpSpec {
         self.needs_id() || self.create.as_ref().is_some_and(|it| it.method == "PUT")
     }
 
-    /// Returns the request that identifies the object. Returns `None` if the resource owns no
-    /// object that a later request could reach, because the resource only reads or only sends a
-    /// POST.
+    /// Returns the request that identifies the object. Returns `None` if the resource only reads or
+    /// only sends a POST, because it then owns no object that a later request could modify.
     fn addressing_action(&self) -> Option<&RequestSpec> {
         let create = self.create.as_ref()?;
         let later = || {

@@ -65,7 +65,7 @@ impl LogWriter {
     /// Truncates the log to its tail once all output has been written.
     pub(crate) fn finish(&self) {
         if let Some(log) = &self.0 {
-            // On failure, the log only stays larger.
+            // A failure is harmless: the log just stays larger.
             let _ = truncate_front(&log.path);
         }
     }

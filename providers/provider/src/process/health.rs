@@ -18,7 +18,7 @@ use crate::read_values::{given, optional_seconds, optional_text, program};
 use crate::request::{Diagnostic, Values};
 use crate::schema::{Kind, Nested, PropertySchema};
 
-/// The time within which a process must become healthy if `timeout_seconds` is not set.
+/// How long a process has to become healthy if `timeout_seconds` is not set.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a single health check. A check that times out counts as failed.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,7 +42,8 @@ pub(super) enum HealthProbe {
     Command(Vec<String>),
 }
 
-/// Names the property in a failure. A diagnostic omits the prefix, because its path names the property.
+/// Prefix for errors in the `health` property. Diagnostics omit it, because their path already
+/// identifies the property.
 const ERROR_PREFIX: &str = "property `health`: ";
 
 /// A failed health check.
@@ -125,8 +126,8 @@ impl HealthCheck {
         }
     }
 
-    /// Runs the check once, with `remaining` clamped to the check timeouts. On success, returns the
-    /// address that responded, if any.
+    /// Runs the check once. The timeout is `remaining`, clamped between `CHECK_TIMEOUT_MIN` and
+    /// `CHECK_TIMEOUT`. On success, returns the address that responded, if any.
     pub(super) async fn run(
         &self,
         companion: &Companion,
@@ -141,7 +142,7 @@ impl HealthCheck {
     }
 }
 
-/// Validates the `health` property beyond the checks of the schema.
+/// Validates the parts of the `health` property that the schema cannot check.
 pub(super) fn validate_health(properties: &Values, unknown: &[PropertyPath]) -> Option<Diagnostic> {
     let path = PropertyPath::property("health");
     let known = !unknown.iter().any(|unknown_path| path.covers(unknown_path));

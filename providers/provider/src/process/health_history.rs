@@ -43,7 +43,7 @@ enum BaselineResult {
     Yes,
 }
 
-/// The evidence by which the process was accepted as healthy.
+/// The reason a successful health check was attributed to the supervised process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum HealthEvidence {
     Listens(ListeningSocket),
@@ -61,8 +61,8 @@ impl HealthHistory {
         }
     }
 
-    /// Runs the check before the process starts. A success at this point must come from another
-    /// process.
+    /// Creates a history by running the check before the process starts. If this baseline check
+    /// succeeds, another process must have responded.
     pub(super) async fn with_baseline(
         companion: &Companion,
         ctx: &CallContext,
@@ -92,8 +92,8 @@ impl HealthHistory {
         self.failed_check = true;
     }
 
-    /// Returns `true` if an earlier success was attributed to the process and the evidence still
-    /// holds.
+    /// Returns `true` if the process has already passed this check. If it passed by listening on a
+    /// socket, that socket must still be open.
     pub(super) fn has_passed(&self) -> bool {
         match &self.passed {
             None => false,
@@ -102,8 +102,8 @@ impl HealthHistory {
         }
     }
 
-    /// Decides whether a successful check answered by `owner` counts for this process. The error
-    /// explains why the success does not count.
+    /// Decides whether a successful check proves that this process is healthy, given the `owner` of
+    /// the port that responded. If not, the error explains why.
     pub(super) fn accept_success(
         &mut self,
         owner: PortOwner,

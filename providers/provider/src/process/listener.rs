@@ -1,5 +1,5 @@
-//! Uses `/proc` to find the process that listens on a local address. This prevents a health check
-//! from crediting a process with the response of another process on the same port.
+//! Uses `/proc` to find the process that listens on a local address, so that a health check does
+//! not pass merely because another process responds on the same port.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -17,15 +17,15 @@ const TCP_LISTEN: &str = "0A";
 pub(super) enum PortOwner {
     /// The process being checked, or one of its descendants.
     Own(ListeningSocket),
-    /// A process of another instance, with a description for messages.
+    /// A process that belongs to another instance. Holds a description for error messages.
     OtherInstance(String),
-    /// A process that no engine started, with a description for messages.
+    /// A process that Anneal did not start. Holds a description for error messages.
     Unmanaged(String),
     /// The address is not local, or the kernel does not report a listener.
     Unknown,
 }
 
-/// A listening socket and the process that has the socket open.
+/// A listening socket and the process that holds it open.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ListeningSocket {
     process: ProcessId,
@@ -40,7 +40,8 @@ impl ListeningSocket {
     }
 }
 
-/// Finds the process that listens on `at`, and classifies that process relative to `process`.
+/// Finds the process that listens on `at`, and determines whether it is `process` (or a
+/// descendant), belongs to another instance, or is unmanaged.
 pub(super) fn find_port_owner(
     at: SocketAddr,
     process: &ProcessId,
@@ -115,8 +116,8 @@ fn listening_socket(pid: i32, sockets: &[u64]) -> Option<ListeningSocket> {
     Some(ListeningSocket { process, socket })
 }
 
-/// Returns the first of `sockets` that the process has open. Also returns `None` if the process
-/// belongs to another user.
+/// Returns the first of `sockets` that the process has open, or `None` if there is no match or the
+/// process belongs to another user.
 fn find_open_socket(pid: i32, sockets: &[u64]) -> Option<u64> {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
     files.flatten().find_map(|file| {

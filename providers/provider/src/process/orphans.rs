@@ -1,5 +1,5 @@
-//! Uses this host's records to find processes that a lost cluster left running for the same
-//! resource.
+//! Finds orphans: processes that a lost cluster started for the same resource and that are still
+//! running on this host.
 
 use std::fs;
 

@@ -10,11 +10,12 @@ use crate::log_file::{LogChunk, LogCursor, Logs, LogsRequest};
 use crate::process_id::ProcessId;
 use crate::read_values::digest;
 
-/// Length of the status line digest in a log cursor.
+/// Length of the digest that a log cursor uses to remember the last status line returned.
 const STATUS_DIGEST_CHARS: usize = 12;
 
 /// Returns the output of the instance's process, preceded by the output of the resource's previous
-/// process. Each log is followed by a status line if the status has changed since the cursor.
+/// process. Each log ends with a status line if the process's status has changed since the cursor
+/// was issued.
 pub(super) fn read_logs(ctx: &CallContext, request: LogsRequest<'_>) -> io::Result<Option<Logs>> {
     let own = ProcessRecord::of(ctx);
     let after = LogCursor::parse(request.after);
@@ -23,8 +24,8 @@ pub(super) fn read_logs(ctx: &CallContext, request: LogsRequest<'_>) -> io::Resu
     let mut records = vec![own];
     if !is_after(&records[0]) {
         let before = previous_record(ctx, &records[0]);
-        // A following reader only needs the previous log while the cursor still points into that
-        // log.
+        // A client that is following the output needs the previous log only while its cursor still
+        // points into it.
         if let Some(before) = before.filter(|before| after.is_none() || is_after(before)) {
             records.insert(0, before);
         }
@@ -117,8 +118,8 @@ fn read_with_status(
     Ok(Some((part, now)))
 }
 
-/// Returns the record of the most recently started process that has exited and belongs to another
-/// instance of the same resource.
+/// Returns the record of the resource's previous process: the most recently started of the exited
+/// processes that belong to its other instances.
 fn previous_record(ctx: &CallContext, own: &ProcessRecord) -> Option<ProcessRecord> {
     let key = ResourceKey {
         cluster: cluster_of(&ctx.instance_id).to_owned(),

@@ -175,13 +175,14 @@ impl ProcessRecord {
     /// Reads the process configuration, or returns `None` if the file is missing or invalid.
     ///
     /// # Errors
-    /// Fails if the file is encrypted with an unavailable key.
+    ///
+    /// Returns an error if the file is encrypted and the key is not available.
     pub(super) fn config(&self) -> io::Result<Option<ProcessConfig>> {
         let stored = self.file(CONFIG_FILE).read(&self.seals)?;
         Ok(stored.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
-    /// Reads the non-secret settings, which needs no key.
+    /// Reads the non-secret settings. No decryption key is required.
     pub(super) fn settings(&self) -> Option<SupervisionSettings> {
         let stored = self.file(CONFIG_FILE).read_raw().ok()??;
         if is_sealed(&stored) {
@@ -211,8 +212,8 @@ impl ProcessRecord {
     /// Returns `true` if the running supervisor is from an earlier release and needs an unencrypted
     /// `order.json`.
     pub(super) fn has_legacy_supervisor(&self) -> io::Result<bool> {
-        // A new supervisor may not have written `keeps_order` yet, but its configuration is already
-        // encrypted if the host has a key.
+        // A supervisor that has only just started may not have written `keeps_order` yet. If the
+        // host has a key, the encrypted configuration shows that it is not a legacy supervisor.
         Ok(self.is_supervised()?
             && !self.state().keeps_order
             && !self.file(CONFIG_FILE).is_sealed())
@@ -322,7 +323,8 @@ mod tests {
             fs::create_dir_all(&record.dir).unwrap();
             fs::write(record.dir.join("order.json"), order_bytes).unwrap();
             fs::write(record.dir.join("state.json"), state_bytes).unwrap();
-            // Fails if the corrupted bytes start like an encrypted record.
+            // Reading fails if the corrupted bytes happen to start with the header of an encrypted
+            // file.
             if let Ok(Some(order)) = record.config() {
                 record.write_config(&order).unwrap();
                 prop_assert_eq!(record.config().unwrap(), Some(order));

@@ -23,13 +23,13 @@ use crate::wait::ensure_active;
 /// Interval between reads of the process record.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Interval between health checks while another process responds. Longer than usual, because
-/// identifying the listener scans all processes.
+/// Interval between health checks while an unrelated process responds on the port. Longer than
+/// `POLL_INTERVAL`, because identifying the listener requires scanning all processes.
 const FOREIGN_LISTENER_INTERVAL: Duration = Duration::from_millis(500);
-/// Minimum time that a process must run before a start succeeds, because most broken processes exit
-/// immediately.
+/// How long a process must stay up before its start counts as successful. Most broken processes
+/// exit immediately.
 const MIN_UPTIME: Duration = Duration::from_millis(300);
-/// Time allowed for a process without a health check to be reported as running.
+/// How long to wait for a process that has no health check to start running.
 const LAUNCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Additional time allowed for a supervisor to exit after the stop timeout of its process.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -112,8 +112,8 @@ async fn launch(
         log_key: record.log_file().key(),
     })?;
     let send_input = async move {
-        // Ignore write errors: a supervisor with incomplete input fails to start and reports that
-        // itself. Closing the pipe marks the end of the input.
+        // Ignore write errors: if the input is incomplete, the supervisor fails to start and
+        // reports the error itself. Closing the pipe marks the end of the input.
         let _ = pipe.write_all(&start).await;
         drop(pipe);
     };
@@ -253,7 +253,8 @@ pub(super) async fn restart(
     })
 }
 
-/// Stops the process, its supervisor, and any other process that carries the instance's tag.
+/// Stops the process, its supervisor, and any other process whose environment is tagged with the
+/// instance id.
 pub(super) async fn stop(
     ctx: &CallContext,
     record: &ProcessRecord,
@@ -290,8 +291,8 @@ pub(super) async fn stop(
     kill_strays(ctx, record).await
 }
 
-/// Kills the unsupervised processes that carry the instance's tag. These either left the process
-/// group or outlived a killed supervisor.
+/// Kills processes that are tagged with the instance id but are no longer supervised, because they
+/// left the process group or their supervisor was killed.
 pub(super) async fn kill_strays(ctx: &CallContext, record: &ProcessRecord) -> Result<(), Failure> {
     let started = Instant::now();
     loop {

@@ -1,5 +1,5 @@
-//! The supervisor: a small process that starts a child, restarts the child according to the restart
-//! policy, and stops the child on `SIGTERM`. The supervisor outlives the engine that started it.
+//! The supervisor is a small process that starts a child, restarts it according to the restart
+//! policy, and stops it on `SIGTERM`. A supervisor outlives the engine that started it.
 //!
 //! The configuration arrives on stdin and is kept in memory, because the copy on disk may be
 //! encrypted.
@@ -55,7 +55,7 @@ const LOG_MAX_BYTES: u64 = 8 * 1024 * 1024;
 /// left the group can keep the pipe open longer.
 const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Spawns a detached supervisor, and exits as soon as the supervisor holds its lock.
+/// Spawns a detached supervisor and exits as soon as it has acquired the record's lock.
 pub(crate) fn launch_main(arguments: &[OsString]) -> ExitCode {
     match launch(arguments) {
         Ok(()) => ExitCode::SUCCESS,
@@ -82,7 +82,8 @@ fn launch(arguments: &[OsString]) -> io::Result<()> {
         .spawn()?;
     let until = Instant::now() + LAUNCH_TIMEOUT;
     while !record.is_supervised()? {
-        // A supervisor that started and has already exited records the reason in its state.
+        // The supervisor may have started and finished already. In that case its state file records
+        // why, and the launch counts as successful.
         if supervisor.try_wait()?.is_some() || Instant::now() >= until {
             return if record.state().over {
                 Ok(())
@@ -108,8 +109,8 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
     // Fails only if this process is already a session or group leader.
     let _ = setsid();
     let record = ProcessRecord::at(dir);
-    // Read the input before taking the lock. Otherwise an engine that freezes while writing would
-    // block all other engines from the instance.
+    // Read the input before taking the lock. Otherwise an engine that hangs while writing the input
+    // would lock all other engines out of the instance.
     let given = read_input(&record);
     let Ok(Some(_lock)) = HostLock::take_within(&record.lock_path(), LOCK_TIMEOUT) else {
         return ExitCode::FAILURE;
@@ -122,8 +123,8 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // The waiting engine reads the error from the state. If the write fails, the engine
-            // still sees that the lock is free.
+            // The waiting engine reads the error from the state file. If this write fails, the
+            // engine still detects the exit, because the lock is released.
             let _ = record.write_state(&SupervisorState {
                 ended: Some(error.to_string()),
                 over: true,
@@ -174,8 +175,8 @@ async fn supervise(
         seals_output: log_key.is_some(),
         ..SupervisorState::default()
     };
-    // Only the first start is an action of the engine and requires the lease. Restarts are part of
-    // the resource's normal behaviour.
+    // The first start is performed on behalf of the engine, so it must happen before the lease
+    // expires. Later restarts are part of the resource's normal behaviour and need no lease.
     let mut start_until = lease_end;
     let mut wait = RESTART_WAIT_MIN;
     // Reread the settings on each use, because an update may change them while the process runs.

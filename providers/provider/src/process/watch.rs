@@ -31,7 +31,7 @@ const EVENT_DELAY: Duration = Duration::from_millis(20);
 const RECHECK_DELAY: Duration = Duration::from_millis(500);
 /// Number of records to check before yielding to other tasks.
 const RECORDS_PER_YIELD: usize = 64;
-/// Number of records of exited processes to retain per resource, for diagnosing the exits.
+/// Number of exited processes per resource whose records are kept for troubleshooting.
 const RETAINED_RECORDS: usize = 2;
 
 /// Requests a refresh of each instance whose process exits, starting with processes that exited
@@ -69,8 +69,8 @@ struct ProcessWatcher<'a> {
     /// The watch descriptor of the directory that contains all records.
     root_watch: i32,
     records: BTreeMap<i32, PathBuf>,
-    /// The last running process seen in each record. A different process triggers a refresh, even
-    /// if the exit was missed.
+    /// The process last seen running in each record. Finding a different process means that an exit
+    /// was missed, which also triggers a refresh.
     running: BTreeMap<PathBuf, ProcessId>,
     /// The records of exited processes by resource, oldest first.
     ended: BTreeMap<ResourceKey, Vec<PathBuf>>,
@@ -196,8 +196,8 @@ impl<'a> ProcessWatcher<'a> {
         running_dirs
     }
 
-    /// Removes the resource's oldest record beyond `RETAINED_RECORDS`. A process that keeps
-    /// crashing leaves a new record each time.
+    /// Removes the resource's oldest record if more than `RETAINED_RECORDS` exist. Otherwise a
+    /// process that keeps crashing would accumulate one record per crash.
     fn prune_records(&mut self, record: ProcessRecord) {
         let Some(owner) = ResourceKey::of(&record) else {
             return;
@@ -212,7 +212,7 @@ impl<'a> ProcessWatcher<'a> {
                 .process
                 .is_some_and(|process| process.is_alive());
             if !runs && !oldest.is_supervised().unwrap_or(true) {
-                // A leftover record only causes an extra check.
+                // Ignore errors, because a leftover record only costs an extra check.
                 let _ = oldest.remove();
             }
         }

@@ -9,7 +9,8 @@ use crate::path::PropertyPath;
 use crate::request::{Diagnostic, Values};
 use crate::value::{as_boolean, as_integer, as_mode, as_number, as_text};
 
-/// A suggestion may differ from the input in at most one in this many characters.
+/// The maximum edit distance for a suggestion is the input's length divided by this number, but at
+/// least 1.
 const SUGGESTION_DISTANCE_DIVISOR: usize = 3;
 
 /// Returns the closest match for `word` in `known`, if similar enough to be a likely typo. For type

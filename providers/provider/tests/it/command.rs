@@ -304,7 +304,8 @@ async fn unrecorded_lost_create_is_absent_only_if_host_bound() {
         probe(&provider, &call, COMMAND, aim).await,
         Observed::absent()
     );
-    // Another host may have a record of the create.
+    // If the instance is not host-bound, the create may have run on another host, so a missing
+    // record proves nothing.
     call.ctx.host_bound = false;
     let failure = failed_probe(&provider, &call, COMMAND, aim).await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell);

@@ -183,7 +183,7 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
         Ok(Applied::Deleted)
     );
 
-    // The engine of a second instance was lost before its command started.
+    // Simulate a second instance whose engine died before starting the command.
     let path = foreign_directory(&host);
     let wanted = directory(&path, json!({}));
     let aim = Aim::new(ActionKind::Create, Some(&wanted));

@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 const FILE: &str = "Anneal::File";
 const DIRECTORY: &str = "Anneal::Directory";
 
-/// A uid and gid without names.
+/// A uid and gid that have no user or group name.
 const APP: u32 = 12_345;
-/// A second uid and gid without names.
+/// A second uid and gid that have no user or group name.
 const OTHER_USER: u32 = 23_456;
 
 /// Returns whether the test runs as root, which `chown` requires. Prints a notice if not.

@@ -14,7 +14,7 @@ use anneal_provider::{
 };
 use serde_json::json;
 
-/// Reads the file with its prior properties available.
+/// Reads the file, passing its last applied properties to the provider.
 async fn read_with_properties(
     files: &FileProvider,
     call: &Call,

@@ -110,7 +110,8 @@ async fn relative_path_is_stable_across_working_directories() {
     let call = host.call("1", 1);
     let path = host.path("page");
     let made = expect_done(create(&files, &call, FILE, &values(json!({"path": path}))).await);
-    // Simulate a file that was created by an engine with that working directory.
+    // Simulate a file that was created from a relative path, by an engine with a different working
+    // directory.
     let mut private: Value = serde_json::from_slice(&made.private).unwrap();
     private["path_as_given"] = json!("page");
     let made = ObjectState {

@@ -439,7 +439,8 @@ async fn exec_failure_is_permanent_and_has_no_effect() {
         failure.message.starts_with("cannot run") && failure.message.contains("No such file"),
         "{failure}"
     );
-    // A command that exits with the same code by itself did run, so the failure is transient.
+    // A command that itself exits with code 126 was executed successfully, so its failure is
+    // transient.
     let failure = create(
         &provider,
         &host.call("2", 1),

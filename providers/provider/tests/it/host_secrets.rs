@@ -167,7 +167,8 @@ async fn command_leaks_no_secret_while_running_or_after_engine_loss() {
     );
     assert_no_plaintext_secret(&host);
 
-    // The next engine has the key, and finds the record that the create started on this host.
+    // The next engine has the key, so it can read the record that the interrupted create left on
+    // this host.
     let printed = crate::support::log_tail(&provider, &call, 1_000)
         .await
         .unwrap();
@@ -219,7 +220,7 @@ async fn plaintext_records_are_readable_after_adding_key() {
     let ([record], [_]) = (&records[..], &printed[..]) else {
         panic!("expected one plaintext record and one plaintext output file");
     };
-    // Simulate the record of another member on this host that has no key.
+    // Simulate a record written by another member on this host that has no encryption key.
     let of_another = record.with_file_name("0".repeat(32));
     fs::copy(record, &of_another).unwrap();
     host.seals = keys(&host);
@@ -371,7 +372,8 @@ fn sha256(text: &str) -> String {
 async fn process_from_earlier_release_keeps_running_until_restart() {
     let mut host = Host::with_unique_cluster();
     let mut wanted = server(&host, "always");
-    // The health check's file survives a restart, so the check would prove nothing afterwards.
+    // Remove the health check: the file it tests for survives a restart, so it would pass
+    // regardless of the new process.
     wanted.remove("health");
     start_as_first_release(&host, &host.call("1", 1), &wanted);
     eventually_async("the process is running", async || start_count(&host) == 1).await;

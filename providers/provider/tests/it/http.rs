@@ -27,9 +27,9 @@ struct FakeApi {
     objects: BTreeMap<String, Value>,
     keys: BTreeMap<String, String>,
     calls: Vec<String>,
-    /// Returned for the next request, which is not executed.
+    /// A response to return for the next request, without executing it.
     fail_before: Option<Response>,
-    /// Returned for the next request after executing it.
+    /// A response to return for the next request, after executing it.
     fail_after: Option<Response>,
     hangs: bool,
 }
@@ -259,7 +259,8 @@ async fn lost_create_is_probed_by_resending_idempotency_key() {
         .await
         .unwrap();
 
-    // A rejected resend is inconclusive, because the object from the lost create may be the cause.
+    // If the resent create is rejected, the probe is inconclusive: the rejection may be caused by
+    // the object that the lost create made.
     for status in [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY] {
         api.lock().unwrap().fail_before = Some(status.into_response());
         let failure = failed_probe(&provider, &host.call("2", 4), HTTP, aim).await;

@@ -301,8 +301,8 @@ async fn resent_create_keeps_its_original_payload() {
     create(&provider, &host.call("1", 1), HTTP, &wanted)
         .await
         .unwrap_err();
-    // Another host does not know the original fencing token, so the payload differs. The server's
-    // rejection concerns the key, not the object.
+    // Another host does not know the original fencing token, so it resends a different payload. The
+    // server rejects the reused idempotency key, which reveals nothing about the object.
     let elsewhere = Host::new();
     let failure = failed_probe(
         &provider,

@@ -239,8 +239,8 @@ async fn immediate_exit_fails_create_with_output() {
     let _cleanup = ProcessCleanup { host: &host };
     let failing = values(json!({"command": "echo address already in use >&2; exit 3"}));
     let call = host.call("ends-1", 1);
-    // A process counts as created after running briefly. On a busy machine this process may take
-    // longer than that to exit, so retry.
+    // A create succeeds once the process has stayed up briefly. On a busy machine, even this
+    // failing process may stay up that long, so retry.
     let mut failure = None;
     eventually_async("the create reports the exit", async || {
         match create(&provider, &call, PROCESS, &failing).await {
@@ -312,8 +312,8 @@ async fn create_completes_when_health_check_passes() {
     })
     .await;
 
-    // The test serves the health endpoint, so a success counts for the process only after an
-    // earlier failure.
+    // The endpoint is served by the test and not by the process, so a successful check counts only
+    // after a failed one.
     let wanted = health(json!({"http": url, "timeout_seconds": 3600}));
     let before = polls.load(Ordering::SeqCst);
     let becomes_healthy = async {
@@ -343,7 +343,8 @@ async fn create_completes_when_health_check_passes() {
         json!({"tcp": format!("localhost:{port}")}),
         json!({"command": "true"}),
     ] {
-        // A check that always passes counts only once the process has survived its timeout.
+        // A check that passed even before the start counts only after the process has stayed up for
+        // `timeout_seconds`.
         probe["timeout_seconds"] = json!(1);
         let call = host.call("health-2", 1);
         let made = expect_done(create(&provider, &call, PROCESS, &health(probe)).await);

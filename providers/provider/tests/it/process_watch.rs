@@ -151,7 +151,7 @@ async fn automatic_restart_is_reported_and_old_records_are_pruned() {
     let deleted = delete(&*provider, &call, PROCESS, &made).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
 
-    // Successive instances of the same resource, as created when a process repeatedly disappears.
+    // Create successive instances of the same resource, as happens when a process keeps dying.
     let wanted = values(json!({"command": "echo number $NUMBER; exec sleep 1000"}));
     let mut last = None;
     for number in 1..=5 {

@@ -12,8 +12,8 @@ use super::error::Error;
 pub(super) const DEFAULT_HOST: &str = "registry.terraform.io";
 /// The namespace used when an address has only a type.
 const DEFAULT_NAMESPACE: &str = "hashicorp";
-/// Maximum length of each part of an address. The parts become path components, whose length file
-/// systems limit.
+/// Maximum length of each part of an address. Each part is used as a directory name, and file
+/// systems limit the length of names.
 const PART_MAX_BYTES: usize = 200;
 
 /// A fully qualified provider address. Displayed and serialized as

@@ -16,7 +16,6 @@ use super::error::Error;
 
 /// Name of the cache file in the host directory.
 const CACHE_FILE: &str = "provider-digests.json";
-/// Size of the read buffer.
 const BLOCK_BYTES: usize = 1024 * 1024;
 /// Minimum age of a file before its digest is cached. Timestamps can be as coarse as seconds, so a
 /// newer file could change again and keep the same timestamp.
@@ -37,7 +36,7 @@ struct CachedDigest {
     size_bytes: u64,
     inode: u64,
     modified_ns: i128,
-    /// The inode change time (`ctime`), which cannot be backdated like the modification time.
+    /// The inode change time (`ctime`). Unlike the modification time, it cannot be backdated.
     changed_ns: i128,
     sha256: String,
 }

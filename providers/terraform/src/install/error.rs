@@ -53,8 +53,8 @@ impl Error {
         }
     }
 
-    /// Adds that no other member has the provider either. `provider` is the argument for `anneal
-    /// provider install`.
+    /// Extends the error to say that no other member has the provider either. `provider` is the
+    /// argument to suggest for `anneal provider install`.
     pub(super) fn missing_on_peers(self, provider: &str) -> Self {
         Self {
             message: format!("{}, and no other member has the provider", self.message),

@@ -48,7 +48,8 @@ fn is_safe(url: &Url) -> bool {
     url.scheme() == "https" && !host.is_empty() || url.scheme() == "http" && is_loopback_host
 }
 
-/// A downloaded document with its final URL after redirects, which is the base for relative links.
+/// A downloaded document and its final URL after redirects. Relative links are resolved against
+/// this URL.
 pub(super) struct Document {
     pub(super) url: Url,
     pub(super) text: Vec<u8>,
@@ -153,7 +154,8 @@ async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, 
     Err(Error::permanent(message, DOWNLOAD_HINT))
 }
 
-/// Converts an error status into an error. Returns `None` for the "not found" statuses 404 and 410.
+/// Converts an HTTP failure status into an [`Error`]. Returns `None` for 404 and 410, which mean
+/// "not found".
 fn status_error(url: &Url, status: StatusCode) -> Option<Error> {
     let message = format!("{} returned {status}", redacted_url(url));
     let host = url.host_str().unwrap_or_default();

@@ -13,7 +13,7 @@ use super::server::Offer;
 /// Maximum number of alternatives listed in a message.
 const LISTED_MAX: usize = 10;
 
-/// Converts local packages to the `Offer` form that servers return.
+/// Describes local packages as `Offer`s, the form in which servers list their versions.
 pub(super) fn to_offers(packages: &[Package]) -> Vec<Offer> {
     let offer = |package: &Package| Offer {
         version: package.version.clone(),
@@ -22,7 +22,8 @@ pub(super) fn to_offers(packages: &[Package]) -> Vec<Offer> {
     packages.iter().map(offer).collect()
 }
 
-/// Builds the error for a request that no offer satisfies. `offers` must not be empty.
+/// Builds the error for a request that matches none of the available versions. `offers` must not be
+/// empty.
 pub(super) fn no_matching_version(
     constraint: &Constraint,
     platform: &Platform,

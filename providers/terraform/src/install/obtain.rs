@@ -18,8 +18,8 @@ use super::settings::InstallMethod;
 use super::sources::ProviderSources;
 use super::staged::{DestinationOccupied, StagedPackage, StagingDir};
 
-/// Maximum number of versions to check for a build for this platform. A mirror needs a separate
-/// request for each version.
+/// Maximum number of versions to try when searching for a build for this platform. On a mirror,
+/// each version costs a separate request.
 const VERSIONS_CHECKED_MAX: usize = 10;
 
 /// Serializes installs from local packages, so that concurrent requests find the package already
@@ -29,8 +29,8 @@ static INSTALL_LOCK: Mutex<()> = Mutex::new(());
 /// An explicit installation source, which overrides the CLI configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Origin {
-    /// A directory in a Terraform layout, a directory that contains the archive or executable, or
-    /// the archive itself.
+    /// A local path: a directory in one of Terraform's layouts, a directory that contains the
+    /// archive or executable, or the archive itself.
     Folder(PathBuf),
     /// A server that implements Terraform's provider network mirror protocol.
     Mirror(Url),
@@ -40,7 +40,8 @@ impl Origin {
     /// Parses a path or a mirror URL.
     ///
     /// # Errors
-    /// Fails if the URL is invalid, or is neither HTTPS nor loopback HTTP.
+    ///
+    /// Returns an error if the URL is invalid, or is neither HTTPS nor loopback HTTP.
     pub fn parse(text: &str) -> Result<Self, Error> {
         if !text.contains("://") {
             return Ok(Self::Folder(text.into()));
@@ -94,11 +95,13 @@ pub(super) struct InstallRequest {
 
 /// Atomically installs the newest matching version of a provider into Anneal's plugin directory.
 ///
-/// If `from` is `None`, the sources in the CLI configuration are used, and servers are queried only
-/// if no local directory has a match.
+/// If `from` is `None`, the sources in Terraform's CLI configuration are used, and servers are
+/// queried only if no local directory has a match.
 ///
 /// # Errors
-/// Fails if no version matches, the package fails verification, or the package cannot be written.
+///
+/// Returns an error if no version matches, or if the package fails verification or cannot be
+/// written.
 pub async fn install(
     places: &ProviderSources,
     source: &Address,
@@ -130,7 +133,8 @@ pub async fn install(
 /// version.
 ///
 /// # Errors
-/// Fails if the directory cannot be read.
+///
+/// Returns an error if the directory cannot be read.
 pub async fn installed(places: &ProviderSources) -> Result<Vec<Installed>, Error> {
     let places = places.clone();
     run_blocking(move || {

@@ -89,7 +89,8 @@ impl Peers {
         installed.await.map(Some)
     }
 
-    /// Adds to `error` that the peers lack the provider too, unless this host is standalone.
+    /// Extends `error` to say that no peer has the provider either. On a standalone host, returns
+    /// it unchanged.
     pub(super) fn annotate_missing(&self, chosen: &SelectedProvider, error: Error) -> Error {
         match self.0 {
             Some(_) => error.missing_on_peers(&format!("{}@{}", chosen.source, chosen.version)),

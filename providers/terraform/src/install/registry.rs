@@ -122,8 +122,8 @@ pub(super) async fn archive(
     }))
 }
 
-/// Verifies the signature of the checksum file and that the file lists this package. Returns the id
-/// of the signing key.
+/// Verifies that the checksum file is correctly signed and lists this package. Returns the id of
+/// the signing key.
 ///
 /// Returns `None` if the registry supplies no keys, in which case only its TLS certificate
 /// authenticates the package.

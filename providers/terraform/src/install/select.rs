@@ -33,12 +33,13 @@ pub struct SelectedProvider {
 
 /// Selects a provider version.
 ///
-/// A `dev_overrides` entry takes precedence. Otherwise the previous selection `before` is kept if
-/// that still satisfies `constraint`, or else the newest matching version for this platform is
-/// used. Servers are queried only if no local directory has a match.
+/// A `dev_overrides` entry takes precedence. Next, the previous selection (`before`) is kept if it
+/// still satisfies `constraint`. Otherwise the newest matching version for this platform is
+/// selected. Servers are queried only if no local directory has a match.
 ///
 /// # Errors
-/// Fails if no version matches. The message lists the available versions.
+///
+/// Returns an error if no version matches. The message lists the available versions.
 pub async fn choose(
     places: &ProviderSources,
     source: &Address,
@@ -66,7 +67,9 @@ pub async fn choose(
 /// necessary.
 ///
 /// # Errors
-/// Fails if the provider cannot be found, or if every build of that version has a different digest.
+///
+/// Returns an error if the provider cannot be found, or if no build of that version has the
+/// selected digest.
 pub async fn executable(
     places: &ProviderSources,
     chosen: &SelectedProvider,
@@ -197,8 +200,8 @@ async fn find_or_download(
         Ok(program) => return Ok(program),
         Err(other) => other,
     };
-    // Download in a separate task, so that the download survives a cancelled caller and the next
-    // attempt finds the provider installed.
+    // Download in a separate task, so that the download continues if the caller is cancelled and
+    // the next attempt finds the provider installed.
     let (places, chosen) = (places.clone(), chosen.clone());
     let fetched = tokio::spawn(async move { download_selected(&places, &chosen, other).await });
     fetched.await.unwrap_or_else(|error| {
@@ -207,8 +210,9 @@ async fn find_or_download(
     })
 }
 
-/// Downloads the selected executable from another member or from a server. `other` is the error for
-/// a local build that has the right version but the wrong digest.
+/// Downloads the selected executable from another member or from a server. If a local build had the
+/// right version but the wrong digest, `other` holds that error, which is returned if no download
+/// is found.
 async fn download_selected(
     places: &ProviderSources,
     chosen: &SelectedProvider,
@@ -239,7 +243,8 @@ async fn download_selected(
 /// skipped.
 ///
 /// # Errors
-/// Fails if the plugin directories cannot be read.
+///
+/// Returns an error if the plugin directories cannot be read.
 pub async fn newest_available_locally(
     places: &ProviderSources,
     source: &Address,
@@ -269,7 +274,8 @@ pub async fn newest_available_locally(
 /// Returns the executable of a selected provider if this host's plugin directories contain a copy.
 ///
 /// # Errors
-/// Fails if the plugin directories cannot be read.
+///
+/// Returns an error if the plugin directories cannot be read.
 pub async fn local_executable(
     places: &ProviderSources,
     chosen: &SelectedProvider,

@@ -37,7 +37,8 @@ pub(super) struct Settings {
     /// The methods in the `provider_installation` block, or `None` if the block is absent.
     pub(super) methods: Option<Vec<(InstallMethod, ProviderFilter)>>,
     pub(super) services: Services,
-    /// Set if the environment names a configuration file that does not exist.
+    /// A warning for the user, set if an environment variable points to a configuration file that
+    /// does not exist.
     pub(super) warning: Option<String>,
 }
 
@@ -95,7 +96,8 @@ impl Settings {
             .into_iter()
             .find_map(|name| Some((name, path_variable(variables, name)?)));
         if let Some((variable, file)) = named {
-            // As in Terraform, the default files are not read in place of a missing one.
+            // If the specified file is missing, do not fall back to the default files. Terraform
+            // behaves the same way.
             if matches!(file.try_exists(), Ok(false)) {
                 settings.warning = Some(format!(
                     "{variable} names {}, which does not exist; using the default provider settings",

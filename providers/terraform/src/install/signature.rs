@@ -11,7 +11,7 @@ use pgp::packet::{PublicKey, Signature, SignatureType, SignatureVersion};
 use pgp::ser::Serialize;
 use pgp::types::{KeyVersion, PublicParams, VerifyingKey};
 
-/// Shorter RSA moduli are considered breakable.
+/// Minimum size of an RSA modulus. Shorter keys are considered breakable.
 const MIN_RSA_BITS: u16 = 2048;
 
 /// The reason why a signature was not accepted.
@@ -146,7 +146,7 @@ fn verified_subkey_signatures<'a>(
 mod tests {
     use super::*;
 
-    /// Made by GnuPG.
+    /// The signed test document. The signature fixtures were generated with GnuPG.
     const DOCUMENT: &[u8] = include_bytes!("../../tests/signed/document");
     const RSA: &str = include_str!("../../tests/signed/rsa.asc");
     const ED25519: &str = include_str!("../../tests/signed/ed25519.asc");

@@ -1,4 +1,4 @@
-//! The ordered list of directories and servers in which providers are searched.
+//! The directories and servers to search for providers, in search order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -44,7 +44,8 @@ impl ProviderSources {
     /// context.
     ///
     /// # Errors
-    /// Fails if the CLI configuration cannot be parsed.
+    ///
+    /// Returns an error if the CLI configuration cannot be parsed.
     pub fn of_this_host(host_dir: &Path) -> Result<Self, Error> {
         Self::of_environment(host_dir, &env::vars_os().collect())
     }
@@ -52,7 +53,8 @@ impl ProviderSources {
     /// Like [`Self::of_this_host`], but reads `variables` instead of the process environment.
     ///
     /// # Errors
-    /// Fails if the CLI configuration cannot be parsed.
+    ///
+    /// Returns an error if the CLI configuration cannot be parsed.
     pub fn of_environment(
         host_dir: &Path,
         variables: &BTreeMap<OsString, OsString>,
@@ -104,7 +106,7 @@ impl ProviderSources {
         }
     }
 
-    /// Returns a non-fatal problem with Terraform's CLI configuration, if any.
+    /// Returns a warning about Terraform's CLI configuration, if it has a non-fatal problem.
     pub fn warning(&self) -> Option<&str> {
         self.warning.as_deref()
     }
@@ -130,7 +132,8 @@ impl ProviderSources {
     /// Returns the addresses of all providers found on this host, without querying any server.
     ///
     /// # Errors
-    /// Fails if a directory cannot be read.
+    ///
+    /// Returns an error if a directory cannot be read.
     pub fn sources(&self) -> Result<BTreeSet<Address>, Error> {
         let mut found: BTreeSet<Address> = self.overrides.keys().cloned().collect();
         for (folder, filter_rules) in &self.folders {

@@ -26,12 +26,11 @@ pub(super) const PACKAGE_MAX_BYTES: u64 = 4 * 1024 * 1024 * 1024;
 const PACKAGE_MAX_FILES: usize = 1_000;
 /// Maximum directory depth within a package.
 const PACKAGE_MAX_DEPTH: usize = 16;
-/// Size of the copy buffer.
 const BLOCK_BYTES: usize = 256 * 1024;
 /// Name prefix of staging directories.
 const STAGING_PREFIX: &str = ".new-";
-/// Grace period between creating and locking a staging directory. An older directory without a lock
-/// was left by a dead process.
+/// Time allowed for a process to lock a staging directory after creating it. An unlocked directory
+/// older than this is considered abandoned.
 const LOCKED_WITHIN: Duration = Duration::from_secs(60);
 
 /// A complete package in a staging directory, ready to be installed.
@@ -44,7 +43,7 @@ pub(super) struct StagedPackage {
     pub(super) contents: String,
 }
 
-/// The destination already holds a different build of the provider.
+/// The error returned when the destination already holds a different build of the provider.
 #[derive(Debug)]
 pub(super) struct DestinationOccupied;
 
@@ -57,7 +56,8 @@ pub(super) struct StagingDir {
 }
 
 impl StagingDir {
-    /// Creates a staging directory in `own`, after removing any that dead processes left behind.
+    /// Creates a staging directory inside the plugin directory `own`, after removing abandoned
+    /// staging directories.
     pub(super) fn create_in(own: &Path) -> Result<Self, Error> {
         let created = DirBuilder::new().recursive(true).mode(0o755).create(own);
         let staging = created.and_then(|()| {
@@ -201,7 +201,9 @@ impl StagedPackage {
     /// left untouched.
     ///
     /// # Errors
-    /// Returns the inner error if a different build is installed and `replace` is `false`.
+    ///
+    /// Returns `Ok(Err(DestinationOccupied))` if a different build is installed and `replace` is
+    /// `false`.
     pub(super) fn install_at(
         self,
         place: &Path,

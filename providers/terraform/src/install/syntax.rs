@@ -30,7 +30,8 @@ pub(super) enum Value {
 /// Parses a whole file.
 ///
 /// # Errors
-/// Returns a syntax error with its line number.
+///
+/// Returns an error if the syntax is invalid. The message includes the line number.
 pub(super) fn read(text: &str) -> Result<Vec<Item>, Error> {
     let mut reader = Reader {
         rest: text.trim_start_matches('\u{feff}'),

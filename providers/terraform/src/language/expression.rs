@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 
 use super::{DEPTH_MAX, Reader};
 
-/// The loop variable of a splat. No identifier can have this name.
+/// The implicit loop variable of a splat expression. It cannot collide with a real identifier.
 const SPLAT_ITEM: &str = "*";
 /// Binary operators, longest first.
 const OPERATORS: [&str; 13] = [
@@ -27,9 +27,9 @@ pub enum Expression {
     Tuple(Vec<Expression>),
     /// An object, such as `{ key = value }`. A computed key is `None`.
     Object(Vec<(Option<String>, Expression)>),
-    /// A function with its arguments.
+    /// A function call, with the function's name and arguments.
     Call(String, Vec<Expression>),
-    /// The two results of a conditional.
+    /// The two branches of a conditional expression.
     Either(Box<[Expression; 2]>),
     /// A `for` expression or a splat.
     For {

@@ -1,4 +1,4 @@
-//! Computes the differences between two values, at the deepest possible paths.
+//! Computes the differences between two values, reporting each at the most specific path possible.
 
 use anneal_provider::PropertyPath;
 

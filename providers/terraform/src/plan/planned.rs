@@ -153,8 +153,8 @@ impl Violations<'_> {
         match nested.nesting {
             Nesting::List => self.list(at, of, step),
             Nesting::Map => self.map(at, of, step),
-            // Set elements cannot be matched to their configuration, so only unknown elements are
-            // rejected.
+            // Set elements cannot be paired with their configuration, so only check that none of
+            // them is unknown.
             Nesting::Set => {
                 if planned.items().iter().any(Value::is_unknown) {
                     self.report(at, "the plan contains an unknown block");

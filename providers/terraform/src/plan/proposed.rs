@@ -47,8 +47,8 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
         return if keeps_prior { prior } else { config }.clone();
     };
     if config.is_null() {
-        // If the prior value has non-computed parts, the user has removed the attribute from the
-        // configuration. In that case the computed parts are dropped too.
+        // A prior value with non-computed parts must have come from the configuration, so the user
+        // has since removed the attribute. Drop its computed parts too.
         let was_configured = schema.optional && has_configured_values(*nesting, attributes, prior);
         let keeps_prior = schema.computed && !was_configured;
         return if keeps_prior { prior } else { config }.clone();

@@ -1,4 +1,4 @@
-//! Removes unknown values and write-only attributes from a state before the state is stored.
+//! Removes unknown values and write-only attributes from a state before it is stored.
 
 use crate::schema::{Attribute, AttributeKind, Block, Members, Nesting};
 use crate::value::Value;

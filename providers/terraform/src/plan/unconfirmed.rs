@@ -14,7 +14,7 @@ use crate::value::{Type, Value};
 pub(crate) struct FailedUpdate<'a> {
     /// The prior state that was sent to the provider.
     pub(crate) prior: &'a Value,
-    /// The planned state, or `None` if the engine that planned the update has died.
+    /// The planned state, or `None` if it was lost with the engine that ran the update.
     pub(crate) planned: Option<&'a Value>,
     /// The state that the provider returned along with the error.
     pub(crate) returned: &'a Value,
@@ -24,7 +24,7 @@ pub(crate) struct FailedUpdate<'a> {
 }
 
 impl FailedUpdate<'_> {
-    /// Returns the state to store, and the unconfirmed state if that differs.
+    /// Returns the state to store and, if it differs, the unconfirmed state.
     pub(crate) fn split(&self, block: &Block) -> (Value, Option<Value>) {
         let mut state = self.returned.entries().clone();
         let mut unconfirmed = state.clone();
@@ -44,8 +44,8 @@ impl FailedUpdate<'_> {
         distinct(Value::Map(state), Value::Map(unconfirmed))
     }
 
-    /// Returns `true` if the provider reports a planned change of this attribute as applied. The id
-    /// and values generated during the call are always trusted, so they never count.
+    /// Returns `true` if the provider claims to have applied a planned change to this attribute.
+    /// Always `false` for the id and for values generated during the call, which can be trusted.
     fn is_claimed(&self, block: &Block, name: &str) -> bool {
         let prior = self.prior.part(name);
         let was_planned = match self.planned.map(|planned| planned.part(name)) {
@@ -58,8 +58,8 @@ impl FailedUpdate<'_> {
         name != "id" && was_planned && !self.returned.part(name).is_same(prior)
     }
 
-    /// Returns the value other than `stored` that an earlier failure may have left in this
-    /// attribute.
+    /// If an earlier failure left this attribute with two possible values, returns the one that
+    /// differs from `stored`.
     fn earlier_doubt(&self, name: &str, stored: &Value) -> Option<&Value> {
         let [one, other] = self.earlier?.map(|state| state.part(name));
         let differing = [one, other].into_iter().find(|it| !it.is_same(stored));
@@ -67,8 +67,8 @@ impl FailedUpdate<'_> {
     }
 }
 
-/// Returns the unconfirmed state that remains after a refresh, if any. Each pair holds a state and
-/// its unconfirmed state.
+/// Returns the unconfirmed state after a refresh, or `None` if no value is in doubt any more. Both
+/// arguments are `[state, unconfirmed state]` pairs.
 pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> Option<Value> {
     let mut unconfirmed = refreshed[0].entries().clone();
     for (name, value) in &mut unconfirmed {
@@ -79,8 +79,8 @@ pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> 
     distinct(refreshed[0].clone(), Value::Map(unconfirmed)).1
 }
 
-/// Returns the prior state from which a plan writes every unconfirmed value. Uses `state` where
-/// `planned` has a change anyway, and `unconfirmed` elsewhere.
+/// Builds a prior state that makes the next plan write every unconfirmed value again. Takes values
+/// from `state` where `planned` already changes them, and from `unconfirmed` elsewhere.
 pub(crate) fn prior_for_retry(
     of: &Type,
     state: &Value,

@@ -26,7 +26,7 @@ use crate::wire::{RawState, UpgradeResourceStateRequest, ValidateConfigRequest};
 /// Timeout for validating the properties of a single resource.
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A subset of the types of a selected provider.
+/// The types of a selected provider that a template uses.
 pub(crate) struct PluginTypes {
     hosted: Arc<PluginProvider>,
     program: Arc<InstalledPlugin>,

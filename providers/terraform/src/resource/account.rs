@@ -1,7 +1,7 @@
-//! Detects credentials that now belong to another AWS account.
+//! Detects when the provider's credentials have switched to a different AWS account.
 //!
-//! Many AWS objects are identified by name. In another account, the provider finds an unrelated object
-//! with that name, and would update or delete it.
+//! Many AWS objects are identified by name. In a different account, the provider could find an
+//! unrelated object with the same name and update or delete it.
 
 use anneal_provider::{Failure, FailureClass};
 
@@ -33,7 +33,7 @@ impl Resource<'_> {
         Ok(found)
     }
 
-    /// Fails if a refresh of `known` has found an object of another account.
+    /// Fails if refreshing `known` returned an object that belongs to a different account.
     pub(super) fn check_account(
         &self,
         known: &ExistingObject,

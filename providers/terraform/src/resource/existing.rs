@@ -22,9 +22,9 @@ impl Resource<'_> {
         object.map_err(|reason| self.refused(&reason))
     }
 
-    /// Returns `true` if this configuration certainly reaches the stored object and not an
-    /// unrelated object with the same name. That requires a matching unique attribute, or agreement
-    /// on all stored values.
+    /// Returns `true` if this provider configuration definitely reaches the stored object, and not
+    /// an unrelated object with the same name. Either a globally unique attribute or all stored
+    /// values must match.
     pub(crate) async fn reaches_stored_object(
         &self,
         stored: &StoredObject,
@@ -40,8 +40,9 @@ impl Resource<'_> {
         Ok(UNIQUE_ATTRIBUTES.into_iter().any(is_set) || changes.all(|(_, was, _)| was.is_null()))
     }
 
-    /// Returns `true` if this configuration and `other` currently read the same values. Unlike a
-    /// comparison with the stored state, this check is not affected by drift.
+    /// Returns `true` if reading the object through this provider configuration and through `other`
+    /// gives the same values. Unlike a comparison with the stored state, this check is not affected
+    /// by drift.
     pub(crate) async fn reads_same_object(
         &self,
         other: &Resource<'_>,

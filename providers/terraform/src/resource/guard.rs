@@ -1,8 +1,9 @@
 //! Stops automatic retries from replacing an object.
 //!
-//! The engine retries a failed resource indefinitely. Without a guard, a provider that always returns
-//! an inconsistent result would have its object deleted and recreated at every retry, and a failed
-//! update that left a wrong value in the state would become a replacement that no preview has shown.
+//! The engine retries a failed resource indefinitely, which would cause two problems without a
+//! guard. If a provider always returns an inconsistent result, every retry would delete and
+//! recreate the object. If a failed update leaves a wrong value in the state, the retry could
+//! become a replacement that the user never previewed.
 
 use anneal_provider::Failure;
 
@@ -11,12 +12,13 @@ use crate::digest::digest;
 use crate::stored::ReplaceGuard;
 use crate::value::Value;
 
-/// The cause of a guard that follows a failed or inconsistent update.
+/// The reason shown to the operator when a replacement is blocked after a failed or inconsistent
+/// update.
 pub(super) const UPDATE_FAILED: &str =
     "an in-place update failed, and the provider now plans a replacement";
 
 impl Resource<'_> {
-    /// Creates a guard that holds until `config` or the provider's version changes.
+    /// Creates a guard that blocks replacement until `config` or the provider's version changes.
     pub(super) fn replace_guard(&self, config: &Value, cause: &str) -> ReplaceGuard {
         ReplaceGuard {
             request: self.request_digest(config),
@@ -24,7 +26,8 @@ impl Resource<'_> {
         }
     }
 
-    /// Fails if replacing the object would only be a retry of the request that failed.
+    /// Fails if the object has a guard and neither the configuration nor the provider has changed
+    /// since the failure.
     pub(crate) fn check_replaceable(
         &self,
         object: &ExistingObject,

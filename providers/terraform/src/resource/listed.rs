@@ -1,5 +1,5 @@
-//! Finds an object by listing its type, for cases where the cloud assigns ids and the provider
-//! supports listing.
+//! Finds an object by listing all objects of its type. Used when the cloud assigns the ids and the
+//! provider supports listing.
 
 use anneal_provider::{Failure, Values};
 
@@ -10,8 +10,8 @@ use crate::typed::configuration;
 use crate::value::Value;
 use crate::wire::ListResourceRequest;
 
-/// Maximum number of objects to list, because a provider may read each listed object. Beyond this
-/// limit, the operator has to decide.
+/// Maximum number of objects to list, because a provider may read each of them. If there are more,
+/// the operator must resolve the lost create.
 const LIST_LIMIT: u16 = 2_000;
 
 impl Resource<'_> {

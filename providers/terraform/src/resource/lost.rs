@@ -36,7 +36,8 @@ impl Resource<'_> {
     /// holds the properties of the create, if known.
     ///
     /// # Errors
-    /// Fails if the outcome cannot be determined or a provider call fails.
+    ///
+    /// Returns an error if the outcome cannot be determined or a provider call fails.
     pub(crate) async fn lost_create(
         &self,
         ctx: &CallContext,
@@ -69,7 +70,8 @@ impl Resource<'_> {
             return Ok(None);
         }
         if state.is_null() {
-            // After a reported success, an object that cannot be found may only be invisible so far.
+            // The provider reported success, so an object that cannot be found may just not be
+            // visible yet.
             let Some(object) = self.search_lost_create(wanted, NO_STATE_RETURNED).await? else {
                 let message = format!("{}: {NO_STATE_RETURNED}", self.provider());
                 return Err(Failure::cannot_tell(message));
@@ -78,7 +80,8 @@ impl Resource<'_> {
         }
         let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
         let config = config.filter(|_| !has_failed);
-        // The original plan is not stored, but the protocol requires plans to be repeatable.
+        // The original plan was not stored, so plan again. The protocol requires plans to be
+        // repeatable.
         let planned = match &config {
             Some(config) => self.plan(None, config.clone()).await.ok(),
             None => None,
@@ -103,8 +106,8 @@ impl Resource<'_> {
         realm.map_err(|error| self.call_failure(&error))
     }
 
-    /// Finds an object that is known only by the id in a late report and has no stored state.
-    /// Returns `None` if the object does not exist.
+    /// Finds an object that has no stored state, using the id from a report that arrived after its
+    /// assignment had ended. Returns `None` if the object does not exist.
     pub(crate) async fn find_reported(&self, id: &str) -> Result<Option<ExistingObject>, Failure> {
         let cannot_tell = |reason: &str| {
             let message = format!("{}: {reason}", self.provider());
@@ -123,8 +126,8 @@ impl Resource<'_> {
         })
     }
 
-    /// Waits for a call that outlived its engine to finish, and returns the response if this host
-    /// has stored a response.
+    /// Waits for a call that outlived its engine to finish, and returns its response if one is
+    /// stored on this host.
     pub(crate) async fn wait_for_lost_call(
         &self,
         key: &str,
@@ -138,9 +141,9 @@ impl Resource<'_> {
 
     /// Returns the id of an object that a lost cluster created for these properties.
     ///
-    /// Plugin objects have no ownership tag, so an object counts only if it has the declared
-    /// identity and contradicts no declared property. Otherwise the engine proceeds with a create,
-    /// which the cloud rejects if the name is taken.
+    /// Objects of provider plugins have no ownership tag, so an object matches only if it has the
+    /// declared identity and agrees with the declared properties. If none matches, the engine
+    /// proceeds with a create, which the cloud rejects if the name is taken.
     pub(crate) async fn find_leftover(&self, wanted: &Values) -> Result<Option<String>, Failure> {
         // During a preview, some required properties may still be unknown.
         let Ok(config) = self.config(wanted, &[]) else {
@@ -191,8 +194,8 @@ impl Resource<'_> {
         }
     }
 
-    /// Searches for an object by resource identity, or else by name. The name may not be the type's
-    /// import id, so neither an empty result nor an error from a name search proves absence.
+    /// Searches for an object by resource identity, falling back to its name. Not every type can be
+    /// imported by name, so a name search that fails or finds no object does not prove absence.
     async fn search(&self, wanted: &Values, config: Value) -> Result<SearchResult, Failure> {
         let mut names = NAME_PROPERTIES.iter();
         let name = names.find_map(|key| Some((key, wanted.get(*key)?.as_str()?)));

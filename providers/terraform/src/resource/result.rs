@@ -48,9 +48,9 @@ impl Resource<'_> {
             (None, Some(error)) if object.state.is_null() => {
                 return Err(provider_failure(self.provider(), error));
             }
-            // After a failed create, the engine would delete the object and retry. `unknown_outcome`
-            // makes the engine probe instead, and `lost_create` then records the object with a
-            // guard.
+            // Reporting an ordinary failure would make the engine delete the object and retry. An
+            // unknown outcome makes it probe instead, and `lost_create` then records the object
+            // with a guard against replacement.
             (None, None) => return Err(Failure::unknown_outcome(class, message)),
             (None, Some(_)) => object.is_tainted = true,
             (Some(before), _) if object.state.is_null() => {
@@ -92,9 +92,9 @@ impl Resource<'_> {
         Err(Failure::unknown_outcome(FailureClass::Permanent, message))
     }
 
-    /// Describes the first protocol violation in a result without errors. The legacy SDK cannot
-    /// reproduce planned values exactly, so for such providers only missing and unknown values
-    /// count.
+    /// Describes the first protocol violation in a result that the provider reported as successful.
+    /// Legacy SDK providers cannot reproduce planned values exactly, so they are checked only for
+    /// missing and unknown values.
     pub(super) fn inconsistency(
         &self,
         planned: Option<&ResourcePlan>,
@@ -124,7 +124,8 @@ impl Resource<'_> {
     }
 }
 
-/// Marks a failure that came after the provider acted, so that the object is probed.
+/// Marks a failure as having occurred after the provider made its change, so that the engine probes
+/// the object.
 fn after_effect(failure: Failure) -> Failure {
     Failure {
         verdict: FailureEffect::Unknown,

@@ -34,7 +34,8 @@ impl Resource<'_> {
                 unconfirmed: still_unconfirmed(before, [&found.state, &other.state]),
                 ..found
             }),
-            // The update changed an attribute that the provider finds the object by.
+            // The failed update may have changed an attribute that the provider uses to locate the
+            // object, so use whichever read found it.
             (found, other) => found.or(other),
         })
     }
@@ -80,7 +81,8 @@ impl Resource<'_> {
     ) -> Result<ExistingObject, Failure> {
         let before = self.load_stored(stored).await?;
         let state = self.read_wire(response.new_state.as_ref()).ok();
-        // If the provider has changed since, the response may follow either schema version.
+        // Use the response only if the schema version is unchanged. Otherwise it is unclear which
+        // version the response conforms to.
         let is_same_schema = stored.schema_version == self.schema.version;
         let Some(returned) = state.filter(|it| is_same_schema && !it.is_null()) else {
             return Ok(before);

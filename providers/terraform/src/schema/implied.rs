@@ -54,7 +54,7 @@ impl NestedBlock {
         nested_type(self.nesting, self.block.implied_type())
     }
 
-    /// Returns the value that represents the absence of any block.
+    /// Returns the value used when no blocks of this type are present.
     pub fn empty(&self) -> Value {
         match self.nesting {
             Nesting::Invalid | Nesting::Single => Value::Null,

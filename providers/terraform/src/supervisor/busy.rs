@@ -1,5 +1,5 @@
-//! Tracks whether a supervisor is in use. Open connections and running calls both count, even if
-//! the caller has disconnected.
+//! Tracks whether a supervisor is in use. Open connections count as use, and so do running calls,
+//! even if their caller has disconnected.
 
 use std::io;
 use std::pin::Pin;
@@ -17,7 +17,7 @@ use tonic::transport::server::Connected;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ActivityCounter(watch::Sender<usize>);
 
-/// Counts as an active use until dropped.
+/// Keeps the supervisor marked as in use until dropped.
 #[derive(Debug)]
 pub(super) struct ActivityGuard(watch::Sender<usize>);
 

@@ -24,8 +24,8 @@ const READY: &str = "ready";
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Spawns a supervisor and exits once the supervisor is listening, which detaches the supervisor
-/// from the engine.
+/// Spawns a supervisor and exits once it is listening. Exiting detaches the supervisor from the
+/// engine.
 pub(crate) fn launch_main(arguments: &[OsString]) -> ExitCode {
     match launch(arguments) {
         Ok(status_line) if status_line == READY => ExitCode::SUCCESS,
@@ -70,7 +70,7 @@ pub(crate) fn supervisor_main(arguments: &[OsString]) -> ExitCode {
     match runtime.and_then(|runtime| runtime.block_on(supervise(arguments))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // The launcher reads this message from stdout, unless the launcher has already exited.
+            // The launcher process, if it is still running, reads this message from stdout.
             println!("{error}");
             ExitCode::FAILURE
         }

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 /// Request metadata that holds the idempotency key. The supervisor runs the call at most once per
 /// key.
 pub(crate) const KEY: &str = "anneal-key";
-/// Request metadata that holds the provider's realm for a keyed call. The value may be secret.
+/// Request metadata that holds the provider's realm (its region, project or account) for a call
+/// with an idempotency key. The value may be secret.
 pub(crate) const REALM: &str = "anneal-realm-bin";
 /// Response metadata which indicates that the body is a stored [`CallRecord`] and not the plugin's
 /// raw response.
@@ -20,7 +21,8 @@ pub(crate) const IS_RECORD: &str = "anneal-answer";
 /// plugin may have received the request, and `never` otherwise.
 pub(crate) const GONE: &str = "anneal-gone";
 
-/// The plugin that a supervisor runs. Passed on the command line, so must not contain secrets.
+/// Describes the plugin that a supervisor runs. It is passed on the command line, so it must not
+/// contain secrets.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PluginSpec {
     pub(crate) executable: PathBuf,
@@ -30,12 +32,12 @@ pub(crate) struct PluginSpec {
     pub(crate) start: Duration,
     /// How long the supervisor may be idle before exiting.
     pub(crate) idle: Duration,
-    /// Engines of release `4b966fbe` do not send this field.
+    /// When to restart the plugin process. Engines of release `4b966fbe` do not send this field.
     #[serde(default)]
     pub(crate) lifetime: super::Lifetime,
 }
 
-/// Asks the supervisor to start the plugin unless the plugin is already running.
+/// Asks the supervisor to start the plugin if it is not already running.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StartRequest {
     /// The JSON-encoded key for encrypting stored responses. Empty if the engine has no key.
@@ -62,7 +64,7 @@ pub(crate) struct KeyRequest {
     pub(crate) key: String,
 }
 
-/// The status of a keyed call.
+/// The status of a call with an idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub(crate) enum State {
@@ -80,7 +82,7 @@ pub(crate) struct OutcomeResponse {
     pub(crate) answer: Bytes,
 }
 
-/// The stored result of a keyed call.
+/// The stored result of a call with an idempotency key.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CallRecord {
     /// The plugin's response. If `None`, the other fields describe the error.

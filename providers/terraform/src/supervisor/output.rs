@@ -31,8 +31,8 @@ impl PluginOutput {
     pub(super) fn excerpt(&self) -> String {
         let mut buffer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let text = String::from_utf8_lossy(buffer.make_contiguous()).into_owned();
-        // In a full buffer the first line may be truncated and have lost its log level, so skip
-        // that line.
+        // If the buffer is full, skip the first line, because truncation may have removed its log
+        // level.
         let cut = usize::from(buffer.len() == BUFFER_BYTES);
         drop(buffer);
         let lines: Vec<String> = text.lines().skip(cut).filter_map(format_line).collect();

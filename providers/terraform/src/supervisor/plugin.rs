@@ -25,14 +25,15 @@ use crate::wire::{
 /// fluke. The failures need not be consecutive, because many calls succeed without using the
 /// credentials.
 pub(super) const AUTH_FAILURES_MAX: u32 = 2;
-/// Maximum number of replaced processes that are still finishing calls. Each can take hundreds of
-/// MiB, so further restarts wait.
+/// Maximum number of replaced processes that may still be finishing calls. Each can use hundreds of
+/// MiB, so further restarts are postponed at this limit.
 pub(super) const RETIRING_MAX: usize = 3;
 
 /// Limits on how long a plugin process receives new calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lifetime {
-    /// The minimum time between two restarts, which bounds their cost while credentials stay invalid.
+    /// The minimum time between restarts, which limits the overhead while the credentials remain
+    /// invalid.
     pub min: Duration,
     /// The age at which a process is replaced even without failures.
     pub max: Duration,
@@ -41,20 +42,21 @@ pub struct Lifetime {
 impl Default for Lifetime {
     fn default() -> Self {
         Self {
-            // Allows a restart within the 15 s over which a failing action is retried.
+            // Short enough for a restart to happen during the 15 s in which a failing action is
+            // retried.
             min: Duration::from_secs(5),
-            // The shortest session that AWS STS issues.
+            // Matches the shortest session duration that AWS STS issues.
             max: Duration::from_secs(15 * 60),
         }
     }
 }
 
-/// A plugin process and the state that determines when to restart the process.
+/// A plugin process and the state that determines when to restart it.
 pub(super) struct Plugin {
     pub(super) process: PluginProcess,
     lifetime: Lifetime,
     started: Instant,
-    /// The start of the process, or the last failed attempt to start its successor.
+    /// When the process started, or when the last attempt to replace it failed.
     last_restart: Mutex<Instant>,
     auth_failures: AtomicU32,
     calls: ActivityCounter,
@@ -131,7 +133,8 @@ impl PluginGuard {
 
 fn is_auth_failure(path: &str, response: Bytes) -> bool {
     let diagnostics = match path.rsplit('/').next().unwrap_or_default() {
-        // Any rejected configuration counts: a provider may cache the failure.
+        // Count every rejected configuration as an authentication failure, because the provider may
+        // cache the error.
         "Configure" | "ConfigureProvider" => {
             let response = DiagnosticsResponse::decode(response);
             return response.is_ok_and(|it| error_summary(&it.diagnostics).is_some());

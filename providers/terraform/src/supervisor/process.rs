@@ -30,8 +30,8 @@ use crate::connection::{call, collect, connect};
 use crate::supervisor::START_SUBCOMMAND;
 use crate::wire::{Empty, StdioData};
 
-/// The environment variable by which a plugin recognizes that a plugin host started it, and not a
-/// user.
+/// The environment variable that tells a plugin that it was started by a plugin host and not
+/// directly by a user.
 const MAGIC_COOKIE: (&str, &str) = (
     "TF_PLUGIN_MAGIC_COOKIE",
     "d602bf8f470bc67ca7faa0386276bbdd4330efaf76d1a219cb4d6991ca9872b2",
@@ -55,7 +55,7 @@ const HANDSHAKE_EXCERPT_CHARS: usize = 200;
 /// How long a plugin may take to shut down gracefully. Matches the timeout in Terraform's plugin
 /// library.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Attempts to execute a file that is busy (`ETXTBSY`), which happens briefly after the file was
+/// Number of attempts to execute a file that is busy (`ETXTBSY`), as it can be just after being
 /// written.
 const BUSY_TRIES: u32 = 20;
 const BUSY_WAIT: Duration = Duration::from_millis(100);

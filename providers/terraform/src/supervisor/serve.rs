@@ -34,13 +34,14 @@ use super::start_error::{StartError, StartProblem};
 use crate::connection::{MESSAGE_MAX_BYTES, RawCodec};
 use crate::wire::{DiagnosticsResponse, Empty, Severity};
 
-/// The method that starts the plugin unless the plugin is already running.
+/// The method that starts the plugin if it is not already running.
 pub(crate) const START: &str = "/anneal.ProviderKeeper/Start";
-/// The method that returns the status of a keyed call.
+/// The method that returns the status of a call, given its idempotency key.
 pub(crate) const OUTCOME: &str = "/anneal.ProviderKeeper/Outcome";
-/// The method that waits for a keyed call to finish and returns its status.
+/// The method that waits for the call with a given idempotency key to finish, and returns its
+/// status.
 pub(crate) const AWAIT: &str = "/anneal.ProviderKeeper/Await";
-/// The method that acknowledges a stored response, so that the response can be discarded.
+/// The method that acknowledges a stored response, which allows the supervisor to discard it.
 pub(crate) const ACKNOWLEDGE: &str = "/anneal.ProviderKeeper/Taken";
 /// The method that shuts the supervisor down once all running calls have finished.
 pub(crate) const END: &str = "/anneal.ProviderKeeper/End";
@@ -79,7 +80,7 @@ pub(super) async fn serve(
     ready: impl FnOnce(),
 ) -> io::Result<()> {
     let here = ShortPath::to(&place.dir, false)?;
-    // The lock is held, so any existing sockets were left by a dead supervisor.
+    // This process holds the lock, so any existing sockets were left by a dead supervisor.
     let _ = fs::remove_file(place.socket());
     let _ = fs::remove_dir_all(place.provider());
     create_private_dir(&place.provider())?;
@@ -146,9 +147,10 @@ struct Supervisor {
     spec: PluginSpec,
     /// The directory in which the plugin creates its socket.
     sockets: ShortPath,
-    /// The process that gets new calls.
+    /// The plugin process that receives new calls.
     process: Mutex<Option<Arc<Plugin>>>,
-    /// Each replaced process holds a permit until its last call has ended.
+    /// Limits the number of replaced processes that are still running. Each holds a permit until
+    /// its last call ends.
     retiring: Arc<Semaphore>,
     /// Lock order: acquire `process` before `configured`.
     configured: Mutex<Option<AcceptedConfig>>,
@@ -160,8 +162,8 @@ struct Supervisor {
 }
 
 impl Supervisor {
-    /// Returns the plugin process for the next call, starting a new process if the current process
-    /// has exited or needs a restart.
+    /// Returns the plugin process for the next call, starting a new one if the current one has
+    /// exited or is due for a restart.
     async fn process(&self) -> Result<PluginGuard, StartError> {
         let mut slot = self.process.lock().await;
         let Some(current) = slot.clone().filter(|plugin| plugin.process.is_running()) else {
@@ -175,7 +177,8 @@ impl Supervisor {
                     tokio::spawn(current.retire(permit));
                     return Ok(slot.insert(successor).guard());
                 }
-                // The old process may still work. If not, its own errors reach the caller.
+                // The new process failed to start, so keep using the old one. If it no longer works
+                // either, the caller sees its errors.
                 Err(_) => current.postpone_restart(),
             }
         }
@@ -212,8 +215,8 @@ impl Supervisor {
         Ok(process.call(path, request).await?.bytes)
     }
 
-    /// Forwards a call without side effects. After an authentication failure, the call is retried
-    /// until a new process has handled it, so that a preview succeeds as soon as the credentials
+    /// Forwards a read-only call. After an authentication failure, retries the call until a
+    /// restarted plugin process has handled it, so that previews succeed as soon as the credentials
     /// are renewed.
     async fn query(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let mut retries = AUTH_FAILURES_MAX;
@@ -263,8 +266,8 @@ impl Supervisor {
         Ok(answer)
     }
 
-    /// Runs a keyed call at most once and returns the response in its stored encoding. The call
-    /// continues if the caller disconnects.
+    /// Runs a call at most once per idempotency key, and returns the response in its stored
+    /// encoding. The call continues if the caller disconnects.
     async fn run_once(
         self: &Arc<Self>,
         key: &str,

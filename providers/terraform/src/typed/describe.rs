@@ -84,8 +84,8 @@ fn blocks(name: &str, nested: &NestedBlock) -> PropertySchema {
     property
 }
 
-/// Returns `true` if the whole property must be secret, because the schema cannot mark individual
-/// keys as secret.
+/// Returns `true` if the property has secret keys. The schema cannot mark individual keys as
+/// secret, so the whole property must be marked.
 fn hides_keys(nested: Option<&Nested>, has_secrets: bool) -> bool {
     has_secrets && matches!(nested, None | Some(Nested::EachOf(_)))
 }
@@ -107,8 +107,9 @@ fn objects(
     }
 }
 
-/// Returns the value kinds that a template may use for a type. Strings also accept numbers and
-/// booleans, so that this crate does the conversion and `true` does not become `True`.
+/// Returns the kinds of template value accepted for a Terraform type. String types also accept
+/// numbers and booleans, so that this crate performs the conversion and `true` does not become
+/// `True`.
 fn kinds(of: &Type) -> Vec<Kind> {
     match of {
         Type::String => vec![Kind::String, Kind::Number, Kind::Boolean],

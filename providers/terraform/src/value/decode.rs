@@ -36,7 +36,8 @@ impl<'a> Reader<'a> {
                 self.take(1)?;
                 Ok(Value::Null)
             }
-            // An extension value is an unknown value. Any refinements in the payload are ignored.
+            // MessagePack extension types encode unknown values. Any refinements in the payload are
+            // ignored.
             marker if is_extension(marker) => {
                 let meta = decode::read_ext_meta(&mut self.rest).map_err(|_| truncated())?;
                 self.take(meta.size as usize)?;

@@ -47,7 +47,7 @@ impl PluginPeers for FakePeers {
     }
 }
 
-/// Returns the selections that another host would offer for the given versions.
+/// Returns the provider builds that another host would offer for the given versions.
 async fn chosen_elsewhere(versions: &[&str]) -> Vec<SelectedProvider> {
     let other = Host::new();
     for version in versions {

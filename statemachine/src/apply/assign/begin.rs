@@ -1,5 +1,5 @@
-//! Starts a validated action by recording its assignment, its effect and idempotency key, and the
-//! instance's dependencies while the action runs.
+//! Starts a validated action. Records the assignment, the intended effect with its idempotency key,
+//! and the dependencies that the instance holds while the action runs.
 
 use crate::command::{AssignItem, IdScope};
 use crate::context::ApplyContext;
@@ -224,8 +224,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the effect for a new attempt. A retry with the same target reuses the existing
-    /// effect and its idempotency key.
+    /// Returns the record of the change that a new attempt will make. A retry of the same change
+    /// reuses the existing record and its idempotency key.
     fn effect_for_attempt(
         &self,
         id: InstanceId,

@@ -1,4 +1,4 @@
-//! Validates a stack change before the change is applied. This module never modifies the state.
+//! Validates a stack change before it is applied. This module never modifies the state.
 
 use crate::apply::change::RevisionCause;
 use crate::command::{Difference, SetResource};
@@ -53,7 +53,8 @@ impl ApplyContext<'_> {
         if to > row.revision {
             return Err(Rejection::RevisionNotFound(to));
         }
-        // Back to nothing is a deletion by another name.
+        // A manual rollback to revision 0 removes every resource, so it must pass the same checks
+        // as deleting the stack.
         match to == Revision::default() && failed.is_none() {
             true => self.check_delete(id),
             false => Ok(()),

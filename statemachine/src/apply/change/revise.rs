@@ -95,8 +95,8 @@ impl ApplyContext<'_> {
         revision
     }
 
-    /// Stores a revision's undo record and retains the template head and parameters that the
-    /// revision replaced.
+    /// Stores a revision's undo record, and keeps the previous template head (the template without
+    /// its resources) and parameters for rollbacks.
     fn record_revision(&mut self, id: StackId, revision: Revision, row: RevisionRow) {
         for blob in [row.head, row.parameters].into_iter().flatten() {
             self.hold_blob(blob);

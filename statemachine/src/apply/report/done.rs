@@ -113,12 +113,12 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Resolves a conflict between two instances whose physical ids are the same name. Returns
-    /// `true` if the owner cannot be determined yet.
+    /// Resolves a conflict between two instances that claim the same name as their physical id.
+    /// Returns `true` if the owner cannot be determined yet.
     ///
-    /// The provider only reports an object that carries the instance's key, so only one of the two
-    /// objects exists. If the action started after the holder's last change, the holder's object is
-    /// gone. Otherwise another probe decides.
+    /// Only one object can have the name, and the provider reports an object only if it carries the
+    /// reporting instance's key. So if the action started after the last change to `holder`, the
+    /// holder's object must be gone. Otherwise another probe is needed.
     fn handle_name_conflict(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
         let row = &self.state.instance(holder).row;
         if row.in_flight().is_none() && row.last_change < token.0 {
@@ -131,8 +131,8 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Unknown, message);
         self.edit(id, |row| {
             row.assignment = None;
-            // The report does not count as having seen the object, so a probe that finds no object
-            // may still be too early.
+            // Do not record the object as seen. If a probe then finds no object, that is not yet
+            // taken as proof of absence.
             row.observed = ObservedState::Unknown;
             row.had_lost_call = true;
             if let Some(effect) = &mut row.effect {

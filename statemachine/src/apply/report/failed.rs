@@ -55,7 +55,8 @@ impl ApplyContext<'_> {
     /// Taints an instance whose create failed partway. If the physical id is unknown, a probe or an
     /// operator must find the object.
     ///
-    /// Unless ids are names, an id from an earlier report belongs to an earlier attempt.
+    /// If this failure reported no id, a stored id must come from an earlier attempt and is not
+    /// used, unless the type's ids are names.
     fn taint(&mut self, id: InstanceId, id_reported: bool) {
         if !id_reported && !self.state.instance(id).row.traits.id_is_name {
             self.replace_physical_id(id, None);
@@ -217,8 +218,8 @@ impl ApplyContext<'_> {
         self.record_target_fingerprint(id);
     }
 
-    /// Computes and stores the target fingerprint of a lost action before its dependencies can
-    /// change.
+    /// Computes and stores the fingerprint of the state that a lost action was applying. This must
+    /// happen before the instance's dependencies change.
     fn record_target_fingerprint(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let Some(effect) = row

@@ -51,7 +51,7 @@ impl ApplyContext<'_> {
         ReportOutcome::IdKept
     }
 
-    /// Builds the effect for a create that has finished with an unknown result.
+    /// Builds the record of a create that has finished but may or may not have taken effect.
     fn in_doubt_effect(&self, definition: Digest) -> Box<EffectRow> {
         Box::new(EffectRow {
             key: self.index,
@@ -65,8 +65,8 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Adds an instance that tracks an extra object created for `beside`, so that the object gets
-    /// deleted.
+    /// Adds an orphan instance for a duplicate object that was created for the instance `beside`,
+    /// so that the duplicate gets deleted.
     pub(super) fn add_orphan(&mut self, beside: InstanceId, physical_id: Text, confirmed: bool) {
         let id = self.next_instance();
         let row = &self.state.instance(beside).row;
@@ -79,8 +79,8 @@ impl ApplyContext<'_> {
         self.add_instance(id, orphan);
     }
 
-    /// Sets an instance's physical id. A different, unconfirmed id is tracked as an orphan, because
-    /// an earlier attempt may have created that object too.
+    /// Sets an instance's physical id. If this replaces a different, unconfirmed id, the old id is
+    /// tracked as an orphan, because an earlier attempt may have created that object too.
     pub(crate) fn replace_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let unconfirmed = self.unconfirmed_id(id).cloned();
         let type_name = self.type_name_of(id);
@@ -96,11 +96,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instance's physical id if the id was reported but the object was never confirmed
-    /// to exist.
+    /// Returns the instance's physical id if it was reported but the object was never confirmed to
+    /// exist.
     ///
-    /// Orphans are excluded. An orphan is probed by id, so a result with a different id means that
-    /// the original object does not exist.
+    /// Returns `None` for an orphan. Orphans are probed by id, so a result with a different id
+    /// means that the original object does not exist.
     pub(super) fn unconfirmed_id(&self, id: InstanceId) -> Option<&Text> {
         let row = &self.state.instance(id).row;
         let unconfirmed = row.physical_id.as_ref();

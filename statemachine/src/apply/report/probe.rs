@@ -46,18 +46,19 @@ impl ApplyContext<'_> {
             if let Some(effect) = &mut row.effect {
                 effect.seen_absent = true;
                 if fences {
-                    // The probe has fenced off older calls. Only an effect that already happened
-                    // can still become visible.
+                    // The provider now rejects calls older than the probe. Only changes that have
+                    // already been made can still become visible.
                     effect.not_after_ms = effect.not_after_ms.min(now_ms);
                 }
             }
         });
     }
 
-    /// Records that the creates after this instance in a lost chunk were never called.
+    /// Records that the dependent creates that followed this instance in a lost chunk never reached
+    /// the provider.
     ///
-    /// Must run before the instance is forgotten. Otherwise a provider that needs the create's
-    /// inputs to probe would put these instances on hold.
+    /// Must run before the instance is forgotten. Otherwise those instances would be put on hold if
+    /// their provider needs the inputs of the create in order to probe.
     fn mark_followers_not_called(&mut self, id: InstanceId) {
         if !self.state.has(Feature::FollowersWereNotCalled) {
             return;

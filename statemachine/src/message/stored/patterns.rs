@@ -85,7 +85,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
     pattern(&[Gone], "gone_before_update", "nothing was there any more"),
     pattern(&[Gone], "gone", "nothing is there any more"),
     pattern(&[IdKept], "late_id_recorded", "a late report told of {physical_id}"),
-    pattern(&[Drifted], "vanished", "the object no longer exists"),
+    pattern(&[Drifted], "vanished", "it has vanished"),
     pattern(&[Drifted], "drift_cleared", "it is as it should be again"),
     pattern(&[Drifted], "marked_healthy", "a person says that it is well after all"),
     pattern(&[Drifted], "marked_healthy", "a person says that it is well after all: {reason}"),

@@ -124,7 +124,8 @@ struct BackupSummary {
     feature_level: u32,
     stacks: u64,
     resources: u64,
-    /// Names of the first stacks, or `None` if the names are encrypted and no key was given.
+    /// Names of the first few stacks in the backup, or `None` if the names are encrypted and no key
+    /// was given.
     stack_names: Option<Vec<String>>,
     members: Vec<String>,
     encrypted: bool,
@@ -197,8 +198,8 @@ impl Inspect {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let in_environment = self.key.is_absent();
         let mut contents = read_summary(&self.file, self.key.source()).await;
-        // The environment holds the current key. A backup taken before a key rotation is still
-        // valid, so retry without a key.
+        // The key in the environment is the current key, which cannot decrypt a backup taken before
+        // a key rotation. Such a backup is still valid, so retry without a key.
         if in_environment && contents.is_err() {
             contents = self::read_summary(&self.file, None).await;
         }

@@ -57,7 +57,7 @@ struct PauseJson {
     changed: bool,
 }
 
-/// The action that is pending for a resource when the cluster resumes.
+/// The action that will run for a resource once the cluster resumes.
 #[derive(Serialize)]
 struct PendingAction {
     namespace: String,
@@ -65,12 +65,13 @@ struct PendingAction {
     resource: String,
     action: &'static str,
     because: String,
-    /// The lost cluster may have created the object already, and the object cannot be found.
+    /// Whether the action may create a duplicate, because the lost cluster may already have created
+    /// an object that this cluster cannot find.
     may_duplicate: bool,
 }
 
-/// Number of audit log pages, newest first, to search for a restore. Few requests can follow a
-/// restore while the cluster is still paused.
+/// Number of recent audit log pages to search for a restore. This is enough because a cluster that
+/// is still paused after a restore has logged few requests since.
 const AUDIT_PAGES: usize = 10;
 
 const PENDING_COLUMNS: &[&str] = &["stack", "resource", "action", "reason"];
@@ -124,8 +125,9 @@ impl Resume {
     }
 }
 
-/// Returns `true` if the cluster was restored or recovered and has not been resumed since. Returns
-/// `false` if the audit log cannot be read, because the result only selects warnings.
+/// Returns `true` if the cluster was restored or recovered and has not been resumed since. An
+/// unreadable audit log counts as `false`, because the result only affects which warnings are
+/// shown.
 async fn is_paused_since_restore(client: &Client) -> bool {
     let mut pages = client.audit(None, "");
     for _ in 0..AUDIT_PAGES {

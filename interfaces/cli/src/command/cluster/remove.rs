@@ -1,4 +1,4 @@
-//! `anneal cluster remove`: drains a member and then removes the member permanently.
+//! `anneal cluster remove`: drains a member and then removes it permanently.
 
 use std::time::Duration;
 

@@ -116,9 +116,9 @@ impl Replace {
 
 /// Infers which member joined to replace `old`.
 ///
-/// Prefers a learner that is about to become a voter. Otherwise selects the newest voter, provided
-/// that the cluster has one voter more than the usual odd number. Members that predate `old` are
-/// never selected as that voter.
+/// A learner that is about to become a voter is preferred. Otherwise, an even number of voters
+/// suggests that the replacement has already been promoted, so the newest voter is selected,
+/// provided that it joined after `old`.
 fn infer_replacement(members: &[v1::Member], old: &v1::Member) -> Option<u64> {
     let others = members.iter().filter(|member| member.id != old.id);
     let (learners, voters): (Vec<_>, Vec<_>) = others.partition(|member| member.role == "learner");
@@ -132,7 +132,7 @@ fn infer_replacement(members: &[v1::Member], old: &v1::Member) -> Option<u64> {
     })
 }
 
-/// Promotes the member to a voter, retrying until the member has caught up.
+/// Promotes the member to a voter, retrying until it has caught up.
 async fn promote_when_caught_up(client: &Client, member: u64, deadline: Instant) -> Outcome {
     loop {
         let target = v1::MemberVerbRequest {

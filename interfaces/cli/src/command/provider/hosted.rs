@@ -14,8 +14,8 @@ use crate::providers;
 
 /// Prefix that distinguishes a data source from a resource type.
 const DATA_SOURCE_PREFIX: &str = "data.";
-/// Default registry host, which source addresses may omit, and the namespace whose providers are
-/// searched first.
+/// The default registry host and the preferred registry namespace. Source addresses may omit this
+/// host, and providers in this namespace are searched first.
 const DEFAULT_SOURCE: (&str, &str) = ("registry.terraform.io", "hashicorp");
 
 /// A Terraform provider, resolved to a specific version.

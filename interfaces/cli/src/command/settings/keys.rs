@@ -65,8 +65,9 @@ impl ConfigKeys {
 
     /// Normalizes switches that have an explicit value.
     ///
-    /// `--insecure=true` becomes `--insecure`. `--insecure=false` is removed, and overrides the
-    /// environment and the file. Returns the new arguments and the names of the disabled switches.
+    /// `--insecure=true` becomes `--insecure`. `--insecure=false` is removed from the arguments,
+    /// but still overrides the environment and the file. Returns the new arguments and the names of
+    /// the disabled switches.
     pub(super) fn normalize_switches(
         &self,
         arguments: &[OsString],
@@ -91,7 +92,7 @@ impl ConfigKeys {
     }
 }
 
-/// A configuration key and the flag that defines the key.
+/// A configuration key and its corresponding flag.
 #[derive(Clone, Copy)]
 pub(super) struct ConfigKey<'a> {
     /// The flag's long name, without the leading dashes.
@@ -141,7 +142,7 @@ impl<'a> ConfigKey<'a> {
         names(self, other) || names(other, self)
     }
 
-    /// Returns the error message of the flag's parser if the parser rejects `value`.
+    /// Validates `value` with the flag's parser, and returns the error message if it is invalid.
     pub(super) fn validation_error(&self, value: &str) -> Option<String> {
         // Ignore environment variables, so that only this value is validated.
         let isolated = self

@@ -38,8 +38,8 @@ impl Origin {
 pub(crate) struct Setting {
     /// The flag's long name, without the leading dashes.
     pub(crate) name: String,
-    /// Empty if the key is unset, or if the key is set by a flag, whose values stay on the command
-    /// line.
+    /// The key's values. Empty if the key is unset or is set by a flag, because flag values stay on
+    /// the command line.
     pub(crate) values: Vec<String>,
     pub(crate) origin: Origin,
     pub(crate) is_list: bool,
@@ -107,7 +107,7 @@ impl Settings {
         Ok(Self(settings.collect()))
     }
 
-    /// Returns flags for the settings that clap would not otherwise see.
+    /// Converts the settings that clap does not read by itself into command-line flags.
     pub(crate) fn to_flags(&self) -> Vec<OsString> {
         let missing = self.0.iter().filter(|setting| match &setting.origin {
             Origin::Default | Origin::Flag => false,

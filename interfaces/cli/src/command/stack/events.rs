@@ -180,7 +180,8 @@ impl Watch {
     }
 }
 
-/// Buffers the events that precede a watch, keeping only the events since the latest revision.
+/// Buffers the events that occurred before the watch started, keeping only those of the latest
+/// revision.
 #[derive(Default)]
 struct EventBacklog {
     skipped: usize,

@@ -1,4 +1,4 @@
-//! `anneal stack preview`: shows the plan for a submission without applying the plan.
+//! `anneal stack preview`: shows the plan for a submission without applying it.
 
 use anneal_client::{Client, Submission, SubmitOptions, v1};
 use clap::Args;
@@ -56,7 +56,7 @@ impl Preview {
     }
 }
 
-/// Requests a plan for the submission and prints the plan.
+/// Requests and prints the plan for the submission.
 pub(crate) async fn preview(
     ctx: &CliContext,
     client: &Client,

@@ -163,7 +163,7 @@ impl Outputs {
             let (key, reason) = (text::cell(key), text::indented(&output.error, 2));
             return Err(Failure::new(format!("output {key} has no value: {reason}")));
         }
-        // Random strings are masked in tables but not in JSON.
+        // Sensitive outputs, such as random strings, are masked in tables but not in JSON.
         let is_secret = output.hidden || (output.sensitive && ctx.format() == OutputFormat::Table);
         let mut out = Out::new();
         match ctx.format() {

@@ -133,8 +133,8 @@ impl Update {
     }
 }
 
-/// Loads the environments and parameters for a document that is not a template, and so has no
-/// includes to resolve.
+/// Loads the environments and parameters for a document that is not a template. Such a document has
+/// no includes to resolve.
 fn without_template(document: Text, inputs: &TemplateInputs) -> Outcome<TemplateBundle> {
     let empty = Text::new(document.name.clone(), "{}");
     let bundle = TemplateBundle::load_for_document(empty, Path::new("."), inputs)?.into_bundle()?;

@@ -1,8 +1,8 @@
 //! `anneal stack import STACK --tfstate FILE`: imports all objects in a Terraform state file and
 //! generates an equivalent template.
 //!
-//! The properties that the template needs are found by repeated previews: each provider's plan
-//! shows which properties would change if omitted.
+//! The template is previewed repeatedly to find the properties that it must set: any omitted
+//! property that a provider plans to change is added.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -144,8 +144,8 @@ impl TfstateImport<'_> {
                 output::note(&format!("wrote {}", file.display()));
             }
             output::note(match has_deposed(&state) {
-                // `terraform state rm` also drops deposed objects, which would then never be
-                // deleted.
+                // Warn about deposed objects: `terraform state rm` would drop them from the state
+                // too, so they would never be deleted.
                 true => {
                     "note: Terraform still manages these objects, and has deposed objects to \
                      delete. Run `terraform apply` before you remove the objects from its \
@@ -181,8 +181,8 @@ impl TfstateImport<'_> {
         })
     }
 
-    /// Rejects a state that is too large before any provider is called. All imported state must fit
-    /// in a single log entry.
+    /// Rejects an oversized state before calling any provider. All imported state must fit in a
+    /// single log entry.
     fn check_size(&self, state: &StateFile) -> Outcome {
         let managed = state.resources.iter().filter(|it| !it.is_data_source());
         let instances = managed.flat_map(|it| &it.instances);
@@ -244,8 +244,8 @@ impl TfstateImport<'_> {
                 Err(error) if !is_last && fix_rejected_properties(imported, error.problems()) => {
                     continue;
                 }
-                // The added properties caused this error, so return the previous preview, which
-                // shows the real problem.
+                // This error comes from the properties added in the last round. Return the previous
+                // preview instead, which shows the underlying problem.
                 Err(error) => {
                     let last = last.filter(|_| !error.problems().is_empty());
                     return last.ok_or_else(|| with_sources(error, &sources(&generated)));
@@ -433,10 +433,11 @@ async fn preview(
     })
 }
 
-/// Adjusts each object that has validation errors, and returns `true` if any object changed.
+/// Adjusts the properties of each object that failed validation. Returns `true` if any object
+/// changed.
 ///
-/// Omits one rejected property if possible. Otherwise assumes that a property is missing and
-/// includes all properties.
+/// If possible, one rejected property is omitted. Otherwise a property is assumed to be missing,
+/// and all properties are included.
 fn fix_rejected_properties(imported: &mut [ImportedObject], problems: &[v1::Problem]) -> bool {
     let mut changed = false;
     for object in imported {
@@ -454,8 +455,8 @@ fn fix_rejected_properties(imported: &mut [ImportedObject], problems: &[v1::Prob
         let mut properties: Vec<&str> = properties
             .filter_map(|field| field.split(['.', '[']).next())
             .collect();
-        // Of two conflicting properties, the shorter name is usually the intended property, so omit
-        // the longer name first.
+        // When two properties conflict, the one with the shorter name is usually the intended one,
+        // so omit longer names first.
         properties.sort_by_key(|name| std::cmp::Reverse(name.len()));
         let omitted = properties.iter().any(|name| object.omit(name));
         changed |= omitted || object.include_all();

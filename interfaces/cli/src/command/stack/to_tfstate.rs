@@ -12,8 +12,8 @@ use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out};
 use crate::tfstate::export::{ExportedStack, overwrite_conflict, state};
 
-/// Converts an exported stack to a Terraform state and writes the state to `to`. Never writes a
-/// partial state.
+/// Converts an exported stack to a Terraform state and writes it to `to`. A partial state is never
+/// written.
 pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Outcome {
     let exported: Json = serde_json::from_slice(exported)
         .map_err(|error| Failure::new(format!("cannot parse the member's response: {error}")))?;

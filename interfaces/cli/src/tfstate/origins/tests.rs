@@ -22,8 +22,8 @@ output "ids" { value = a_net.n[*].id }
 resource "a_net" "n" { owner = var.owner }
 "#;
 
-/// Traces the string `same` at `path` in instance 1 of `resource`, with `body` as the body of
-/// `a_thing.it`. In `path`, `*` and numbers select elements.
+/// Traces the string `"same"`, located at `path` in instance 1 of `resource`. `body` is the source
+/// of the block `a_thing.it`. In `path`, `*` and numbers select elements.
 fn origins_in(resource: &str, body: &str, path: &str) -> String {
     let root = format!("{ROOT}resource \"a_thing\" \"it\" {{\n{body}\n}}\n");
     let mut sources = Sources::default();

@@ -27,7 +27,7 @@ fn run(command: &str, directory: &Path) -> String {
         .unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "`{command}` failed:\n{text}");
-    // The note about another member depends on what else runs on this machine.
+    // Drop the note about another running member, which depends on what else runs on this machine.
     let lines = text
         .lines()
         .filter(|line| !line.starts_with(crate::program::LOCAL_MEMBER_NOTE));
@@ -35,7 +35,7 @@ fn run(command: &str, directory: &Path) -> String {
     text.replace(directory.to_str().unwrap(), SHOWN_DIRECTORY)
 }
 
-/// Returns the page with the output that its commands produce now.
+/// Runs the page's commands and returns the page with their current output.
 fn execute(page: &str, directory: &Path) -> String {
     let execute_block = |block: &str| {
         if let Some(file) = block.strip_prefix("yaml\n# ") {

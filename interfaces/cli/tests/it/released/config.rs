@@ -1,4 +1,5 @@
-//! Configuration keys of earlier releases are still accepted, in files and as variables.
+//! Tests that the configuration keys of earlier releases are still accepted, both in files and as
+//! environment variables.
 
 use std::fs;
 
@@ -7,7 +8,7 @@ use serde_json::Value;
 use super::releases;
 use crate::program::{CliOutput, command};
 
-/// Keys that are valid only together, by their common prefix.
+/// Prefixes of the groups of keys that must be set together.
 const GROUPS: [&str; 2] = ["tls-", "backup-"];
 
 /// Runs `anneal config check` and returns the source that it reports for `key`.
@@ -18,7 +19,7 @@ fn source_of(key: &str, file: &str, variable: Option<(String, &str)>) -> Result<
     let mut check = command();
     check.args(["config", "check", "-o", "json"]).arg(path);
     let result = CliOutput::from(check.envs(variable).output().expect("the binary starts"));
-    // The exit code is ignored: the command also checks the files that the values name.
+    // Ignore the exit code, because the command also validates any files that the values refer to.
     let listed: Vec<Value> = serde_json::from_str(&result.stdout).map_err(|_| result.stderr)?;
     let entry = listed.iter().find(|entry| entry["key"] == key);
     let source = entry.and_then(|entry| entry["source"].as_str());

@@ -14,8 +14,8 @@ use rustls::{
     ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, Stream,
 };
 
-/// Connects to the server name `name` using the certificates named `server` and `client`. Returns
-/// the client's error if there is one, and otherwise the server's.
+/// Runs a handshake between the certificates named `server` and `client`, with `name` as the
+/// expected server name. If both sides fail, returns the client's error.
 pub(crate) fn run(tls: &Path, server: &str, client: &str, name: &str) -> Result<(), String> {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address");

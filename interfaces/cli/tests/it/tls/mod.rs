@@ -378,8 +378,8 @@ fn ca_does_not_issue_certificates_that_members_would_reject() {
     let key = KeyPair::generate().expect("a key");
     let mut foreign = CertificateParams::default();
     foreign.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    // A second organizational unit in the CA's subject is dropped from the issuer name of the
-    // certificates that the CA signs.
+    // If the CA's subject has two organizational units, the issuer name of a signed certificate
+    // loses the second one. Signing must then fail, because members would reject the certificate.
     let (unit, another) = (
         DnType::OrganizationalUnitName,
         DnType::CustomDnType(vec![2, 5, 4, 11]),

@@ -106,8 +106,9 @@ impl<'t> Folder<'_, 't, '_> {
         result.map_err(|message| self.error(entry.key, message))
     }
 
-    /// Folds a function's arguments. Arguments that pass through to the result use the result's
-    /// schema, so that a file mode inside `map_merge` is still read verbatim.
+    /// Folds a function's arguments. Arguments that become part of the result are folded with the
+    /// result's schema, so that a file mode such as `0644` inside `map_merge` keeps its source
+    /// text.
     fn arguments(
         &mut self,
         function: Function,
@@ -154,12 +155,12 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Returns whether the arguments of `list_concat_unique` need a leading null, and if so records
-    /// the node for storage.
+    /// Returns whether a null marker must be prepended to the arguments of `list_concat_unique`. If
+    /// so, also records the node so that the stored source includes the marker.
     ///
-    /// The function keeps the first of several duplicates, as in Heat. Early releases kept the
-    /// last, and the definitions that they stored must still evaluate the same. New calls are
-    /// distinguished by a leading null, which contributes no items.
+    /// As in Heat, the function keeps the first of several duplicates. Early releases kept the
+    /// last, and definitions stored by those releases must still give the same result. The leading
+    /// null identifies new calls and adds no items.
     pub(super) fn needs_keep_first_marker(&mut self, lists: NodeRef<'t>) -> bool {
         let first = lists.items().into_iter().flatten().next();
         let has_marker = first.is_some_and(|first| first.kind() == NodeKind::Null);
@@ -226,7 +227,7 @@ impl<'t> Folder<'_, 't, '_> {
         } else {
             2
         };
-        // A later parameter change may select the other branch.
+        // Scan the branch that is not taken, because a later parameter change may select it.
         if let Some(other) = branches.get(3 - chosen) {
             self.scan_disabled(*other, schema);
         }

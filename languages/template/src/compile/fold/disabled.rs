@@ -1,6 +1,6 @@
-//! Scans the parts of a template that a condition disables. These parts are still stored, and a
-//! later parameter change can enable them. Their included files and verbatim scalars are therefore
-//! recorded as if they had been folded.
+//! Scans the parts of a template that a condition disables. These parts are still stored, because a
+//! later parameter change can enable them. The scan therefore records the same information as
+//! folding would: included files, and scalars that must keep their source text.
 
 use anneal_definition::PropertySchema;
 use anneal_definition::value::Value;
@@ -10,7 +10,8 @@ use crate::function::Function;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 impl<'t> Folder<'_, 't, '_> {
-    /// Records the included files and verbatim scalars of a disabled node.
+    /// Records the files that a disabled node includes, and its scalars that must keep their source
+    /// text.
     pub(crate) fn scan_disabled(&mut self, node: NodeRef<'t>, schema: Option<&PropertySchema>) {
         for (path, _) in included_files(node) {
             if let Some(content) = self.scope.files.get(path) {
@@ -54,7 +55,8 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Scans a disabled call. Arguments that pass through to the result use the result's schema.
+    /// Scans a disabled call. Arguments that become part of the result are scanned with the
+    /// result's schema.
     fn record_call(
         &mut self,
         function: Function,

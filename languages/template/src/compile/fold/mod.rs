@@ -68,7 +68,8 @@ pub(crate) struct Uses {
     pub(crate) verbatim_nodes: Vec<u32>,
     /// Total size of the function results so far, in bytes.
     gathered_bytes: usize,
-    /// Bytes of the maps that `get_attr` without an attribute name has produced so far.
+    /// Total size of the maps produced so far by `get_attr` calls without an attribute name, in
+    /// bytes.
     attribute_bytes: usize,
 }
 
@@ -91,7 +92,8 @@ pub(crate) struct Folder<'a, 't, 'c> {
     pub(crate) reporter: Reporter<'c>,
     pub(crate) place: FieldPath<'t>,
     pub(crate) uses: Uses,
-    /// Set if the value must not depend on resources. Describes the context for error messages.
+    /// If set, the value must not depend on resources, and the string describes the context in
+    /// error messages.
     pub(crate) constant: Option<&'static str>,
 }
 

@@ -11,7 +11,7 @@ use crate::function::{self, Function};
 use crate::tree::Entry;
 use anneal_definition::ProblemCode;
 
-/// Memory of a `get_attr` call in bytes, excluding its names.
+/// Estimated memory usage of a `get_attr` call in bytes, excluding its names.
 const ATTRIBUTE_CALL_BYTES: usize = 400;
 
 impl<'a> Neighbour<'a> {

@@ -14,7 +14,8 @@ use sha2::{Digest as _, Sha256};
 use super::group::{GroupResult, Member};
 use super::join;
 
-/// Key of the last rollout in a group's stored state. Null means that the members were adopted.
+/// The key under which a group's state stores its last rollout. A null value means that the members
+/// were adopted.
 pub(super) const ROLLOUT: &str = "rolled";
 
 /// The batching plan for a group's rollout.
@@ -22,12 +23,12 @@ pub(super) const ROLLOUT: &str = "rolled";
 pub(super) struct Batches {
     /// Number of members per batch, or `None` for a single batch.
     batch_size: Option<usize>,
-    /// The group's size when the rollout began. Members added later do not wait. If `None`, all
-    /// members are batched.
+    /// The group's size when the rollout began. Members added later do not wait for a batch. If
+    /// `None`, all members are batched.
     members: Option<usize>,
     /// Pause between batches, in seconds.
     pause: f64,
-    /// Digest of the member definition, which distinguishes this rollout from the previous rollout.
+    /// Digest of the member definition. A different digest starts a new rollout.
     rollout_id: String,
 }
 

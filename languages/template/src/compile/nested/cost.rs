@@ -1,29 +1,31 @@
-//! Estimates of the memory that expansion allocates, for the [budget](anneal_definition::budget).
+//! Estimates how much memory expanding nested templates and groups needs, so that it can be charged
+//! to the [budget](anneal_definition::budget).
 
 use anneal_definition::nested::Scale;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledResource, ParameterValues, Reference};
 
-/// Memory of a name in bytes, excluding its characters.
+/// Fixed overhead of a name in bytes, excluding its characters.
 pub(crate) const NAME_BYTES: usize = 48;
-/// Memory of a group member in bytes, excluding its properties.
+/// Fixed overhead of a group member in bytes, excluding its properties.
 const MEMBER_BYTES: usize = 256;
 /// The properties in which a group defines its members.
 const MEMBER_DEFINITIONS: [&str; 3] = ["resource_def", "resource", "resource_properties"];
 
-/// Returns the memory of a list of names.
+/// Estimates the bytes used by a list of names.
 pub(crate) fn names_bytes<'n>(names: impl IntoIterator<Item = &'n String>) -> usize {
     names.into_iter().map(|name| NAME_BYTES + name.len()).sum()
 }
 
-/// Returns the memory of a list of references.
+/// Estimates the bytes used by a list of references.
 pub(crate) fn references_bytes(references: &[Reference]) -> usize {
     let resources = references.iter().map(|reference| &reference.resource);
     let attributes = references.iter().flat_map(|reference| &reference.attribute);
     names_bytes(resources.chain(attributes))
 }
 
-/// Returns the memory of a resource's names and edges. The body and source have their own limits.
+/// Estimates the bytes used by a resource's names and dependency edges. The body and source have
+/// their own limits.
 pub(crate) fn edges_bytes(resource: &CompiledResource) -> usize {
     let edges = resource.definition.as_ref().map_or(0, |definition| {
         references_bytes(&definition.references) + names_bytes(&definition.depends_on)
@@ -31,7 +33,7 @@ pub(crate) fn edges_bytes(resource: &CompiledResource) -> usize {
     resource.name.len() + names_bytes(&resource.fragment.parameters) + edges
 }
 
-/// Returns the memory of one member of a group: each member has its own copy of the definition.
+/// Estimates the bytes used by one group member, including its own copy of the member definition.
 pub(super) fn member_bytes(properties: &Entries) -> usize {
     let definitions = MEMBER_DEFINITIONS.iter();
     let definitions = definitions.filter_map(|name| properties.get(*name));

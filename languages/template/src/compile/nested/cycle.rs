@@ -30,10 +30,11 @@ pub(super) fn depth_error(nest: &CompositeKind, scope: Scope<'_>) -> String {
     }
 }
 
-/// Describes the cycle that `path` closes when the templates in `around` include it, as in
-/// `a.yaml → b.yaml → a.yaml`.
+/// Describes the include cycle, if any, that results from including `path` in the chain of
+/// templates `around`. The format is `a.yaml → b.yaml → a.yaml`.
 ///
-/// Files are also compared by content, because symbolic links give one file many paths.
+/// Files are compared by content as well as by path, because symbolic links can give one file many
+/// paths.
 pub(crate) fn include_cycle(
     around: Option<&IncludeChain<'_>>,
     path: &str,
@@ -44,7 +45,8 @@ pub(crate) fn include_cycle(
     chain.reverse();
     chain.push(path);
     let same = |a: &str, b: &str| a == b || files.get(a).is_some_and(|a| Some(a) == files.get(b));
-    // The innermost cycle is the endless one. Rotate the cycle to start at its entry point.
+    // Report the innermost cycle, which is the one that never terminates. Rotate it to start at the
+    // template through which it was entered.
     let previous = |end: usize| (0..end).rfind(|start| same(chain[*start], chain[end]));
     let mut ends = (1..chain.len()).rev();
     let (mut start, mut end) = ends.find_map(|end| Some((previous(end)?, end)))?;

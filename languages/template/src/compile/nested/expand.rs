@@ -72,7 +72,8 @@ pub(super) struct Composite<'t> {
 }
 
 impl<'a> ResourceCompiler<'a, '_> {
-    /// Compiles a resource, or expands a composite. Problems are reported to the collector.
+    /// Compiles a resource, or expands it if it is a nested template or group. Problems are
+    /// reported to the collector.
     pub(crate) fn add(
         &mut self,
         outline: &Outline<'_, 'a>,
@@ -194,12 +195,12 @@ impl<'a> ResourceCompiler<'a, '_> {
         Some(())
     }
 
-    /// Substitutes the resolved values of deferred properties, which determine the composite's
-    /// contents but reference other resources.
+    /// Substitutes the resolved values of deferred properties. A property is deferred if it
+    /// determines the composite's contents but references other resources.
     ///
     /// Returns the substituted values, null if some are still unknown, or `None` if the composite
-    /// has no deferred properties. A helper resource exposes the values as an attribute. The leader
-    /// recompiles the stack when that attribute becomes known or changes.
+    /// has no deferred properties. A helper resource exposes the values as an attribute, and the
+    /// leader recompiles the stack when that attribute becomes known or changes.
     fn resolve_deferred(
         &mut self,
         nest: &CompositeKind,
@@ -261,8 +262,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         Some(known.map_or(Json::Null, |known| known.value.clone()))
     }
 
-    /// Compiles a single member of a group whose size is not known yet, to report the member's
-    /// errors and record the files and parameters that it uses.
+    /// Compiles one sample member of a group whose size is not known yet. This reports errors in
+    /// the member definition early, and records the files and parameters that it uses.
     fn check_sample_member(
         &mut self,
         nest: &CompositeKind,

@@ -44,7 +44,7 @@ pub(super) struct Members {
     pub(super) batches: Batches,
     /// The entries of `removal_policies`.
     pub(super) listed: BTreeSet<String>,
-    /// Warnings about entries of `removal_policies` that remove nothing.
+    /// Warnings about `removal_policies` entries that do not remove any member.
     pub(super) warnings: Vec<String>,
 }
 
@@ -63,7 +63,8 @@ pub(super) struct PreviousGroup<'k> {
     pub(super) state: Option<&'k Json>,
     /// The group's path in the deployed stack.
     pub(super) path: &'k str,
-    /// The state of the members. `None` if no stack is being updated.
+    /// Access to the state of the deployed members, or `None` if this compilation does not update a
+    /// stack.
     pub(super) deployed: Option<&'k dyn DeployedGroups>,
     /// Maximum number of members that fit within the resource limit.
     pub(super) max_members: usize,

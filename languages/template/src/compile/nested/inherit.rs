@@ -12,10 +12,12 @@ use super::cost::names_bytes;
 use super::expand::Composite;
 
 impl Composite<'_> {
-    /// Applies the dependencies and policies of this template or group to its `resources`. `given`
-    /// holds the references in its properties. A resource that uses such a reference already
-    /// depends on the target; as in Heat, all resources depend on the target of an unused
-    /// reference. Returns the dependencies that apply to all resources.
+    /// Applies the dependencies and policies of this template or group to its `resources`, and
+    /// returns the dependencies that all of them share.
+    ///
+    /// `given` holds the references in the composite's own properties. If a nested resource uses
+    /// such a reference, it already depends on the target. If none does, all nested resources are
+    /// made to depend on the target, as in Heat.
     pub(super) fn bind(
         &self,
         resources: &mut [CompiledResource],

@@ -108,8 +108,8 @@ impl InspectionTarget {
         }
     }
 
-    /// Returns `outputs` plus all captured values, so that every composite that they reference gets
-    /// a definition.
+    /// Returns `outputs` plus all captured values. Treating the captured values as outputs ensures
+    /// that the composites they reference get definitions.
     pub(crate) fn extend_outputs(&self, outputs: &[CompiledOutput]) -> Vec<CompiledOutput> {
         let found = self.found.borrow();
         let own = found.iter().flat_map(|inside| {

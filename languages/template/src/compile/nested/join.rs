@@ -28,7 +28,7 @@ const PATH_SEPARATOR: char = '\u{1f}';
 /// The output that overrides the result of `get_resource` for a nested template.
 const ID: &str = "OS::stack_id";
 
-/// Memory of the call that reads an attribute of a member, in bytes, excluding its names.
+/// Estimated memory usage of a call that reads a member's attribute, in bytes, excluding its names.
 const MEMBER_CALL_BYTES: usize = 256;
 
 /// A nested template or group after expansion.
@@ -321,7 +321,7 @@ fn referenced_attributes<'x>(
         }
     }
     // A composite with deferred properties always gets a definition, so that the stack cannot
-    // converge before the composite is fully expanded.
+    // converge until it is fully expanded.
     let following = composites
         .iter()
         .filter(|(_, composite)| composite.used.is_some());
@@ -351,8 +351,8 @@ fn referenced_attributes<'x>(
     referenced
 }
 
-/// Returns the resources below `path` that have no dependents below `path`. Once these are settled,
-/// all resources of the composite are settled.
+/// Returns the resources below `path` on which no other resource below `path` depends. Once these
+/// have converged, the whole composite has converged.
 fn final_resources(
     path: &str,
     resources: &[CompiledResource],
@@ -412,7 +412,8 @@ fn definition(
         .iter()
         .all(|name| name.ends_with(RESOLVER_SUFFIX))
     {
-        // No nested resource carries the composite's dependencies, so add them directly.
+        // The composite has no nested resource to inherit its dependencies, so add them to its own
+        // definition.
         depends_on.extend(composite.depends_on.iter().cloned());
     }
     helper_definition(
@@ -422,8 +423,8 @@ fn definition(
     )
 }
 
-/// Adds a rejection reason to the body of a composite. The resource then fails with that reason
-/// while the values used for its expansion differ from the resolved values. Returns `None` if
+/// Adds a rejection reason to the body of a composite. The resource then fails with that reason for
+/// as long as it is expanded with values other than the latest resolved ones. Returns `None` if
 /// `body` does not belong to a composite.
 pub fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
     let (type_name, mut properties) = body::decode_resource(body, function::resolve).ok()?;

@@ -8,8 +8,8 @@ use super::CompositeKind;
 use super::group::{Group, keep_across_rollback};
 
 /// Copies the processed scaling signals and group state from `now` into the values of an earlier
-/// revision, so that a rollback does not replay the signals. Signals are copied only for policies
-/// for which `has_policy` is true.
+/// revision, so that a rollback does not replay the signals. A policy's signals are skipped unless
+/// `has_policy` returns true for it.
 pub fn carry_scaling_state(
     values: &mut ParameterValues,
     now: &ParameterValues,
@@ -50,8 +50,9 @@ pub(crate) fn keep_processed_signals(
     }
 }
 
-/// Copies the state of the groups at or below `path` from the previous revision. While a value that
-/// decides the members is unknown, the members stay deployed, and so must the record of them.
+/// Copies the state of the groups at or below `path` from the previous revision. This is needed
+/// while a value that determines the members is unknown: the existing members stay deployed, so
+/// their state must be kept.
 pub(super) fn keep_group_state(
     values: &mut ParameterValues,
     previous: Option<&ParameterValues>,
@@ -69,8 +70,8 @@ pub(super) fn keep_group_state(
     }
 }
 
-/// Rejects a `count` that another resource has resolved to null, if the default of 1 would then
-/// delete members. A missing attribute is not a request to shrink the group.
+/// Rejects a `count` whose reference resolved to null, if falling back to the default of 1 would
+/// delete members. A missing attribute must not shrink the group.
 pub(super) fn check_deferred_count(
     nest: &CompositeKind,
     previous: Option<&ParameterValues>,

@@ -141,8 +141,8 @@ impl CompositeKind {
     }
 
     /// Joins the `get_attr` arguments that select a member attribute into a single attribute name.
-    /// Handles attributes of all members (`[group, outputs, address]`) and of a single member
-    /// (`[group, resource.0, address]`).
+    /// Handles both the form that reads every member (`[group, outputs, address]`) and the form
+    /// that reads one member (`[group, resource.0, address]`).
     pub(crate) fn join_attribute_name(&self, parts: &mut Vec<Value>) {
         if let Self::Stack = self {
             return stack::join_attribute_name(parts);

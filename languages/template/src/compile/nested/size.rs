@@ -1,8 +1,9 @@
-//! A lower bound of the number of resources that a resource expands to, read from the source.
+//! Computes a lower bound on the number of resources that a resource expands to, without expanding
+//! it.
 //!
 //! Thirty templates that each include the next one twice expand to a billion resources. The budget
 //! would stop that, but only after millions of them have been compiled. The bound counts only
-//! resources without a condition and groups with a literal count; the budget covers the rest.
+//! unconditional resources and groups with a literal count; the budget catches the remaining cases.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +14,15 @@ use crate::environment::{Registry, is_template_file};
 use crate::files::{self, folder_of};
 use crate::tree::{NodeRef, Tree};
 
-/// Computes lower bounds, and reads each template once.
+/// Estimates expansion sizes, caching the result for each template.
 pub(crate) struct SizeEstimator<'a> {
     files: &'a Files,
     registry: &'a Registry,
     limits: &'a Limits,
-    /// Bounds by path.
+    /// The lower bound for each template, by path.
     templates: BTreeMap<&'a str, usize>,
-    /// Contents of the templates that are being read. A cycle counts as empty, and is reported
-    /// later by the expansion.
+    /// Contents of the enclosing templates, used to detect include cycles. A cycle counts as zero
+    /// resources here, and is reported later during expansion.
     enclosing: Vec<&'a [u8]>,
 }
 
@@ -36,9 +37,11 @@ impl<'a> SizeEstimator<'a> {
         }
     }
 
-    /// Returns the bound for a resource of the root template, not counting the resource itself.
+    /// Returns the minimum number of resources that a root-level resource expands to, not counting
+    /// the resource itself.
     pub(crate) fn minimum(&mut self, resource: NodeRef<'_>) -> usize {
-        // Aliases for single resources can give any nested resource another type.
+        // A per-resource alias can change the type of any nested resource, so no bound can be
+        // derived.
         match self.registry.has_resource_aliases() {
             true => 0,
             false => self.resource(resource, "", 0).unwrap_or(0),
@@ -62,7 +65,7 @@ impl<'a> SizeEstimator<'a> {
         };
         let count = properties.get(count)?.number()?.as_u64()?;
         let count = usize::try_from(count).ok()?;
-        // The group itself reports a count that is too large, with a more specific message.
+        // Leave an oversized count for the group to report, because its message is more specific.
         if count > self.limits.resources {
             return None;
         }

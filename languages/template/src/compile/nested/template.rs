@@ -36,12 +36,13 @@ pub(crate) struct LoadedTemplate {
     pub(super) condition_parameters: BTreeSet<String>,
     /// The template file and all of its includes, even those that are currently unused.
     pub(super) included: Files,
-    /// Memory of the whole template as values, in bytes. Each instance processes about that much.
+    /// Estimated size of the whole template as values, in bytes. Approximates the amount of data
+    /// processed for each instance.
     pub(super) footprint: usize,
 }
 
-/// Number of failed template instances at which expansion stops. An error repeats in every
-/// instance, and a few templates can have billions of instances.
+/// Expansion stops after this many template instances have failed. The same error repeats in every
+/// instance, and a few templates can expand to billions of instances.
 const MAX_FAILED_INSTANCES: usize = 100;
 
 /// Cache of the loaded templates. An entry is `None` if loading failed and the error was reported.
@@ -64,7 +65,7 @@ impl TemplateCache {
         self.failed_instances.set(MAX_FAILED_INSTANCES);
     }
 
-    /// Whether nested templates are no longer expanded, because the compilation has failed.
+    /// Returns whether expansion has been stopped because of errors.
     pub(super) fn has_stopped(&self) -> bool {
         self.failed_instances.get() >= MAX_FAILED_INSTANCES
     }
@@ -190,7 +191,8 @@ impl LoadedTemplate {
         let mut reporter = Reporter { collector, source };
         let tree = translate_legacy(tree, scope.limits, &mut reporter)?;
         let footprint = tree.root().footprint();
-        // The tree is kept for all instances. A node takes a quarter of the memory of a value.
+        // The tree stays in memory for use by all instances. A tree node needs a quarter as much
+        // memory as a value.
         if let Err(exhausted) = budget::retain(text.len() + footprint / 4) {
             reporter.error(tree.root(), "", exhausted);
             return None;
@@ -227,8 +229,9 @@ impl LoadedTemplate {
         folder_of(&self.path)
     }
 
-    /// Checks that the template has the required properties and the attributes of the type that it
-    /// overrides. Returns Heat's error message for the first missing item.
+    /// Checks that the template can stand in for the resource type that it overrides, by providing
+    /// the type's required properties and its attributes. Returns Heat's error message for the
+    /// first missing item.
     pub(crate) fn check_facade(&self, type_name: &str, facade: &TypeSchema) -> Option<String> {
         let required = facade.properties.iter().filter(|(_, it)| it.required);
         let mut properties = required.map(|(name, _)| ("Required property", name));
@@ -310,7 +313,7 @@ impl LoadedTemplate {
     }
 }
 
-/// Returns the paths of the supplied files that a file names directly.
+/// Returns the paths of the supplied files that this file includes directly.
 fn direct_includes(path: &str, content: &[u8], scope: Scope<'_>) -> Vec<String> {
     let text = std::str::from_utf8(content).ok();
     let text = text.filter(|_| is_template_file(path));
@@ -327,7 +330,7 @@ fn direct_includes(path: &str, content: &[u8], scope: Scope<'_>) -> Vec<String> 
 /// `condition` of a resource or output, and in `if`.
 fn find_condition_parameters(tree: &Tree) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    // Each node is paired with whether the node is inside a condition.
+    // Each entry holds a node and a flag that says whether it is inside a condition.
     let mut open = vec![(tree.root(), false)];
     while let Some((node, in_condition)) = open.pop() {
         open.extend(

@@ -8,9 +8,10 @@ use anneal_definition::{Limits, ParameterValue, ParameterValues};
 use crate::function::Function;
 use crate::tree::{NodeRef, Tree};
 
-/// Copies the current secrets into the parameter values of a rollback target. Passwords may have
-/// been rotated since that revision, and objects created since then must still be deleted. `texts`
-/// holds the head and the environment of the target revision.
+/// Copies the current secrets into the parameter values of the revision being rolled back to. The
+/// current secrets are needed because passwords may have been rotated since that revision, and the
+/// rollback must still delete newer objects. `texts` holds the head and the environment of the
+/// target revision.
 pub fn carry_provider_secrets(
     values: &mut ParameterValues,
     now: &ParameterValues,

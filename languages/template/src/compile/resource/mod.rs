@@ -54,7 +54,7 @@ const INSTANCE_GROUP: &str = "OS::Heat::InstanceGroup";
 
 /// Maximum length of a resource name, in characters.
 const MAX_NAME_CHARS: usize = 255;
-/// Memory of a compiled resource in bytes, excluding its body, source and files.
+/// Estimated memory usage of a compiled resource in bytes, excluding its body, source and files.
 const RESOURCE_BYTES: usize = 600;
 
 /// The result of the first pass over a resource, which runs before any resource is compiled.
@@ -122,7 +122,7 @@ pub(crate) struct ResourceCompiler<'a, 'c> {
     pub(crate) context: StackContext<'a>,
     conditions: &'a Conditions,
     pub(crate) templates: TemplateCache,
-    /// Cache of resolved types. Bypassed for lookups if the registry has aliases.
+    /// Cache of resolved types. Not used for lookups if the registry has aliases.
     types: BTreeMap<String, ResolvedType<'a>>,
     plain_meta: Arc<Meta>,
     pub(crate) compiled_bytes: usize,
@@ -162,7 +162,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         }
     }
 
-    /// Reports a failed charge as an error of the resource `at`.
+    /// If `result` is an exhausted budget, reports it as an error on the resource `at` and returns
+    /// `None`.
     pub(crate) fn charged(&mut self, result: ChargeResult, at: Entry<'_>) -> Option<()> {
         let Err(exhausted) = result else {
             return Some(());

@@ -21,7 +21,8 @@ pub(super) struct PropertyReader<'x, 'a, 't, 'c> {
     pub(super) folder: &'x mut Folder<'a, 't, 'c>,
 }
 
-/// Records the included files and verbatim scalars in the properties of a disabled resource.
+/// Scans the properties of a disabled resource for included files and for scalars that must keep
+/// their source text.
 pub(super) fn scan_disabled<'t>(
     section: NodeRef<'t>,
     schema: &TypeSchema,

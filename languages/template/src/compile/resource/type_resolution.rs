@@ -83,7 +83,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 }
             };
         }
-        // Inside a template, an alias to that template is ignored so that it can wrap the real type.
+        // An alias to a template is ignored inside that template, so that the template can wrap the
+        // type it overrides.
         if let Ok(target) = registry.resolve(resource, type_name)
             && let Some((target, _)) = files::find(scope.files, scope.level.folder, &target)
             && let Some(cycle) = include_cycle(chain, target, scope.files)
@@ -126,8 +127,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
     }
 }
 
-/// Returns a hint for a type name that resembles a Terraform type whose provider is not declared.
-/// Otherwise returns an empty string.
+/// Returns a hint to declare the provider if `type_name` looks like a Terraform type with an
+/// undeclared provider. Otherwise returns an empty string.
 fn undeclared_provider_hint(type_name: &str, hosted: &[String]) -> String {
     let provider = provider_of(type_name);
     let begins = |known: &String| provider_of(known) == provider;

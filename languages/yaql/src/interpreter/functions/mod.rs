@@ -369,7 +369,7 @@ impl<'c> Call<'c, '_> {
 
     /// Evaluates all arguments from position `index` onwards.
     fn rest(&mut self, index: usize) -> YaqlResult<Vec<Item>> {
-        // Finding each argument scans all of them for a name.
+        // Each argument lookup scans all arguments for a matching name, so the cost is quadratic.
         let count = self.count();
         self.evaluator.charge(count * count / KEYS_PER_STEP)?;
         (index..count).map(|at| self.value(at)).collect()
@@ -393,7 +393,8 @@ impl<'c> Call<'c, '_> {
     fn collection(&mut self, index: usize) -> YaqlResult<std::rc::Rc<Collection>> {
         match self.value(index)? {
             Item::Collection(collection) => {
-                // Many functions copy or scan the list, however short their result is.
+                // Charge for the list's length, because many functions copy or scan the whole list
+                // even if their result is short.
                 self.evaluator
                     .charge(collection.items.len() / KEYS_PER_STEP)?;
                 Ok(collection)

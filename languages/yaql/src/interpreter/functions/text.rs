@@ -84,8 +84,8 @@ pub(super) fn split(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     }
 }
 
-/// Charges one of several matches in `text`. Finding each can scan the rest of the text, but rarely
-/// does, so only a fraction of a scan is charged.
+/// Charges for finding one of several matches in `text`. A search can scan the entire remaining
+/// text but rarely does, so only a fraction of a full scan is charged.
 fn charge_match(text: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<()> {
     evaluator.charge(1 + text.len() / (4 * BYTES_PER_STEP))
 }
@@ -205,7 +205,8 @@ pub(super) fn replace(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
             let (new, count) = (call.text(2)?, call.optional_integer(3, "count")?);
             let new = convert_group_references(&new);
             replace_matches(call, &pattern, &text, count, |_, found| {
-                // No group is longer than the match, and each reference starts with a `$`.
+                // Bound the size of the expanded references: there is at most one per `$`, and no
+                // group is longer than the whole match.
                 let longest = new.matches('$').count().saturating_mul(found[0].len());
                 budget::probe(longest)?;
                 budget::spend_bytes(new.len() + longest)?;
@@ -422,7 +423,8 @@ pub(super) fn regex(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 const REGEX_COMPILE_STEPS: usize = 10_000;
 
 fn compile_regex(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<Item> {
-    // `searching` charges the budget with the actual cost, which is low for a cached pattern.
+    // This fixed cost counts only against the expression's step limit. The budget is charged the
+    // actual cost by `compile_unanchored`, which is low for a cached pattern.
     evaluator.count(REGEX_COMPILE_STEPS)?;
     let (compiled, bytes) = compile_unanchored(pattern, flags)?;
     evaluator.allocate(bytes)?;

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::service::mask::MASK;
 
-/// Parses a stored document. An empty string is a document that the stack does not have.
+/// Parses a stored document. An empty string means that the stack has no such document.
 fn parse(json: &str) -> Result<Value, SubmitError> {
     match json {
         "" => Ok(Value::Null),
@@ -58,7 +58,8 @@ impl Redactor {
         Ok(())
     }
 
-    /// Loads the schemas of worker types, unless they are loaded. Must precede [`Self::scan_definition`].
+    /// Loads the schemas of worker types if they are not loaded yet. Must be called before
+    /// [`Self::scan_definition`].
     fn load_external_types(&self) {
         let scanner = &mut self.loaded.borrow_mut().scanner;
         scanner.external_types.get_or_insert_with(|| {
@@ -67,17 +68,19 @@ impl Redactor {
         });
     }
 
-    /// Scans the definition of the group member `name`. Must precede the redaction of its source.
+    /// Scans the definition of the group member `name` for secrets. Must be called before the
+    /// member's source is redacted.
     pub(in crate::service) fn scan_member(&self, name: &str) {
         self.load_external_types();
         if let Some(desired) = self.replica.desired(self.stack, name) {
-            // Without the definition, all properties of a Terraform type are masked.
+            // Errors are safe to ignore: without the definition, all properties of a Terraform type
+            // are masked.
             let _ = self.scan_definition(&desired);
         }
     }
 
-    /// Records the secret properties of a plugin or worker type. Its schema is not available here,
-    /// but the compiler has marked those properties in the definition.
+    /// Records which properties of a plugin or worker type are secret. The type's schema is not
+    /// available here, so this relies on the marks that the compiler left in the definition.
     fn scan_definition(&self, desired: &DesiredRow) -> Result<(), SubmitError> {
         let is_built_in = |name: &str| !is_hosted(name) && self.registry.schema(name).is_some();
         let digest = desired.definition.filter(|digest| {
@@ -105,8 +108,9 @@ impl Redactor {
         Ok(())
     }
 
-    /// Scans the source of the whole stack, and of `earlier` versions of its resources. Must be
-    /// called before any document is redacted. Only responses that return the whole source need it.
+    /// Scans the source of the whole stack for secrets, including the `earlier` versions of its
+    /// resources. Needed only for responses that return the whole source, and must then be called
+    /// before any document is redacted.
     pub(in crate::service) fn scan_stack(
         &self,
         head: &Head,
@@ -148,8 +152,8 @@ impl Redactor {
         Ok(())
     }
 
-    /// Redacts an environment. A default for a parameter that no template declares is removed too,
-    /// because it may be the secret of another stack that shares the environment.
+    /// Redacts an environment. Also removes the defaults of parameters that no template declares,
+    /// because they may be secrets of another stack that shares the environment.
     pub(in crate::service) fn environment(&self, environment: &mut Value) {
         if let Some(Value::Object(defaults)) = environment.get_mut("parameter_defaults") {
             let scanner = &self.loaded.borrow().scanner;
@@ -165,7 +169,8 @@ impl Redactor {
             (true, _) | (_, Some(Err(_))) => MASK.clone_into(content),
             (false, Some(Ok(mut template))) => {
                 let has_changed = self.source(&mut template, folder_of(path));
-                // A secret in a comment is dropped with the comment.
+                // Converting to JSON also drops comments, and with them any secrets that they
+                // contain.
                 if has_changed || self.loaded.borrow().secrets.occurs_in(content) {
                     *content = template.to_string();
                 }

@@ -1,10 +1,12 @@
 //! Determines which properties of worker and Terraform types may be secret.
 //!
 //! The cluster stores the schemas of worker types. The schema of a Terraform type is only available
-//! from its plugin, which a viewer's request must not start. The compiler has marked the secret
-//! properties in the stack's definitions, but a resource that a condition excludes has no
-//! definition, and neither has the member of an empty group. So a property of a Terraform type is
-//! shown only if some definition of that type has it.
+//! from its plugin, and a viewer's request must not start a plugin. Instead, this module uses the
+//! stack's compiled definitions, in which secret properties are marked.
+//!
+//! Some source is never compiled, such as a resource excluded by a condition or the member of an
+//! empty group. To be safe, a property of a Terraform type is therefore shown only if it appears in
+//! some compiled definition of that type.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +17,8 @@ use serde_json::{Map, Value};
 /// The known properties of the types that are not built in.
 pub(super) struct ExternalTypes {
     worker_secrets: BTreeMap<String, BTreeSet<String>>,
-    /// The keys, at any depth, of the properties in the definitions of each Terraform type.
+    /// For each Terraform type, the property keys that appear at any depth in its compiled
+    /// definitions.
     compiled_keys: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -51,8 +54,9 @@ impl ExternalTypes {
     }
 }
 
-/// Whether `name` is `PROVIDER_TYPE` or `data.TYPE`. Other maps also have the keys `type` and
-/// `properties`, such as a JSON schema in a request body.
+/// Returns whether `name` has the form `PROVIDER_TYPE` or `data.TYPE`. The name must be checked
+/// because maps other than resources, such as a JSON schema in a request body, can also have `type`
+/// and `properties` keys.
 pub(super) fn is_terraform_type(name: &str) -> bool {
     is_hosted(name) && !is_composite_type(name) && (name.contains('_') || name.starts_with("data."))
 }

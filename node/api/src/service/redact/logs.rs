@@ -1,8 +1,8 @@
 //! Redacts the output of commands and processes.
 //!
-//! A secret is only recognized when a response contains all of it. A caller who could choose where
-//! a response starts or ends could read a secret in pieces, so redacted responses always consist of
-//! whole lines, and their cursors are signed.
+//! A secret is only recognized if it appears in full within one response. A caller who could choose
+//! where a response starts or ends could therefore read the secret in pieces. To prevent this,
+//! redacted responses always consist of whole lines, and their cursors are signed.
 
 use std::sync::LazyLock;
 
@@ -13,8 +13,8 @@ use tonic::Status;
 use super::Redactor;
 use crate::access::permit::permission_denied;
 
-/// Signs cursors. Another member, or this one after a restart, treats them as absent and returns
-/// the end of the log again.
+/// Per-process key for signing cursors. A cursor signed by another member, or before a restart, is
+/// ignored, so the client receives the end of the log again.
 static CURSOR_KEY: LazyLock<[u8; 32]> = LazyLock::new(rand::random);
 
 fn signature(instance: InstanceId, cursor: &str) -> blake3::Hash {
@@ -22,7 +22,8 @@ fn signature(instance: InstanceId, cursor: &str) -> blake3::Hash {
 }
 
 impl Redactor {
-    /// Whether `instance` may have been given a secret that is no longer known.
+    /// Returns whether `instance` may have received a secret that is no longer known and so cannot
+    /// be masked.
     fn has_outlived_secrets(&self, instance: InstanceId) -> bool {
         let loaded = self.loaded.borrow();
         let predates_history = loaded.batch.horizon.is_some_and(|(_, horizon_ms)| {
@@ -40,7 +41,9 @@ impl Redactor {
     /// Restricts a request for the log of `instance` to whole lines after a signed cursor.
     ///
     /// # Errors
-    /// The log may contain a secret that has since been replaced, and so is unknown.
+    ///
+    /// Returns `PermissionDenied` if the log may contain a secret that has since been replaced and
+    /// can no longer be masked.
     pub(in crate::service) fn logs_request(
         &self,
         instance: InstanceId,

@@ -7,8 +7,9 @@ use crate::service::{coded::coded, mask::MASK};
 
 /// Applies `scrub` to every string argument and to the text.
 ///
-/// A physical id is always masked. Provider messages are masked before they are stored, but the
-/// state machine's are not, and they outlive the secret that the id was made from.
+/// Physical id arguments are always masked, because an id can be derived from a secret. Unlike
+/// provider messages, the state machine's messages are stored unmasked, and may be read after that
+/// secret is no longer known.
 pub(super) fn redact(wire: &mut v1::CodedMessage, scrub: impl Fn(&mut String)) {
     match Message::from_parts(&wire.code, |name| wire.argument(name)) {
         Some(mut message) => {

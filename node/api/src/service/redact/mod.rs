@@ -1,12 +1,12 @@
-//! Removes secrets from the responses of callers who may not see any.
+//! Removes secrets from responses to callers who are not allowed to see them.
 //!
-//! Heat's REST API and the web UI call the gRPC services as their own caller, so this module is
-//! the only redaction layer for all three. It combines two mechanisms:
+//! Heat's REST API and the web UI call the gRPC services on behalf of their users, so this module
+//! is the only redaction layer for all three interfaces. It combines two mechanisms:
 //!
 //! * Values that are marked as sensitive are replaced.
-//! * Text that carries no mark (messages, ids, logs, files) is searched for the secrets that could
-//!   have reached it: the stack's hidden parameters, the hidden parameters of the enclosing nested
-//!   templates, and the sensitive attributes of the resource and its dependencies.
+//! * Unmarked text (messages, ids, logs, files) is searched for any secret that it could contain:
+//!   the stack's hidden parameters, the hidden parameters of the enclosing nested templates, and
+//!   the sensitive attributes of the resource and its dependencies.
 //!
 //! The work per response is bounded by the limits below, not by the size of the stack.
 
@@ -44,9 +44,11 @@ use self::{secret_set::SecretSet, source::SourceScanner};
 use super::Api;
 use crate::access::disclosure::Disclosure;
 
-/// Past revisions whose secrets are searched for. Each can cost one read of its parameters.
+/// Number of past revisions to collect secrets from. Each revision can cost one read of its
+/// parameters.
 const REVISIONS: usize = 100;
-/// Dependency edges followed for each resource of a response, even when the batch's are used up.
+/// Number of dependency edges that are always followed for each resource, even after the batch has
+/// used up its `BATCH_EDGES`.
 const MIN_EDGES: usize = 16;
 /// Additional dependency edges followed per batch, such as a page of resources. Edges are visited
 /// under the state lock, and each can cost a read of attributes.
@@ -70,24 +72,24 @@ struct Loaded {
     secrets: SecretSet,
     scanner: SourceScanner,
     blobs: HashSet<Digest>,
-    /// The stack existed when its parameters were read.
+    /// Whether the stack still existed when its parameters were read.
     has_parameters: bool,
-    /// A row could not be read, so `secrets` may be incomplete.
+    /// Whether a row could not be read, in which case `secrets` may be incomplete.
     has_failed: bool,
     /// The newest visited instance whose type generates a secret.
     newest_generator: Option<InstanceId>,
     batch: Batch,
 }
 
-/// State that is only valid while the stack does not change.
+/// Cached state for one batch of a response. Valid only until the stack changes.
 #[derive(Default)]
 struct Batch {
     /// Retained revisions, newest first.
     revisions: Vec<Revision>,
-    /// The oldest of those revisions and its time in milliseconds since 1970, unless it is the
-    /// stack's first. The secrets of earlier revisions are unknown.
+    /// The oldest of `revisions` and its time in Unix milliseconds, or `None` if it is the stack's
+    /// first revision. The secrets of earlier revisions are unknown.
     horizon: Option<(Revision, u64)>,
-    /// Template heads of those revisions that have not been read yet.
+    /// Digests of the template heads of `revisions` that have not been read yet.
     unread_heads: Vec<Digest>,
     /// Top-level resources whose nested templates were scanned.
     scanned: HashSet<String>,
@@ -119,8 +121,8 @@ impl Api {
 }
 
 impl Redactor {
-    /// Catches up with changes to the stack and renews the edge budget. Streams call this between
-    /// batches.
+    /// Picks up changes to the stack and resets the budget of dependency edges. Streams call this
+    /// between batches.
     pub(super) fn start_batch(&self) {
         if self.loaded.borrow().secrets.len() > STREAM_SECRETS {
             self.loaded.take();
@@ -151,19 +153,22 @@ impl Redactor {
         loaded.batch = batch;
     }
 
-    /// Whether the stack's secrets are unknown, so that no free text can be shown.
+    /// Returns whether some of the stack's secrets may be unknown. If so, all free text must be
+    /// masked.
     fn are_secrets_unknown(&self) -> bool {
         let loaded = self.loaded.borrow();
         loaded.has_failed || !loaded.has_parameters
     }
 
-    /// Unwraps the result of a read. After a failure, all free text is masked.
+    /// Converts the result of a read to an `Option`. A failure is recorded, and causes all free
+    /// text to be masked from then on.
     fn checked<T, E>(&self, result: Result<T, E>) -> Option<T> {
         self.loaded.borrow_mut().has_failed |= result.is_err();
         result.ok()
     }
 
-    /// Reads and decodes a blob, unless it was read before or its revision has just expired.
+    /// Reads and decodes a blob. Returns `None` if the blob was already read, or its revision has
+    /// just expired.
     fn new_blob<T>(
         &self,
         digest: Digest,
@@ -207,7 +212,7 @@ impl Redactor {
     }
 
     /// Loads the sensitive string attributes of an instance. Lists and maps are skipped: they are
-    /// sensitive as a whole, and most of their strings are ordinary words and ids.
+    /// marked sensitive as a whole, but most of their strings are ordinary words and ids.
     fn load_attributes(&self, instance: InstanceId, type_name: &str) {
         let reader = self.replica.rows();
         let attributes = self.checked(reader.newest().attributes(instance));
@@ -275,8 +280,8 @@ impl Redactor {
 }
 
 impl Batch {
-    /// Returns `start` and its transitive dependencies, nearest first, except those that the batch
-    /// has already visited.
+    /// Returns `start` and its transitive dependencies, nearest first. Skips resources that were
+    /// already visited in this batch.
     fn visit(&mut self, state: &StateMachine, start: ResourceId) -> Vec<Dependency> {
         let mut edges_left = self.edges_left + MIN_EDGES;
         let mut found = Vec::new();
@@ -290,7 +295,8 @@ impl Batch {
                 .into_iter()
                 .chain(state.deposed(id))
                 .collect();
-            // An instance may still be built on resources that the template no longer refers to.
+            // Also follow the instances' own dependencies, which may include resources that the
+            // template no longer refers to.
             let built_on = instances.iter().flat_map(|it| it.row.requires.iter());
             let built_on = built_on.filter_map(|id| Some(state.instance(*id)?.row.resource));
             let required = state.requires(id).iter().copied().chain(built_on);

@@ -20,8 +20,8 @@ use crate::{
     },
 };
 
-/// Event kinds whose text never quotes an error, an id or a user. All other kinds are assumed to
-/// contain such text.
+/// Event kinds whose text never quotes an error, an id or a user. The text of any other kind is
+/// assumed to need redaction.
 const ROUTINE_EVENTS: [&str; 19] = [
     "at_hook",
     "begun",
@@ -56,7 +56,7 @@ impl Redactor {
         self.loaded.borrow().secrets.scrub(text);
     }
 
-    /// Masks the loaded secrets in a value, and returns whether there was any.
+    /// Masks the loaded secrets in a value. Returns `true` if any were found.
     pub(in crate::service) fn value(&self, value: &mut Value) -> bool {
         if self.are_secrets_unknown() {
             *value = MASK.into();
@@ -65,7 +65,7 @@ impl Redactor {
         self.loaded.borrow().secrets.scrub_value(value)
     }
 
-    /// As [`Self::value`], for JSON text.
+    /// Like [`Self::value`], but for serialized JSON.
     fn json(&self, json: &mut String) -> bool {
         let Ok(mut value) = serde_json::from_str(json) else {
             self.text(json);
@@ -89,8 +89,8 @@ impl Redactor {
         self.text(reason);
     }
 
-    /// Masks the physical id of `instance` if it contains a secret, or if the instance is gone and
-    /// that can no longer be determined.
+    /// Masks the physical id of `instance` if it contains a secret. The id of a deleted instance is
+    /// masked too, because it can no longer be checked.
     pub(in crate::service) fn physical_id(&self, instance: InstanceId, id: &mut String) {
         if id.is_empty() {
             return;
@@ -168,7 +168,7 @@ impl Redactor {
         if event.physical_id.is_empty() {
             return;
         }
-        // Sensitivity is only recorded for the id that the instance has now.
+        // Only the instance's current id has a recorded sensitivity. Earlier ids do not.
         let instance = InstanceId(event.instance);
         let is_current = self.replica.read(|state| {
             let id = state
@@ -204,8 +204,8 @@ impl Redactor {
     }
 }
 
-/// Marks attributes that contain a secret as sensitive even if their provider did not, so that
-/// outputs computed from them are masked.
+/// A lookup that marks an attribute as sensitive if it contains a secret, even if the provider did
+/// not. Outputs computed from the attribute are then masked too.
 pub(in crate::service) struct MarkingLookup<'a> {
     pub(in crate::service) redactor: Option<&'a Redactor>,
     pub(in crate::service) values: &'a dyn Lookup,

@@ -1,4 +1,4 @@
-//! A set of secret strings, and the search for them in text and JSON.
+//! Stores secret strings, and finds and masks them in text and JSON.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -13,8 +13,8 @@ use crate::service::mask::MASK;
 
 /// Shortest secret that is searched for, in bytes. Shorter strings occur in any text by chance.
 const MIN_BYTES: usize = 4;
-/// Shortest line of a multi-line secret that is searched for on its own, in bytes. Keys are often
-/// printed line by line, but short lines are usually boilerplate.
+/// Minimum length, in bytes, at which a line of a multi-line secret is also searched for
+/// individually. Keys are often printed line by line, but short lines are usually boilerplate.
 const MIN_LINE_BYTES: usize = 16;
 
 /// Secrets indexed by their first bytes, so that a search reads the text only once.
@@ -75,7 +75,7 @@ impl SecretSet {
         self.len > 0 && decoded_parts(text).any(|part| self.matches(&part).next().is_some())
     }
 
-    /// Masks every secret in `text`, and returns whether there was any.
+    /// Masks every secret in `text`. Returns `true` if any were found.
     pub(super) fn scrub(&self, text: &mut String) -> bool {
         if self.occurs_encoded_in(text) {
             MASK.clone_into(text);
@@ -97,8 +97,8 @@ impl SecretSet {
         end > 0
     }
 
-    /// Masks every secret in the strings, numbers and keys of `value`, and returns whether there
-    /// was any.
+    /// Masks every secret in the strings, numbers and keys of `value`. Returns `true` if any were
+    /// found.
     pub(super) fn scrub_value(&self, value: &mut Value) -> bool {
         let scrub = |found: bool, item: &mut Value| self.scrub_value(item) || found;
         let is_secret = match value {

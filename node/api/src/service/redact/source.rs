@@ -1,8 +1,8 @@
-//! Finds the secrets that are written into templates and environments.
+//! Finds the secrets that are written directly in templates and environments.
 //!
-//! Works on documents as JSON and does not compile them, so it also covers templates that a
-//! condition excludes. Parameters are matched by name across all templates of a stack, which can
-//! mask a literal too many but never one too few.
+//! Documents are inspected as JSON without being compiled, so templates that a condition excludes
+//! are covered too. Parameters are matched by name across all templates of a stack. This may mask a
+//! harmless literal, but never misses a secret one.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -23,7 +23,8 @@ const COMBINING: [&str; 3] = ["if", "list_concat", "map_merge"];
 const GET_FILE: &str = "get_file";
 /// Every template contains one of these strings, as part of its version key.
 const VERSION_KEYS: [&str; 2] = ["heat_template_version", "TemplateFormatVersion"];
-/// Aliases followed from one type name. Wildcard aliases could otherwise expand forever.
+/// Maximum number of aliases followed from one type name. Wildcard aliases could otherwise expand
+/// forever.
 const MAX_ALIASES: usize = 64;
 
 /// Declarations collected from the documents of one stack.
@@ -31,13 +32,14 @@ const MAX_ALIASES: usize = 64;
 pub(super) struct SourceScanner {
     /// Parameters that any template declares.
     declared: BTreeSet<String>,
-    /// Parameters that any template hides, and secret properties of plugin and worker types.
+    /// Names of the parameters that any template marks as hidden, and of the secret properties of
+    /// plugin and worker types.
     hidden: BTreeSet<String>,
     /// Entries of `resource_registry`.
     aliases: BTreeSet<(String, String)>,
     /// Entries of `parameter_defaults` that are not known to be hidden yet.
     defaults: Vec<(String, Value)>,
-    /// Files that `get_file` reads in a secret position.
+    /// Files that are read with `get_file` in a place where a secret is expected.
     secret_files: BTreeSet<String>,
     scanned_files: HashSet<(String, blake3::Hash)>,
     /// Loaded only for responses that contain source.
@@ -61,7 +63,8 @@ pub(super) fn parse_template(text: &str) -> Option<Result<Value, String>> {
     matches!(parsed, Ok(Value::Object(_)) | Err(_)).then_some(parsed)
 }
 
-/// Whether `key` is the HOT key `hot`, or CloudFormation's capitalized spelling of it.
+/// Returns whether `key` equals the HOT key `hot`, either as is or in CloudFormation's capitalized
+/// spelling.
 fn is_key(key: &str, hot: &str) -> bool {
     key.eq_ignore_ascii_case(hot)
 }
@@ -300,7 +303,8 @@ impl Masking<'_> {
         }
     }
 
-    /// Masks the literals under every key that no definition of the Terraform type has.
+    /// Masks the literals under any key that appears in no compiled definition of the Terraform
+    /// type, because such a key may be secret.
     fn uncompiled_keys(&mut self, type_name: &str, value: &mut Value) {
         match value {
             Value::Array(items) => {
@@ -335,7 +339,8 @@ impl Masking<'_> {
                     self.keys(item, keys, collect);
                 }
             }
-            // An inline template declares parameters under the same keys. `walk` handles it.
+            // Skip inline templates, where the same keys name parameter declarations. `walk`
+            // handles those.
             Value::Object(entries) if entries.contains_key(VERSION_KEYS[0]) => {}
             Value::Object(entries) => {
                 for (key, inner) in entries {
@@ -374,8 +379,9 @@ impl Masking<'_> {
     }
 }
 
-/// Masks known secrets that are repeated in the values of a document, for example through a YAML
-/// anchor or in `allowed_values`. Keys, types and references are kept, so it stays a valid template.
+/// Masks known secrets that are repeated elsewhere in a document, for example through a YAML anchor
+/// or in `allowed_values`. Keys, types and references are kept, so that the document remains a
+/// valid template.
 pub(super) fn scrub_document(secrets: &SecretSet, value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|it| scrub_document(secrets, it)),

@@ -119,8 +119,8 @@ impl<'a> Planner<'a> {
         configured.unwrap_or_default()
     }
 
-    /// Returns the provider configuration for `body`, using the parameters from before the change.
-    /// Returns `None` if those lack the required secrets.
+    /// Returns the provider configuration for `body`, using the parameter values from before the
+    /// change. Returns `None` if those values lack the required secrets.
     pub(in crate::preview) fn previous_provider_config(
         &self,
         type_name: &str,

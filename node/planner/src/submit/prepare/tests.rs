@@ -23,7 +23,8 @@ const UPPER: Callee = Callee {
     ordered_arguments: &[],
 };
 
-/// A language in which each line `NAME = WORD` declares a value: the word in upper case.
+/// A toy language in which each line `NAME = WORD` declares a resource whose value is `WORD` in
+/// upper case.
 struct Assignments;
 
 fn resource(name: &str, word: &str) -> CompiledResource {
@@ -191,7 +192,8 @@ impl Frontend for Assignments {
     }
 }
 
-/// Plans `source` against `shelf`. An empty source keeps the stored one.
+/// Plans `source` against the stack stored in `shelf`. If `source` is empty, the stored source is
+/// used.
 fn plan(shelf: &FakeStore, source: &str) -> Result<Difference, SubmitError> {
     let received = ReceivedSubmission {
         header: v1::SubmitHeader {

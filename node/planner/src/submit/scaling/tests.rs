@@ -1,6 +1,6 @@
 use super::*;
 
-/// A group whose members changed at these moments, with no convergence in between.
+/// A fake history of changes to a group's members, during which the stack never converged.
 #[derive(Default)]
 struct History {
     changing: bool,
@@ -40,7 +40,7 @@ impl Activity for History {
     }
 }
 
-/// A policy with `signals`, each a log index and a time in milliseconds.
+/// Builds a policy that has received `signals`, given as `(log index, time in milliseconds)`.
 fn policy(name: &str, properties: &Value, signals: &[(u64, u64)]) -> Policy {
     let signal = |(index, wall_ms): &(u64, u64)| SignalRow {
         index: *index,
@@ -55,7 +55,8 @@ fn policy(name: &str, properties: &Value, signals: &[(u64, u64)]) -> Policy {
     }
 }
 
-/// The values of a stack whose group has `size` members, within bounds of 1 and 5.
+/// Returns the parameter values of a stack whose group has `size` members, with a minimum of 1 and
+/// a maximum of 5.
 fn group(size: u64) -> ParameterValues {
     let value = ParameterValue {
         value: json!({"size": size, "min": 1, "max": 5}),
@@ -75,7 +76,8 @@ fn size(policies: &[Policy], values: &ParameterValues, history: &History) -> Opt
     Some(Scale::of(&accepted.scaled, "group").unwrap().size)
 }
 
-/// The values after `up` has grown the group from 1 to 2, by a signal at index 7 and time 0.
+/// Returns the parameter values after a signal to `up`, at index 7 and time 0, has grown the group
+/// from 1 to 2 members.
 fn grown(up: &Value, down: &Value) -> ParameterValues {
     let policies = [policy("up", up, &[(7, 0)]), policy("down", down, &[])];
     let accepted = accept(&policies, &group(1), &History::default(), 2);

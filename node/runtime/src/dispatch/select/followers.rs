@@ -11,9 +11,9 @@ use crate::dispatch::candidate::Candidate;
 use crate::dispatch::load::LoadKind;
 
 impl Selector {
-    /// Returns the steps that follow `first` in the same chunk, in execution order. Provider calls
-    /// in a chunk run sequentially, so they are only chunked if they form a chain. Inline actions
-    /// benefit from chunking in any graph shape.
+    /// Returns the steps that follow `first` in the same chunk, in execution order. A chunk runs
+    /// sequentially, so provider calls are added only if they form a dependency chain. Inline
+    /// actions are added whatever the shape of the graph.
     pub(super) fn followers(
         &mut self,
         ctx: &SelectionContext<'_>,

@@ -127,7 +127,7 @@ impl ProviderRequest {
         values.sensitive().for_each(&mut add);
         if let Some(parameters) = self.snapshot.parameters {
             let stored = rows.blob(parameters)?.unwrap_or_default();
-            // Unreadable parameters cannot have been used in a definition.
+            // Skip parameters that cannot be decoded, because no definition can have used them.
             let parameters = read_parameters(&stored).unwrap_or_default();
             let hidden = parameters.values().filter(|parameter| parameter.hidden);
             hidden.for_each(|parameter| add(&parameter.value));

@@ -84,8 +84,8 @@ impl DriftCoordinator {
         true
     }
 
-    /// Completes the checks that have no pending reads. Their differences have already been
-    /// proposed.
+    /// Completes every check that has no reads left in flight. The differences found by these
+    /// checks have already been proposed.
     pub(super) async fn complete_checks(&mut self) -> Result<(), ProposeError> {
         let ended: Vec<u64> = self
             .checks

@@ -1,5 +1,5 @@
-//! Drift checks that are started and ended by log entries. Their result is stored with the stack,
-//! and they survive a leader change.
+//! Drift checks whose start and end are recorded in the Raft log. Such a check survives a leader
+//! change, and its result is stored with the stack.
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{Change, ChangeStack, CommandKind, StackAction};

@@ -1,4 +1,5 @@
-//! In-memory cache of recent log entries, which spares replication and apply from reading the disk.
+//! In-memory cache of recent log entries, so that replicating and applying them does not require
+//! disk reads.
 //!
 //! The cache also holds every entry that is not durable yet. It performs no I/O and only tracks the
 //! durable index.

@@ -72,7 +72,7 @@ struct LogStoreState {
     last: Option<LogId>,
     purged: Option<LogId>,
     vote: Option<Vote>,
-    /// The latest term in which this member voted for or followed each member.
+    /// Maps each member to the latest term in which this member voted for it or followed it.
     vote_history: BTreeMap<u64, u64>,
     /// Index of the last entry known to be committed. Entries up to this index are never truncated.
     committed_index: Option<u64>,
@@ -104,7 +104,7 @@ impl LogStore {
     ///
     /// # Errors
     ///
-    /// Fails in the same cases as [`Self::open`], or if the key for existing entries is
+    /// Returns an error in the same cases as [`Self::open`], or if the key for existing entries is
     /// unavailable.
     pub fn open_sealed(directory: &Path, cache_bytes: usize, seals: &Seals) -> io::Result<Self> {
         Self::open_tuned(directory, cache_bytes, seals, |_| {})
@@ -128,7 +128,8 @@ impl LogStore {
         let mut db = open::database(directory, &tune)?;
         let acknowledged = Watermark::open(directory)?;
         let state = open::load_state(&db, cache_bytes, seals)?;
-        // Check before writing, because new writes would hide a lost tail.
+        // Check for lost entries before writing anything, because new writes would advance the
+        // sequence number and hide the loss.
         open::check_end(&state, db.latest_sequence_number(), acknowledged.value())?;
         if reencrypt::is_due(&db, seals)? {
             reencrypt::reencrypt(&db, seals)?;
@@ -149,12 +150,14 @@ impl LogStore {
         })
     }
 
-    /// Returns a watch whose `changed` method fails once the writer thread has exited.
+    /// Returns a receiver for detecting that the writer thread has exited, at which point `changed`
+    /// returns an error.
     pub(crate) fn writer_alive(&self) -> watch::Receiver<()> {
         self.writer.alive()
     }
 
-    /// Returns a watch whose `changed` method fails once the database is closed.
+    /// Returns a receiver for detecting that the database has closed, at which point `changed`
+    /// returns an error.
     pub(crate) fn closed(&self) -> watch::Receiver<()> {
         self.db.closed()
     }
@@ -216,12 +219,13 @@ impl LogStore {
         (state.vote, state.last.or(state.purged))
     }
 
-    /// Returns the latest term in which this member voted for or followed each member.
+    /// Returns a map from each member to the latest term in which this member voted for it or
+    /// followed it.
     pub(crate) fn vote_history(&self) -> BTreeMap<u64, u64> {
         self.shared.lock().vote_history.clone()
     }
 
-    /// Removes the members for which `stays` returns `false` from the vote history. The change is
+    /// Prunes the vote history, keeping the members for which `stays` returns `true`. The change is
     /// persisted with the next vote.
     ///
     /// The member that holds the current vote is always kept, because the membership that lists it
@@ -274,7 +278,7 @@ impl LogStore {
         self.shared.lock().size.bytes_after(index)
     }
 
-    /// Returns the approximate oldest index at which the retained entries fit within `bytes`.
+    /// Returns the approximate index from which the log can be retained without exceeding `bytes`.
     pub fn oldest_within(&self, bytes: u64) -> u64 {
         self.shared.lock().size.oldest_within(bytes)
     }

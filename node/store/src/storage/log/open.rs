@@ -23,10 +23,11 @@ use crate::{
 
 /// Memtable size at which log entries are flushed to a table file.
 const MEMTABLE_BYTES: usize = 16 << 20;
-/// Limit on RocksDB's write-ahead log, in memtable sizes, which also bounds replay at startup.
+/// Maximum size of RocksDB's write-ahead log (WAL), as a multiple of the memtable size. This also
+/// limits the replay at startup.
 ///
-/// The metadata memtable never fills up, so without a limit it would pin every WAL file since its
-/// first write.
+/// The metadata memtable never fills up, so without a limit it would keep every WAL file since its
+/// first write from being deleted.
 const WAL_MEMTABLES: u64 = 2;
 
 /// Opens the log database. `tune` can override any database-wide option.
@@ -97,8 +98,8 @@ pub(super) fn load_state(db: &DB, cache_bytes: usize, seals: &Seals) -> io::Resu
     Ok(state)
 }
 
-/// Fails if the log ends before the acknowledged watermark. `sequence` is RocksDB's latest sequence
-/// number.
+/// Returns an error if the log ends before the last acknowledged write. `sequence` is RocksDB's
+/// latest sequence number.
 pub(super) fn check_end(
     state: &LogStoreState,
     sequence: u64,

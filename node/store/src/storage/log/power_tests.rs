@@ -89,7 +89,8 @@ async fn saved_vote_survives_power_failure() {
     }
 }
 
-/// Without the vote history, a former candidate whose files were rolled back could not be detected.
+/// The vote history must be durable, because it is needed to detect a former candidate whose files
+/// were rolled back.
 #[tokio::test]
 async fn vote_history_survives_later_votes_and_power_failure() {
     let directory = tempfile::tempdir().unwrap();
@@ -109,8 +110,8 @@ async fn vote_history_survives_later_votes_and_power_failure() {
     assert_eq!(recovered.vote_history(), BTreeMap::from([(8, 4), (9, 5)]));
 }
 
-/// A watermark that still covered truncated entries would look like corruption and prevent the
-/// member from starting.
+/// Truncation must lower the watermark. Otherwise the removed entries would look like data loss and
+/// prevent the member from starting.
 #[tokio::test]
 async fn truncation_survives_power_failure_without_tripping_watermark() {
     let directory = tempfile::tempdir().unwrap();

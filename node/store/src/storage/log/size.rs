@@ -65,7 +65,7 @@ impl LogSize {
         self.total - at
     }
 
-    /// Returns the oldest sampled index that is followed by at most `bytes` of log.
+    /// Returns the oldest sampled index from which the rest of the log fits in `bytes`.
     pub(super) fn oldest_within(&self, bytes: u64) -> u64 {
         let enough = self.total.saturating_sub(bytes);
         let sample = self.samples.partition_point(|(_, at)| *at < enough);

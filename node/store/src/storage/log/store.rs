@@ -191,8 +191,8 @@ impl LogStore {
         flushed.await.map_err(|_| ended())?
     }
 
-    /// Rejects a truncation from `index` that would remove committed entries. A leader can only
-    /// have conflicting entries in that range if a quorum lost data.
+    /// Returns an error if truncating from `index` would remove committed entries. A leader only
+    /// requests such a truncation if a quorum has lost data.
     fn check_uncommitted(&self, index: u64) -> io::Result<()> {
         let committed = self.shared.lock().committed_index;
         let Some(committed) = committed.filter(|committed| *committed >= index) else {

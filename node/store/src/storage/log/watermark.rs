@@ -1,9 +1,10 @@
-//! Records the last acknowledged write in a separate file, so that a truncated log is detected.
+//! Records the last acknowledged write in a separate file (the watermark), so that a truncated log
+//! is detected.
 //!
-//! RocksDB discards an incomplete record at the end of its write-ahead log, and cannot distinguish
-//! such a record from a complete record that was later truncated or whose length field was
-//! corrupted. The watermark can, because it is written after each flush and before the write is
-//! acknowledged.
+//! RocksDB silently discards an incomplete record at the end of its write-ahead log. It cannot tell
+//! whether that record was never finished, or was finished and then truncated or given a corrupt
+//! length. The watermark distinguishes these cases, because it is written after each flush and
+//! before the write is acknowledged.
 //!
 //! Writes, including votes, are tracked by RocksDB's sequence number. The last entry index is also
 //! stored, for error messages and for files written before sequence numbers were tracked. The file

@@ -30,8 +30,8 @@ use crate::{
     types::{Entry, LogId, TypeConfig, Vote},
 };
 
-/// Maximum size of a group. Flushing 1 MiB costs little more than flushing 4 KiB, but a larger
-/// group delays its first write.
+/// Maximum size of a group of writes that is flushed together. Flushing 1 MiB costs little more
+/// than flushing 4 KiB, but a larger group delays its first write.
 const MAX_GROUP_BYTES: usize = 4 << 20;
 /// Maximum number of writes per group, which bounds the delay of the first write.
 const MAX_GROUP_WRITES: usize = 4096;
@@ -48,14 +48,16 @@ pub(super) enum WriteRequest {
     },
     Vote {
         vote: Vote,
-        /// The latest term in which this member voted for or followed each member. The last vote
-        /// alone is not enough to detect an earlier candidate whose files were rolled back.
+        /// Maps each member to the latest term in which this member voted for it or followed it.
+        /// Used to detect a former candidate whose files were rolled back, which the last vote
+        /// alone cannot do.
         vote_history: BTreeMap<u64, u64>,
         done: ResultSender,
     },
     /// Saves the commit index without a flush, since a lost value is recovered from the leader.
     Committed(Option<LogId>),
-    /// Saves the roster. Only flushed if `done` is set, since peers hold the same information.
+    /// Saves the roster. The write is only flushed if `done` is set, since a lost update can be
+    /// recovered from the peers.
     Roster {
         roster: Vec<u8>,
         done: Option<ResultSender>,
@@ -111,7 +113,8 @@ impl LogWriter {
         })
     }
 
-    /// Returns a watch whose `changed` method fails once the thread has exited or panicked.
+    /// Returns a receiver for detecting that the thread has exited or panicked, at which point
+    /// `changed` returns an error.
     pub(super) fn alive(&self) -> watch::Receiver<()> {
         self.alive.clone()
     }
@@ -282,8 +285,9 @@ impl WriteGroup {
                 self.completions.extend(done.map(Completion::Reply));
             }
             WriteRequest::TruncateFrom { index, done } => {
-                // Sync the truncation. A checkpoint that replaces these entries is synced
-                // separately, and the entries must not reappear next to it after a crash.
+                // The truncation must be durable. The entries may be replaced by a checkpoint,
+                // which is synced separately, and they must not reappear alongside it after a
+                // crash.
                 self.sync = true;
                 let last_kept = index.saturating_sub(1);
                 self.truncated_to = Some(

@@ -250,7 +250,7 @@ impl<'a> Catalog<'a> {
     }
 }
 
-/// The id under which Heat exports the object.
+/// Returns the ID that Heat would export for the object.
 pub(super) fn heat_id(resource: &Resource<'_>) -> String {
     let get = |name: &str| resource.declared[name].as_str().unwrap_or_default();
     let kind = resource.type_name.rsplit("::").next().unwrap_or_default();

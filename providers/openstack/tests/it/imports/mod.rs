@@ -1,4 +1,5 @@
-//! Import and adoption of existing objects, on the fake cloud or a real one.
+//! Tests of importing and adopting existing objects. They run against the fake cloud or a real
+//! cloud.
 
 mod catalog;
 

@@ -116,7 +116,7 @@ impl Cloud {
         }
     }
 
-    /// Empties the provider's cache of resolved names, which happens after every failed create.
+    /// Clears the provider's cache of resolved names, as any failed create does.
     pub(crate) async fn forget_names(&self) {
         let port = json!({ "network": "no-such-network" });
         let created = self.try_create("none", "OS::Neutron::Port", &port).await;

@@ -1,4 +1,5 @@
-//! Drives one resource through the provider the way an engine does, with its previous properties.
+//! Drives a single resource through the provider as an engine would, passing its previous
+//! properties with each call.
 
 use anneal_provider::{
     Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep, ImportRequest,
@@ -35,7 +36,7 @@ impl<'a> Resource<'a> {
         }
     }
 
-    /// The same resource in another cluster, which knows nothing of the object yet.
+    /// Returns the same resource as a new cluster would see it, with no stored state.
     pub(crate) fn in_new_cluster(&self) -> Self {
         let mut ctx = self.ctx.clone();
         ctx.instance_id = format!("new{}", ctx.instance_id);
@@ -166,8 +167,8 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// The requests that changed the fake cloud while `action` ran, as `METHOD path body`. Always empty
-/// on a real cloud.
+/// Runs `action` and returns the write requests that the fake cloud received, formatted as `METHOD
+/// path body`. Always empty on a real cloud.
 pub(crate) async fn writes_during(cloud: &Cloud, action: impl Future<Output = ()>) -> Vec<String> {
     let journal = || cloud.fake.iter().flat_map(|it| it.journal());
     let before = journal().count();

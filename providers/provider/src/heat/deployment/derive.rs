@@ -141,9 +141,9 @@ fn inputs(declared: Vec<Value>, values: &Values) -> Vec<Value> {
     all
 }
 
-/// Merges the standard `deploy_*` inputs into `inputs`. A config built for a specific server may
-/// already contain them, with signal settings for another endpoint, so they are overwritten. Only
-/// `deploy_action` is preserved.
+/// Merges the standard `deploy_*` inputs into `inputs`, overwriting existing values except
+/// `deploy_action`. A config built for a specific server may already contain these inputs, with
+/// signal settings for another endpoint.
 fn merge_standard_inputs(mut inputs: Vec<Value>, mut standard: Vec<Value>) -> Vec<Value> {
     let has = |inputs: &[Value], name: &Value| inputs.iter().any(|input| input["name"] == *name);
     standard.retain(|input| input["name"] != ACTION || !has(&inputs, &input["name"]));

@@ -34,8 +34,8 @@ impl Host {
         }
     }
 
-    /// Creates a host with a unique cluster id. All tests share the process table, where processes
-    /// are identified by instance id.
+    /// Creates a host with a unique cluster id. Processes are identified by instance id across the
+    /// whole machine, so concurrent tests would otherwise see each other's processes.
     pub(crate) fn with_unique_cluster() -> Self {
         let host = Self::new();
         let name = host.dir.path().file_name().unwrap();
@@ -167,7 +167,7 @@ pub(crate) async fn read(
         .unwrap()
 }
 
-/// Probes after a lost call, for which only the intended action is known.
+/// Probes an instance after a lost call, passing only the intended outcome and no prior state.
 pub(crate) async fn probe(
     provider: &dyn Provider,
     call: &Call,

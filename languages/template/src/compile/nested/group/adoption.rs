@@ -9,8 +9,8 @@ use serde_json::{Value as Json, json};
 use super::{Group, auto_scaling};
 use crate::compile::nested::batches::ROLLOUT;
 
-/// The exclusive limit on an adopted `ResourceGroup`'s member numbers. Each unused number below the
-/// highest is stored as removed, so the limit bounds the size of that list.
+/// Exclusive upper bound on the member numbers of an adopted `ResourceGroup`. Every gap in the
+/// numbering is stored as a removed member, so this also bounds the size of the removed list.
 const MAX_MEMBER_NUMBER: u64 = 100_000;
 
 /// Records in `values` that the exported resource `group` contains `members`. Returns the names
@@ -55,7 +55,7 @@ pub fn adopt_group(
     names
 }
 
-/// Parses a member name that a group could have generated. `01` is not such a name.
+/// Parses a member name as a number. Rejects spellings that a group never generates, such as `01`.
 fn number(name: &str) -> Option<u64> {
     let number: u32 = name.parse().ok()?;
     (number.to_string() == name).then_some(number.into())

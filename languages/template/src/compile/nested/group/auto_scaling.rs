@@ -1,5 +1,5 @@
-//! Chooses the members of an `AutoScalingGroup`. Members are numbered in order of creation, and a
-//! number is not used twice.
+//! Chooses the members of an `AutoScalingGroup`. Members are numbered in order of creation, and
+//! numbers are never reused.
 
 use std::collections::BTreeSet;
 
@@ -12,14 +12,14 @@ use super::{
 use crate::compile::nested::batches::{Batches, check_batch};
 use anneal_definition::ProblemCode;
 
-/// The key of the member numbers. Absent if they are the `size` numbers from `first` on.
+/// The state key for the list of member numbers. Omitted if the numbers are `first..first + size`.
 const MEMBERS: &str = "members";
-/// The key of the next unused number. Absent if that is `first + size`.
+/// The state key for the next unused member number. Omitted if the number is `first + size`.
 const NEXT: &str = "next";
 
 /// The numbers of a group's members.
 struct MemberNumbers {
-    /// In ascending order, so the oldest member comes first.
+    /// The member numbers in ascending order, so the oldest member comes first.
     members: Vec<u64>,
     next: u64,
 }
@@ -64,7 +64,8 @@ impl MemberNumbers {
         Ok(())
     }
 
-    /// Removes the least healthy members, and the oldest among equally healthy ones.
+    /// Shrinks the group to `size`, removing the least healthy members first and breaking ties by
+    /// removing the oldest.
     fn shrink(&mut self, size: usize, before: &PreviousGroup<'_>) {
         let health = before.deployed.map(|stack| stack.health(before.path));
         let health = health.unwrap_or_default();
@@ -77,8 +78,8 @@ impl MemberNumbers {
         self.members = survivors.into_iter().collect();
     }
 
-    /// Writes only the fields that `first` and `size` do not imply, so that the stored bytes of a
-    /// group with consecutive numbers are the same in every release.
+    /// Writes the numbers to `state`, omitting fields that can be derived from `first` and `size`.
+    /// A consecutively numbered group therefore has the same stored bytes in every release.
     fn write(&self, state: &mut Json) {
         if self.has_gaps() {
             state[MEMBERS] = json!(self.members);
@@ -89,7 +90,7 @@ impl MemberNumbers {
     }
 }
 
-/// Adds to `state` the state of an exported group whose members have these ascending `numbers`.
+/// Initializes `state` for an adopted group. `numbers` holds its member numbers in ascending order.
 pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
     let numbers = MemberNumbers {
         next: numbers.last().map_or(0, |last| last + 1),
@@ -126,7 +127,7 @@ pub(super) fn members(
     let requested = requested_size(&state, desired).unwrap_or(min);
     let is_new_request = state.number(SCALED_TO).is_some()
         || desired.is_some_and(|desired| Some(desired as u64) != state.number("wanted"));
-    // Members that a higher `min_size` added stay when it is lowered again, as in Heat.
+    // As in Heat, lowering `min_size` does not remove the members that were added by raising it.
     let size = match state.number("size") {
         Some(present) if !is_new_request => requested.max(present as usize),
         _ => requested,
@@ -163,7 +164,8 @@ pub(super) fn members(
     })
 }
 
-/// Returns the size that a policy set, until `desired_capacity` changes.
+/// Returns the requested size of the group. A size set by a scaling policy overrides
+/// `desired_capacity` until that property changes.
 fn requested_size(state: &StoredGroupState<'_>, desired: Option<usize>) -> Option<usize> {
     let number = |name: &str| state.number(name).map(|number| number as usize);
     match number(SCALED_TO) {
@@ -173,8 +175,8 @@ fn requested_size(state: &StoredGroupState<'_>, desired: Option<usize>) -> Optio
     }
 }
 
-/// Copies into a group's `earlier` state the parts of its `present` state that a rollback must not
-/// undo: the used member numbers and the running cooldown.
+/// Copies the fields that must survive a rollback from a group's `present` state to its `earlier`
+/// state: the member numbers already used, and any active cooldown.
 pub(in crate::compile::nested) fn keep_across_rollback(
     earlier: &mut Map<String, Json>,
     present: &Json,

@@ -1,4 +1,5 @@
-//! Finds the stored state of a group in the deployed stack, also after `moved` has renamed it.
+//! Finds the stored state of a group in the deployed stack, even if the `moved` section has renamed
+//! the group.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +8,19 @@ use anneal_definition::nested::DeployedGroups;
 
 use crate::tree::NodeRef;
 
-/// The deployed stack that a compilation updates. The default is a stack that does not exist.
+/// The deployed stack that a compilation updates. The default value represents a stack that does
+/// not exist yet.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Deployed<'a> {
     pub(crate) groups: Option<&'a dyn DeployedGroups>,
-    /// The result of [`former_names`].
+    /// Maps the new names of renamed resources to their old names. See [`former_names`].
     pub(crate) former_names: Option<&'a BTreeMap<String, String>>,
 }
 
 impl Deployed<'_> {
-    /// Returns the path under which `previous` stores the `prefix` value of the resource at `path`.
-    /// The paths differ if `moved` renames the resource or an enclosing resource.
+    /// Returns the path under which the resource's state is stored in `previous`, where state keys
+    /// are `prefix` followed by a path. The result differs from `path` if `moved` renames the
+    /// resource or one of its ancestors.
     pub(crate) fn stored_path(
         &self,
         prefix: &str,
@@ -29,7 +32,7 @@ impl Deployed<'_> {
         };
         let (outermost, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
         let former = |name: &&str| Some(self.former_names?.get(*name)?.as_str());
-        // The bound ends the walk if `moved` contains a cycle.
+        // Limit the number of steps, in case `moved` contains a cycle.
         let steps = 1 + self.former_names.map_or(0, BTreeMap::len);
         std::iter::successors(Some(outermost), former)
             .take(steps)
@@ -39,7 +42,8 @@ impl Deployed<'_> {
     }
 }
 
-/// Maps each new name in the `moved` section to its old name, unless that is still declared.
+/// Maps each new name in the `moved` section to its old name. Skips old names that the template
+/// still declares.
 pub(crate) fn former_names(
     moved: Option<NodeRef<'_>>,
     resources: Option<NodeRef<'_>>,

@@ -1,4 +1,4 @@
-//! Applies the `removal_policies` of a `ResourceGroup`: decides which names are members.
+//! Applies the `removal_policies` of a `ResourceGroup` to decide which members the group has.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,17 +21,19 @@ pub(super) const RESOLVED: &str = "resolved";
 pub(super) struct Removals {
     /// The names of the members, in ascending order.
     pub(super) members: Vec<String>,
-    /// The names that are not used again.
+    /// The names of removed members, which are not reused.
     pub(super) removed: BTreeSet<String>,
-    /// The member that each listed reference removed, by the digest of the reference. A reference
-    /// can be a secret, and cannot be looked up again once its member is deleted.
+    /// Maps the digest of each listed reference to the member that it removed. The mapping is
+    /// stored because a reference cannot be resolved after its member is deleted. The key is a
+    /// digest because a reference may be secret.
     pub(super) resolved: BTreeMap<String, String>,
-    /// All entries of the list.
+    /// All entries of `removal_policies`.
     pub(super) listed: BTreeSet<String>,
     pub(super) warnings: Vec<String>,
 }
 
-/// Chooses the `count` members of a group. As in Heat, an entry is a member name or a reference.
+/// Chooses the `count` members of a group. As in Heat, a `removal_policies` entry is either a
+/// member name or a reference to a member, such as its physical id.
 pub(super) fn apply(
     given: &GroupProperties<'_>,
     count: usize,
@@ -71,8 +73,9 @@ pub(super) fn apply(
         let references = deployed.references(before.path, &existing);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
     }
-    // Exports and older stacks do not record which member a reference removed, so the reference may
-    // belong to any removed name. Reusing that name would delete the highest member.
+    // Exports and older stacks do not record which member a reference removed, so an unresolved
+    // reference could stand for any removed name. Keep all of those names removed, because reusing
+    // one would delete the highest-numbered member.
     let is_unresolved = |entry: &String| {
         entry.parse::<usize>().is_err() && !removals.resolved.contains_key(&digest(entry))
     };
@@ -103,8 +106,9 @@ impl Removals {
 
     /// Removes the member that `entry` references. Returns false if no member matches.
     ///
-    /// Only a newly listed reference removes a member. Otherwise an unchanged template could delete
-    /// a member, for example a new member that was given the address of an old entry.
+    /// A reference removes a member only in the revision that first lists it. Otherwise an
+    /// unchanged template could delete a member, for example a new member that happens to get an
+    /// address from an old entry.
     fn match_reference(&mut self, entry: &str, references: &MemberReferences, label: &str) -> bool {
         let Some(member) = references.members.get(entry) else {
             return false;
@@ -120,8 +124,8 @@ impl Removals {
         true
     }
 
-    /// Takes the lowest names that are neither removed nor listed. A new member with a listed
-    /// name would be deleted by the next update.
+    /// Fills the group with the lowest-numbered names that are neither removed nor `listed`. Listed
+    /// names are skipped because the next update would delete such a member.
     fn choose_members(&mut self, count: usize, listed: &BTreeSet<String>) {
         for name in all_names() {
             if self.members.len() == count {
@@ -151,7 +155,8 @@ fn entries(
             let message = "each policy must be a map whose `resource_list` is a list".to_owned();
             return Err((REMOVAL_POLICIES, message.into()));
         };
-        // These are not errors, because a deployed template that has them must still compile.
+        // These are only warnings, because templates that are already deployed must continue to
+        // compile.
         if policy.as_object().is_some_and(|keys| keys.len() > 1) {
             warnings.push("keys other than `resource_list` are ignored".to_owned());
         }

@@ -1,4 +1,4 @@
-//! Tests of the members that a group keeps, given the state of the deployed ones.
+//! Tests which members a group keeps, depending on the state of its deployed members.
 
 use anneal_definition::nested::{DeployedGroups, MemberHealth, MemberReferences};
 
