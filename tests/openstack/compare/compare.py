@@ -13,8 +13,8 @@ import network
 import objects
 import others
 import routing
-from cloud import Answer, Cloud
-from story import Call, filled
+from cloud import Response, Cloud
+from story import Call, resolve
 
 # Patterns for values that vary between runs, and their placeholders.
 VOLATILE = [
@@ -51,27 +51,27 @@ OPAQUE = {
 
 # Calls whose responses are expected to differ.
 KNOWN = {
-    "network extension": "names of extensions are not told",
-    "compute access_again": "Nova tells its own number of the flavor",
-    "compute access_gone": "the same",
-    "compute key_get": "numbers of key pairs are counted by each cloud",
-    "compute key_old": "the same",
-    "compute limits": "others use the real cloud too",
+    "network extension": "the fake does not return extension names",
+    "compute access_again": "Nova returns its internal flavor id",
+    "compute access_gone": "same reason as the previous call",
+    "compute key_get": "each cloud assigns its own key pair ids",
+    "compute key_old": "same reason as the previous call",
+    "compute limits": "the real cloud has other users",
     "compute console": "the small real cloud has no consoles",
-    "compute its_groups": "rules are not told in Nova's old form",
-    "compute paused": "the hypervisor of the small real cloud forgets that it paused",
-    "compute too_new": "the newest version is an older one",
-    "balancers lb_busy": "the stand-in is through with a change before anybody asks again",
-    "balancers lb_there": "the same",
+    "compute its_groups": "rules are not returned in Nova's old form",
+    "compute paused": "the hypervisor of the small real cloud loses the paused state",
+    "compute too_new": "the maximum microversions differ",
+    "balancers lb_busy": "the fake completes a change before the next request",
+    "balancers lb_there": "same reason as the previous call",
 }
 
 # Lists that are ordered by random IDs.
 UNORDERED = {"roles", "security_group_rules"}
 
-STORIES = {"network": [*network.STORY, *routing.STORY], "compute": compute.STORY, "others": others.STORY, "objects": objects.STORY, "balancers": objects.BALANCERS}
+SCENARIOS = {"network": [*network.SCENARIO, *routing.SCENARIO], "compute": compute.SCENARIO, "others": others.SCENARIO, "objects": objects.SCENARIO, "balancers": objects.BALANCERS}
 
 # Collections to search for a scenario's leftover objects, in deletion order.
-LEFT = [
+CLEANUP_COLLECTIONS = [
     ("compute", "/servers", "servers"),
     ("block-storage", "/snapshots", "snapshots"),
     ("block-storage", "/volumes", "volumes"),
@@ -85,7 +85,7 @@ LEFT = [
 ]
 
 
-def steady(text: str) -> str:
+def normalize(text: str) -> str:
     """Replaces values that vary between runs with placeholders."""
     for pattern, word in VOLATILE:
         text = pattern.sub(word, text)
@@ -94,37 +94,37 @@ def steady(text: str) -> str:
 
 def in_order(items: list[Any]) -> list[Any]:
     """Sorts the elements in an order that is stable across runs."""
-    return sorted(items, key=lambda item: steady(json.dumps(item, sort_keys=True)))
+    return sorted(items, key=lambda item: normalize(json.dumps(item, sort_keys=True)))
 
 
-def differences(real: Any, other: Any, place: str = "") -> Iterator[str]:
+def differences(real: Any, other: Any, location: str = "") -> Iterator[str]:
     """Finds the differences between two values."""
     if isinstance(real, dict) and isinstance(other, dict):
         for key in real:
             if key not in other:
-                yield f"{place}.{key}: lacks {json.dumps(real[key])[:120]}"
+                yield f"{location}.{key}: missing, expected {json.dumps(real[key])[:120]}"
             elif key not in OPAQUE and not (key == "id" and isinstance(real[key], int)):
                 one, two = real[key], other[key]
                 if key in UNORDERED and isinstance(one, list) and isinstance(two, list):
                     one, two = in_order(one), in_order(two)
-                yield from differences(one, two, f"{place}.{key}")
+                yield from differences(one, two, f"{location}.{key}")
         for key in other:
             if key not in real:
-                yield f"{place}.{key}: too much"
+                yield f"{location}.{key}: unexpected field"
     elif isinstance(real, list) and isinstance(other, list):
         if len(real) != len(other):
-            yield f"{place}: {len(other)} elements, {len(real)} in the real one"
+            yield f"{location}: {len(other)} elements, expected {len(real)}"
         for at, (one, two) in enumerate(zip(real, other, strict=False)):
-            yield from differences(one, two, f"{place}[{at}]")
+            yield from differences(one, two, f"{location}[{at}]")
     elif type(real) is not type(other):
-        yield f"{place}: {json.dumps(other)[:300]}, really {json.dumps(real)[:300]}"
-    elif isinstance(real, str) and steady(real) != steady(str(other)):
-        yield f"{place}: {steady(str(other))!r}, really {steady(real)!r}"
+        yield f"{location}: {json.dumps(other)[:300]}, expected {json.dumps(real)[:300]}"
+    elif isinstance(real, str) and normalize(real) != normalize(str(other)):
+        yield f"{location}: {normalize(str(other))!r}, expected {normalize(real)!r}"
     elif not isinstance(real, str) and real != other:
-        yield f"{place}: {other}, really {real}"
+        yield f"{location}: {other}, expected {real}"
 
 
-class Teller:
+class Runner:
     """Runs a scenario against a cloud and records the responses by call name."""
 
     def __init__(self, cloud: Cloud) -> None:
@@ -136,98 +136,98 @@ class Teller:
             "user": cloud.users,
         }
 
-    def tell(self, _story: str, call: Call) -> Answer | None:
+    def run(self, _story: str, call: Call) -> Response | None:
         """Sends a call, or returns `None` if the call references a missing response."""
         try:
-            path, body = filled(call.path, self.known), filled(call.body, self.known)
+            path, body = resolve(call.path, self.known), resolve(call.body, self.known)
         except (KeyError, IndexError, TypeError):
             return None
         if call.until:
-            answer = self.cloud.wait(call.user, call.service, path, call.until)
+            response = self.cloud.wait(call.user, call.service, path, call.until)
         else:
-            answer = self.cloud.call(call.user, call.service, call.method, path, body, call.version)
-        if answer.status < 300:
-            self.known[call.name] = answer.body
-        return answer
+            response = self.cloud.call(call.user, call.service, call.method, path, body, call.version)
+        if response.status < 300:
+            self.known[call.name] = response.body
+        return response
 
-    def tidy(self) -> None:
+    def clean_up(self) -> None:
         """Deletes a scenario's leftover objects, identified by the name prefix `cmp-`."""
-        for service, path, key in LEFT:
+        for service, path, key in CLEANUP_COLLECTIONS:
             for user in ("demo", "admin"):
-                answer = self.cloud.call(user, service, "GET", path, None, "")
-                for one in answer.body.get(key, []):
+                response = self.cloud.call(user, service, "GET", path, None, "")
+                for one in response.body.get(key, []):
                     if str(one.get("name", "")).startswith("cmp-"):
-                        place = f"{path.removesuffix('/detail')}/{one['id']}"
-                        self.cloud.call(user, service, "DELETE", place, None, "")
+                        location = f"{path.removesuffix('/detail')}/{one['id']}"
+                        self.cloud.call(user, service, "DELETE", location, None, "")
 
 
-class Saved:
+class Recording:
     """Responses recorded earlier from a real cloud, by scenario and call."""
 
     def __init__(self, path: str) -> None:
         with open(path, encoding="utf-8") as file:
-            self.answers: dict[str, Any] = json.load(file)
+            self.responses: dict[str, Any] = json.load(file)
 
-    def tell(self, story: str, call: Call) -> Answer | None:
+    def run(self, story: str, call: Call) -> Response | None:
         """Returns the recorded response to a call."""
-        found = self.answers.get(f"{story} {call.name}")
-        return Answer(found[0], {}, found[1]) if found else None
+        found = self.responses.get(f"{story} {call.name}")
+        return Response(found[0], {}, found[1]) if found else None
 
 
 def main() -> int:
     """Runs the comparison. The exit status is nonzero if any response differs."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("stand_in", nargs="?", help="the stand-in's auth URL; without one, the real answers are printed")
+    parser.add_argument("fake", nargs="?", help="the fake's auth URL; without one, the real responses are printed")
     parser.add_argument("--real", default=os.environ.get("OS_AUTH_URL"), help="the real cloud's auth URL")
-    parser.add_argument("--save", help="write the real answers to this file")
-    parser.add_argument("--saved", help="take the real answers from this file instead of a cloud")
-    parser.add_argument("--story", action="append", help=f"only this one: {', '.join(STORIES)}")
+    parser.add_argument("--save", help="write the real responses to this file")
+    parser.add_argument("--saved", help="take the real responses from this file instead of a cloud")
+    parser.add_argument("--story", action="append", help=f"run only this scenario: {', '.join(SCENARIOS)}")
     arguments = parser.parse_args()
-    real: Teller | Saved = Saved(arguments.saved) if arguments.saved else Teller(Cloud("the real one", arguments.real))
-    other = Teller(Cloud("the stand-in", arguments.stand_in)) if arguments.stand_in else None
-    kept: dict[str, Any] = {}
+    real: Runner | Recording = Recording(arguments.saved) if arguments.saved else Runner(Cloud("the real cloud", arguments.real))
+    other = Runner(Cloud("the fake", arguments.fake)) if arguments.fake else None
+    recorded: dict[str, Any] = {}
     count = different = 0
-    for name in arguments.story or STORIES:
-        if name == "balancers" and isinstance(real, Teller) and not real.cloud.has("load-balancer"):
-            print("balancers: the real cloud has none")
+    for name in arguments.story or SCENARIOS:
+        if name == "balancers" and isinstance(real, Runner) and not real.cloud.has("load-balancer"):
+            print("balancers: skipped, the real cloud has no load-balancer service")
             continue
-        for call in STORIES[name]:
-            answer = real.tell(name, call)
+        for call in SCENARIOS[name]:
+            response = real.run(name, call)
             line = f"{name} {call.name}: {call.method} {call.path} {call.version}"
-            kept[f"{name} {call.name}"] = answer and [answer.status, answer.body]
-            found = list(compared(answer, other.tell(name, call))) if other else shown(call, answer)
+            recorded[f"{name} {call.name}"] = response and [response.status, response.body]
+            found = list(compare_responses(response, other.run(name, call))) if other else format_call(call, response)
             count += 1
             if found and other and f"{name} {call.name}" in KNOWN:
                 continue
             different += 1 if found and other else 0
             if found:
                 print(line, *found, sep="\n    ", flush=True)
-        for teller in (real, other):
-            if isinstance(teller, Teller):
-                teller.tidy()
+        for runner in (real, other):
+            if isinstance(runner, Runner):
+                runner.clean_up()
     if arguments.save:
         with open(arguments.save, "w", encoding="utf-8") as file:
-            json.dump(kept, file, indent=1)
+            json.dump(recorded, file, indent=1)
     if other:
-        print(f"{count} calls, {different} answered differently")
+        print(f"{count} calls, {different} with different responses")
     return 1 if different else 0
 
 
-def compared(real: Answer | None, other: Answer | None) -> Iterator[str]:
+def compare_responses(real: Response | None, other: Response | None) -> Iterator[str]:
     """Finds the differences between two responses."""
     if real is None or other is None:
         if real is not other:
-            yield f"{'the stand-in' if other is None else 'the real one'} had no answer to refer to"
+            yield f"{'the fake' if other is None else 'the real cloud'} skipped the call: a referenced response is missing"
         return
     if real.status != other.status:
-        yield f"status {other.status}, really {real.status}"
+        yield f"status {other.status}, expected {real.status}"
     yield from differences(real.body, other.body)
 
 
-def shown(call: Call, answer: Answer | None) -> list[str]:
+def format_call(call: Call, response: Response | None) -> list[str]:
     """Formats a call's request body and the real cloud's response for display."""
-    said = [json.dumps(call.body)] if call.body else []
-    return [*said, f"{answer.status} {json.dumps(answer.body)}"] if answer else said
+    lines = [json.dumps(call.body)] if call.body else []
+    return [*lines, f"{response.status} {json.dumps(response.body)}"] if response else lines
 
 
 if __name__ == "__main__":

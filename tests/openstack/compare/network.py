@@ -4,51 +4,51 @@ from typing import Any
 
 from story import Call
 
-NOBODY = "00000000-0000-4000-8000-000000000000"
+MISSING_ID = "00000000-0000-4000-8000-000000000000"
 
 
-def ask(name: str, method: str, path: str, body: Any = None, user: str = "demo") -> Call:
+def req(name: str, method: str, path: str, body: Any = None, user: str = "demo") -> Call:
     """Builds a Neutron call."""
     return Call(name, "network", method, f"/v2.0{path}", body, user=user)
 
 
 NETWORKS = [
-    ask("net", "POST", "/networks", {"network": {"name": "cmp-net"}}),
-    ask("net_admin", "GET", "/networks/{net.id}", user="admin"),
-    ask("net_list", "GET", "/networks?name=cmp-net"),
-    ask("net_fields", "GET", "/networks?name=cmp-net&fields=id&fields=name"),
-    ask("net_ids", "GET", "/networks?id={net.id}&id=" + NOBODY),
-    ask("net_bool", "GET", "/networks?name=cmp-net&admin_state_up=True"),
-    ask("net_nobool", "GET", "/networks?name=cmp-net&admin_state_up=False"),
-    ask("net_odd_filter", "GET", "/networks?colour=red"),
-    ask("net_odd_field", "POST", "/networks", {"network": {"colour": "red"}}),
-    ask("net_read_only", "POST", "/networks", {"network": {"status": "DOWN"}}),
-    ask("net_no_body", "POST", "/networks", {}),
-    ask("net_wrong_type", "POST", "/networks", {"network": {"admin_state_up": "perhaps"}}),
-    ask("net_wrong_name", "POST", "/networks", {"network": {"name": 7}}),
-    ask("net_long_name", "POST", "/networks", {"network": {"name": "cmp-" + "x" * 255}}),
-    ask("net_shared", "POST", "/networks", {"network": {"name": "cmp-s", "shared": True}}),
-    ask("net_provider", "POST", "/networks", {"network": {"name": "cmp-s", "provider:network_type": "vlan"}}),
-    ask("net_not_shared", "POST", "/networks", {"network": {"name": "cmp-ns", "shared": False, "mtu": 1400}}),
-    ask("net_large", "POST", "/networks", {"network": {"name": "cmp-l", "mtu": 9000}}),
-    ask("net_zone", "POST", "/networks", {"network": {"name": "cmp-z", "availability_zone_hints": ["mars"]}}),
-    ask("net_change", "PUT", "/networks/{net.id}", {"network": {"description": "of a comparison"}}),
-    ask("net_change_id", "PUT", "/networks/{net.id}", {"network": {"id": NOBODY}}),
-    ask("net_missing", "GET", f"/networks/{NOBODY}"),
-    ask("net_delete_missing", "DELETE", f"/networks/{NOBODY}"),
-    ask("public", "GET", "/networks?name=public"),
-    ask("private", "GET", "/networks?name=private"),
-    ask("public_change", "PUT", "/networks/{public.networks.0.id}", {"network": {"name": "mine"}}),
-    ask("public_delete", "DELETE", "/networks/{public.networks.0.id}"),
-    ask("tags", "PUT", "/networks/{net.id}/tags", {"tags": ["a", "b"]}),
-    ask("tags_get", "GET", "/networks/{net.id}/tags"),
-    ask("tag_add", "PUT", "/networks/{net.id}/tags/c"),
-    ask("tag_has", "GET", "/networks/{net.id}/tags/c"),
-    ask("tag_has_not", "GET", "/networks/{net.id}/tags/d"),
-    ask("tag_filter", "GET", "/networks?tags=a,c&fields=tags"),
-    ask("tag_filter_any", "GET", "/networks?tags-any=a,z&fields=tags"),
-    ask("tag_delete", "DELETE", "/networks/{net.id}/tags/c"),
-    ask(
+    req("net", "POST", "/networks", {"network": {"name": "cmp-net"}}),
+    req("net_admin", "GET", "/networks/{net.id}", user="admin"),
+    req("net_list", "GET", "/networks?name=cmp-net"),
+    req("net_fields", "GET", "/networks?name=cmp-net&fields=id&fields=name"),
+    req("net_ids", "GET", "/networks?id={net.id}&id=" + MISSING_ID),
+    req("net_bool", "GET", "/networks?name=cmp-net&admin_state_up=True"),
+    req("net_nobool", "GET", "/networks?name=cmp-net&admin_state_up=False"),
+    req("net_odd_filter", "GET", "/networks?colour=red"),
+    req("net_odd_field", "POST", "/networks", {"network": {"colour": "red"}}),
+    req("net_read_only", "POST", "/networks", {"network": {"status": "DOWN"}}),
+    req("net_no_body", "POST", "/networks", {}),
+    req("net_wrong_type", "POST", "/networks", {"network": {"admin_state_up": "perhaps"}}),
+    req("net_wrong_name", "POST", "/networks", {"network": {"name": 7}}),
+    req("net_long_name", "POST", "/networks", {"network": {"name": "cmp-" + "x" * 255}}),
+    req("net_shared", "POST", "/networks", {"network": {"name": "cmp-s", "shared": True}}),
+    req("net_provider", "POST", "/networks", {"network": {"name": "cmp-s", "provider:network_type": "vlan"}}),
+    req("net_not_shared", "POST", "/networks", {"network": {"name": "cmp-ns", "shared": False, "mtu": 1400}}),
+    req("net_large", "POST", "/networks", {"network": {"name": "cmp-l", "mtu": 9000}}),
+    req("net_zone", "POST", "/networks", {"network": {"name": "cmp-z", "availability_zone_hints": ["mars"]}}),
+    req("net_change", "PUT", "/networks/{net.id}", {"network": {"description": "of a comparison"}}),
+    req("net_change_id", "PUT", "/networks/{net.id}", {"network": {"id": MISSING_ID}}),
+    req("net_missing", "GET", f"/networks/{MISSING_ID}"),
+    req("net_delete_missing", "DELETE", f"/networks/{MISSING_ID}"),
+    req("public", "GET", "/networks?name=public"),
+    req("private", "GET", "/networks?name=private"),
+    req("public_change", "PUT", "/networks/{public.networks.0.id}", {"network": {"name": "mine"}}),
+    req("public_delete", "DELETE", "/networks/{public.networks.0.id}"),
+    req("tags", "PUT", "/networks/{net.id}/tags", {"tags": ["a", "b"]}),
+    req("tags_get", "GET", "/networks/{net.id}/tags"),
+    req("tag_add", "PUT", "/networks/{net.id}/tags/c"),
+    req("tag_has", "GET", "/networks/{net.id}/tags/c"),
+    req("tag_has_not", "GET", "/networks/{net.id}/tags/d"),
+    req("tag_filter", "GET", "/networks?tags=a,c&fields=tags"),
+    req("tag_filter_any", "GET", "/networks?tags-any=a,z&fields=tags"),
+    req("tag_delete", "DELETE", "/networks/{net.id}/tags/c"),
+    req(
         "net_flat",
         "POST",
         "/networks",
@@ -63,30 +63,30 @@ NETWORKS = [
         },
         user="admin",
     ),
-    ask("net_flat_demo", "GET", "/networks/{net_flat.id}"),
-    ask("net_flat_delete", "DELETE", "/networks/{net_flat.id}", user="admin"),
+    req("net_flat_demo", "GET", "/networks/{net_flat.id}"),
+    req("net_flat_delete", "DELETE", "/networks/{net_flat.id}", user="admin"),
 ]
 
 SUBNETS = [
-    ask("sub_missing_net", "POST", "/subnets", {"subnet": {"network_id": NOBODY, "ip_version": 4, "cidr": "10.9.0.0/24"}}),
-    ask("sub_no_net", "POST", "/subnets", {"subnet": {"ip_version": 4, "cidr": "10.9.0.0/24"}}),
-    ask("sub_no_version", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "cidr": "10.9.0.0/24"}}),
-    ask("sub_no_cidr", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 4}}),
-    ask("sub_bad_cidr", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.0.0/33"}}),
-    ask("sub_wrong_version", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 6, "cidr": "10.9.0.0/24"}}),
-    ask(
+    req("sub_missing_net", "POST", "/subnets", {"subnet": {"network_id": MISSING_ID, "ip_version": 4, "cidr": "10.9.0.0/24"}}),
+    req("sub_no_net", "POST", "/subnets", {"subnet": {"ip_version": 4, "cidr": "10.9.0.0/24"}}),
+    req("sub_no_version", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "cidr": "10.9.0.0/24"}}),
+    req("sub_no_cidr", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 4}}),
+    req("sub_bad_cidr", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.0.0/33"}}),
+    req("sub_wrong_version", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 6, "cidr": "10.9.0.0/24"}}),
+    req(
         "sub_bad_gateway",
         "POST",
         "/subnets",
         {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.0.0/24", "gateway_ip": "x"}},
     ),
-    ask(
+    req(
         "sub_gateway_is_net",
         "POST",
         "/subnets",
         {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.0.0/24", "gateway_ip": "10.9.0.0"}},
     ),
-    ask(
+    req(
         "sub_bad_pool",
         "POST",
         "/subnets",
@@ -99,7 +99,7 @@ SUBNETS = [
             }
         },
     ),
-    ask(
+    req(
         "sub_pool_with_gateway",
         "POST",
         "/subnets",
@@ -112,9 +112,9 @@ SUBNETS = [
             }
         },
     ),
-    ask("sub", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "name": "cmp-sub", "ip_version": 4, "cidr": "10.9.0.7/24"}}),
-    ask("sub_overlap", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.0.0/25"}}),
-    ask(
+    req("sub", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "name": "cmp-sub", "ip_version": 4, "cidr": "10.9.0.7/24"}}),
+    req("sub_overlap", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.0.0/25"}}),
+    req(
         "sub_small",
         "POST",
         "/subnets",
@@ -132,7 +132,7 @@ SUBNETS = [
             }
         },
     ),
-    ask(
+    req(
         "sub_six",
         "POST",
         "/subnets",
@@ -147,25 +147,25 @@ SUBNETS = [
             }
         },
     ),
-    ask(
+    req(
         "sub_bad_dns",
         "POST",
         "/subnets",
         {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.7.0/24", "dns_nameservers": ["x"]}},
     ),
-    ask("sub_list", "GET", "/subnets?network_id={net.id}&sort_key=name&sort_dir=asc"),
-    ask("sub_public", "GET", "/subnets?name=public-subnet"),
-    ask("sub_change", "PUT", "/subnets/{sub.id}", {"subnet": {"name": "cmp-sub-2", "dns_nameservers": ["10.9.0.9"]}}),
-    ask("sub_change_pool", "PUT", "/subnets/{sub.id}", {"subnet": {"allocation_pools": [{"start": "10.9.0.10", "end": "10.9.0.99"}]}}),
-    ask("sub_change_cidr", "PUT", "/subnets/{sub.id}", {"subnet": {"cidr": "10.9.0.0/25"}}),
-    ask("sub_missing", "GET", f"/subnets/{NOBODY}"),
-    ask("net_with_subnets", "GET", "/networks/{net.id}?fields=name&fields=mtu"),
+    req("sub_list", "GET", "/subnets?network_id={net.id}&sort_key=name&sort_dir=asc"),
+    req("sub_public", "GET", "/subnets?name=public-subnet"),
+    req("sub_change", "PUT", "/subnets/{sub.id}", {"subnet": {"name": "cmp-sub-2", "dns_nameservers": ["10.9.0.9"]}}),
+    req("sub_change_pool", "PUT", "/subnets/{sub.id}", {"subnet": {"allocation_pools": [{"start": "10.9.0.10", "end": "10.9.0.99"}]}}),
+    req("sub_change_cidr", "PUT", "/subnets/{sub.id}", {"subnet": {"cidr": "10.9.0.0/25"}}),
+    req("sub_missing", "GET", f"/subnets/{MISSING_ID}"),
+    req("net_with_subnets", "GET", "/networks/{net.id}?fields=name&fields=mtu"),
 ]
 
 PORTS = [
-    ask("port", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-port"}}),
-    ask("port_admin", "GET", "/ports/{port.id}", user="admin"),
-    ask(
+    req("port", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-port"}}),
+    req("port_admin", "GET", "/ports/{port.id}", user="admin"),
+    req(
         "port_ip",
         "POST",
         "/ports",
@@ -180,16 +180,16 @@ PORTS = [
             }
         },
     ),
-    ask("port_ip_taken", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"ip_address": "10.9.0.150"}]}}),
-    ask("port_ip_outside", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"ip_address": "10.7.0.50"}]}}),
-    ask(
+    req("port_ip_taken", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"ip_address": "10.9.0.150"}]}}),
+    req("port_ip_outside", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"ip_address": "10.7.0.50"}]}}),
+    req(
         "port_ip_wrong_subnet",
         "POST",
         "/ports",
         {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": "{sub.id}", "ip_address": "10.7.0.50"}]}},
     ),
-    ask("port_subnet_missing", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": NOBODY}]}}),
-    ask(
+    req("port_subnet_missing", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": MISSING_ID}]}}),
+    req(
         "port_full_1",
         "POST",
         "/ports",
@@ -201,33 +201,33 @@ PORTS = [
             }
         },
     ),
-    ask("port_full_2", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": "{sub_small.id}"}]}}),
-    ask("port_no_ip", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-no-ip", "fixed_ips": []}}),
-    ask("port_mac_taken", "POST", "/ports", {"port": {"network_id": "{net.id}", "mac_address": "{port.mac_address}"}}),
-    ask("port_bad_mac", "POST", "/ports", {"port": {"network_id": "{net.id}", "mac_address": "zz"}}),
-    ask("port_no_security", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-open", "port_security_enabled": False}}),
-    ask(
+    req("port_full_2", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": "{sub_small.id}"}]}}),
+    req("port_no_ip", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-no-ip", "fixed_ips": []}}),
+    req("port_mac_taken", "POST", "/ports", {"port": {"network_id": "{net.id}", "mac_address": "{port.mac_address}"}}),
+    req("port_bad_mac", "POST", "/ports", {"port": {"network_id": "{net.id}", "mac_address": "zz"}}),
+    req("port_no_security", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-open", "port_security_enabled": False}}),
+    req(
         "port_conflict",
         "POST",
         "/ports",
         {"port": {"network_id": "{net.id}", "port_security_enabled": False, "allowed_address_pairs": [{"ip_address": "10.9.0.200"}]}},
     ),
-    ask("port_bad_pair", "POST", "/ports", {"port": {"network_id": "{net.id}", "allowed_address_pairs": [{"ip_address": "x"}]}}),
-    ask("port_bad_group", "POST", "/ports", {"port": {"network_id": "{net.id}", "security_groups": [NOBODY]}}),
-    ask("port_host", "POST", "/ports", {"port": {"network_id": "{net.id}", "binding:host_id": "mini"}}),
-    ask("port_vnic", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-vnic", "binding:vnic_type": "direct"}}),
-    ask(
+    req("port_bad_pair", "POST", "/ports", {"port": {"network_id": "{net.id}", "allowed_address_pairs": [{"ip_address": "x"}]}}),
+    req("port_bad_group", "POST", "/ports", {"port": {"network_id": "{net.id}", "security_groups": [MISSING_ID]}}),
+    req("port_host", "POST", "/ports", {"port": {"network_id": "{net.id}", "binding:host_id": "mini"}}),
+    req("port_vnic", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-vnic", "binding:vnic_type": "direct"}}),
+    req(
         "port_bound",
         "POST",
         "/ports",
         {"port": {"network_id": "{net.id}", "name": "cmp-bound", "binding:host_id": "mini", "device_id": "x"}},
         user="admin",
     ),
-    ask("port_missing_net", "POST", "/ports", {"port": {"network_id": NOBODY}}),
-    ask("port_no_net", "POST", "/ports", {"port": {"name": "cmp-none"}}),
-    ask("port_public", "POST", "/ports", {"port": {"name": "cmp-public", "network_id": "{public.networks.0.id}"}}),
-    ask("port_no_groups", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-n", "security_groups": None}}),
-    ask(
+    req("port_missing_net", "POST", "/ports", {"port": {"network_id": MISSING_ID}}),
+    req("port_no_net", "POST", "/ports", {"port": {"name": "cmp-none"}}),
+    req("port_public", "POST", "/ports", {"port": {"name": "cmp-public", "network_id": "{public.networks.0.id}"}}),
+    req("port_no_groups", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-n", "security_groups": None}}),
+    req(
         "port_options",
         "POST",
         "/ports",
@@ -240,22 +240,22 @@ PORTS = [
             }
         },
     ),
-    ask("port_null_ips", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": None}}),
-    ask("port_list", "GET", "/ports?network_id={net.id}&sort_key=name&sort_dir=asc"),
-    ask("port_by_ip", "GET", "/ports?fixed_ips=ip_address%3D10.9.0.150"),
-    ask("port_by_device", "GET", "/ports?device_id=cmp-device"),
-    ask("port_page", "GET", "/ports?network_id={net.id}&fields=id&limit=2"),
-    ask("port_change", "PUT", "/ports/{port.id}", {"port": {"name": "cmp-port-2", "security_groups": []}}),
-    ask("port_change_ips", "PUT", "/ports/{port.id}", {"port": {"fixed_ips": [{"ip_address": "10.9.0.160"}]}}),
-    ask("port_change_net", "PUT", "/ports/{port.id}", {"port": {"network_id": NOBODY}}),
-    ask("port_missing", "GET", f"/ports/{NOBODY}"),
-    ask("net_in_use", "DELETE", "/networks/{net.id}"),
-    ask("sub_in_use", "DELETE", "/subnets/{sub.id}"),
-    ask("port_delete", "DELETE", "/ports/{port_ip.id}"),
-    ask("port_deleted", "GET", "/ports/{port_ip.id}"),
-    ask("bulk", "POST", "/ports", {"ports": [{"network_id": "{net.id}", "name": "cmp-b1"}, {"network_id": "{net.id}", "name": "cmp-b2"}]}),
-    ask("bulk_bad", "POST", "/ports", {"ports": [{"network_id": "{net.id}", "name": "cmp-b3"}, {"network_id": NOBODY}]}),
-    ask("bulk_left", "GET", "/ports?name=cmp-b3"),
+    req("port_null_ips", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": None}}),
+    req("port_list", "GET", "/ports?network_id={net.id}&sort_key=name&sort_dir=asc"),
+    req("port_by_ip", "GET", "/ports?fixed_ips=ip_address%3D10.9.0.150"),
+    req("port_by_device", "GET", "/ports?device_id=cmp-device"),
+    req("port_page", "GET", "/ports?network_id={net.id}&fields=id&limit=2"),
+    req("port_change", "PUT", "/ports/{port.id}", {"port": {"name": "cmp-port-2", "security_groups": []}}),
+    req("port_change_ips", "PUT", "/ports/{port.id}", {"port": {"fixed_ips": [{"ip_address": "10.9.0.160"}]}}),
+    req("port_change_net", "PUT", "/ports/{port.id}", {"port": {"network_id": MISSING_ID}}),
+    req("port_missing", "GET", f"/ports/{MISSING_ID}"),
+    req("net_in_use", "DELETE", "/networks/{net.id}"),
+    req("sub_in_use", "DELETE", "/subnets/{sub.id}"),
+    req("port_delete", "DELETE", "/ports/{port_ip.id}"),
+    req("port_deleted", "GET", "/ports/{port_ip.id}"),
+    req("bulk", "POST", "/ports", {"ports": [{"network_id": "{net.id}", "name": "cmp-b1"}, {"network_id": "{net.id}", "name": "cmp-b2"}]}),
+    req("bulk_bad", "POST", "/ports", {"ports": [{"network_id": "{net.id}", "name": "cmp-b3"}, {"network_id": MISSING_ID}]}),
+    req("bulk_left", "GET", "/ports?name=cmp-b3"),
 ]
 
-STORY = [*NETWORKS, *SUBNETS, *PORTS]
+SCENARIO = [*NETWORKS, *SUBNETS, *PORTS]

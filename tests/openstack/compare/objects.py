@@ -4,23 +4,23 @@ from typing import Any
 
 from story import Call
 
-NOBODY = "00000000-0000-4000-8000-000000000000"
+MISSING_ID = "00000000-0000-4000-8000-000000000000"
 
 
-def asks(service: str, prefix: str = "") -> Any:
+def request_builder(service: str, prefix: str = "") -> Any:
     """Returns a builder for admin calls to a service."""
 
-    def ask(name: str, method: str, path: str, body: Any = None, version: str = "", user: str = "admin") -> Call:
+    def req(name: str, method: str, path: str, body: Any = None, version: str = "", user: str = "admin") -> Call:
         return Call(name, service, method, prefix + path, body, version, user)
 
-    return ask
+    return req
 
 
-network = asks("network", "/v2.0")
-compute = asks("compute")
-volume = asks("block-storage")
-identity = asks("identity")
-balancer = asks("load-balancer", "/v2/lbaas")
+network = request_builder("network", "/v2.0")
+compute = request_builder("compute")
+volume = request_builder("block-storage")
+identity = request_builder("identity")
+balancer = request_builder("load-balancer", "/v2/lbaas")
 
 
 def ready(name: str) -> Call:
@@ -28,40 +28,40 @@ def ready(name: str) -> Call:
     return Call(name, "load-balancer", "GET", "/v2/lbaas/loadbalancers/{lb.id}", user="admin", until="ACTIVE")
 
 
-def life(ask: Any, name: str, path: str, key: str, said: dict[str, Any], changes: dict[str, Any], change: str = "PUT") -> list[Call]:
+def lifecycle(req: Any, name: str, path: str, key: str, fields: dict[str, Any], changes: dict[str, Any], change: str = "PUT") -> list[Call]:
     """Returns the calls for an object's lifecycle, from creation to deletion."""
-    place = f"{path}/{{{name}.id}}"
+    object_path = f"{path}/{{{name}.id}}"
     calls = [
-        ask(name, "POST", path, {key: said}),
-        ask(f"{name}_get", "GET", place),
-        ask(f"{name}_change", change, place, {key: changes}),
-        ask(f"{name}_missing", "GET", f"{path}/{NOBODY}"),
-        ask(f"{name}_delete_missing", "DELETE", f"{path}/{NOBODY}"),
+        req(name, "POST", path, {key: fields}),
+        req(f"{name}_get", "GET", object_path),
+        req(f"{name}_change", change, object_path, {key: changes}),
+        req(f"{name}_missing", "GET", f"{path}/{MISSING_ID}"),
+        req(f"{name}_delete_missing", "DELETE", f"{path}/{MISSING_ID}"),
     ]
     return calls if changes else [call for call in calls if call.name != f"{name}_change"]
 
 
-def end(ask: Any, name: str, path: str) -> list[Call]:
+def deletion(req: Any, name: str, path: str) -> list[Call]:
     """Returns the calls that delete an object."""
-    return [ask(f"{name}_delete", "DELETE", f"{path}/{{{name}.id}}"), ask(f"{name}_gone", "GET", f"{path}/{{{name}.id}}")]
+    return [req(f"{name}_delete", "DELETE", f"{path}/{{{name}.id}}"), req(f"{name}_gone", "GET", f"{path}/{{{name}.id}}")]
 
 
 POLICY = "/qos/policies/{policy.id}"
 
 QOS = [
     network("policy", "POST", "/qos/policies", {"policy": {"name": "cmp-policy", "description": "x"}}),
-    *life(network, "limit", f"{POLICY}/bandwidth_limit_rules", "bandwidth_limit_rule", {"max_kbps": 1000}, {"max_kbps": 2000}),
+    *lifecycle(network, "limit", f"{POLICY}/bandwidth_limit_rules", "bandwidth_limit_rule", {"max_kbps": 1000}, {"max_kbps": 2000}),
     network("limit_again", "POST", f"{POLICY}/bandwidth_limit_rules", {"bandwidth_limit_rule": {"max_kbps": 1000}}),
     network("limit_list", "GET", f"{POLICY}/bandwidth_limit_rules"),
-    *life(network, "dscp", f"{POLICY}/dscp_marking_rules", "dscp_marking_rule", {"dscp_mark": 8}, {"dscp_mark": 10}),
-    *life(network, "least", f"{POLICY}/minimum_bandwidth_rules", "minimum_bandwidth_rule", {"min_kbps": 1}, {"min_kbps": 2}),
-    *life(network, "packets", f"{POLICY}/minimum_packet_rate_rules", "minimum_packet_rate_rule", {"min_kpps": 1}, {"min_kpps": 2}),
+    *lifecycle(network, "dscp", f"{POLICY}/dscp_marking_rules", "dscp_marking_rule", {"dscp_mark": 8}, {"dscp_mark": 10}),
+    *lifecycle(network, "least", f"{POLICY}/minimum_bandwidth_rules", "minimum_bandwidth_rule", {"min_kbps": 1}, {"min_kbps": 2}),
+    *lifecycle(network, "packets", f"{POLICY}/minimum_packet_rate_rules", "minimum_packet_rate_rule", {"min_kpps": 1}, {"min_kpps": 2}),
     network("policy_with_rules", "GET", POLICY),
-    *end(network, "packets", f"{POLICY}/minimum_packet_rate_rules"),
-    *end(network, "least", f"{POLICY}/minimum_bandwidth_rules"),
-    *end(network, "dscp", f"{POLICY}/dscp_marking_rules"),
-    *end(network, "limit", f"{POLICY}/bandwidth_limit_rules"),
-    *end(network, "policy", "/qos/policies"),
+    *deletion(network, "packets", f"{POLICY}/minimum_packet_rate_rules"),
+    *deletion(network, "least", f"{POLICY}/minimum_bandwidth_rules"),
+    *deletion(network, "dscp", f"{POLICY}/dscp_marking_rules"),
+    *deletion(network, "limit", f"{POLICY}/bandwidth_limit_rules"),
+    *deletion(network, "policy", "/qos/policies"),
 ]
 
 ROUTES = [{"destination": "10.8.0.0/24", "nexthop": "10.9.0.7"}]
@@ -71,7 +71,7 @@ TRUNKS = [
     network("subnet", "POST", "/subnets", {"subnet": {"network_id": "{net.id}", "ip_version": 4, "cidr": "10.9.0.0/24"}}),
     network("parent", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-parent"}}),
     network("child", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-child"}}),
-    *life(network, "trunk", "/trunks", "trunk", {"port_id": "{parent.id}", "name": "cmp-trunk"}, {"description": "x"}),
+    *lifecycle(network, "trunk", "/trunks", "trunk", {"port_id": "{parent.id}", "name": "cmp-trunk"}, {"description": "x"}),
     network(
         "trunk_add",
         "PUT",
@@ -82,19 +82,19 @@ TRUNKS = [
     network("trunk_child", "GET", "/ports/{child.id}"),
     network("trunk_remove", "PUT", "/trunks/{trunk.id}/remove_subports", {"sub_ports": [{"port_id": "{child.id}"}]}),
     network("trunk_remove_again", "PUT", "/trunks/{trunk.id}/remove_subports", {"sub_ports": [{"port_id": "{child.id}"}]}),
-    *end(network, "trunk", "/trunks"),
-    *life(network, "router", "/routers", "router", {"name": "cmp-router"}, {}),
+    *deletion(network, "trunk", "/trunks"),
+    *lifecycle(network, "router", "/routers", "router", {"name": "cmp-router"}, {}),
     network("join", "PUT", "/routers/{router.id}/add_router_interface", {"subnet_id": "{subnet.id}"}),
     network("routes_add", "PUT", "/routers/{router.id}/add_extraroutes", {"router": {"routes": ROUTES}}),
     network("routes_add_again", "PUT", "/routers/{router.id}/add_extraroutes", {"router": {"routes": ROUTES}}),
     network("leave_too_early", "PUT", "/routers/{router.id}/remove_router_interface", {"subnet_id": "{subnet.id}"}),
     network("routes_remove", "PUT", "/routers/{router.id}/remove_extraroutes", {"router": {"routes": ROUTES}}),
     network("routes_remove_again", "PUT", "/routers/{router.id}/remove_extraroutes", {"router": {"routes": ROUTES}}),
-    network("routes_missing", "PUT", f"/routers/{NOBODY}/remove_extraroutes", {"router": {"routes": ROUTES}}),
+    network("routes_missing", "PUT", f"/routers/{MISSING_ID}/remove_extraroutes", {"router": {"routes": ROUTES}}),
     network("outside", "GET", "/networks?name=public"),
     network("out", "PUT", "/routers/{router.id}", {"router": {"external_gateway_info": {"network_id": "{outside.networks.0.id}"}}}),
     network("address", "POST", "/floatingips", {"floatingip": {"floating_network_id": "{outside.networks.0.id}"}}),
-    *life(
+    *lifecycle(
         network,
         "forward",
         "/floatingips/{address.id}/port_forwardings",
@@ -124,11 +124,11 @@ TRUNKS = [
     ),
     network("forward_list", "GET", "/floatingips/{address.id}/port_forwardings"),
     network("forward_address", "GET", "/floatingips/{address.id}"),
-    *end(network, "forward", "/floatingips/{address.id}/port_forwardings"),
-    *end(network, "address", "/floatingips"),
+    *deletion(network, "forward", "/floatingips/{address.id}/port_forwardings"),
+    *deletion(network, "address", "/floatingips"),
     network("leave", "PUT", "/routers/{router.id}/remove_router_interface", {"subnet_id": "{subnet.id}"}),
-    *end(network, "router", "/routers"),
-    *life(
+    *deletion(network, "router", "/routers"),
+    *lifecycle(
         network,
         "share",
         "/rbac-policies",
@@ -149,17 +149,17 @@ TRUNKS = [
             }
         },
     ),
-    *end(network, "share", "/rbac-policies"),
-    *end(network, "child", "/ports"),
-    *end(network, "parent", "/ports"),
-    *end(network, "net", "/networks"),
-    *life(network, "scope", "/address-scopes", "address_scope", {"name": "cmp-scope", "ip_version": 4}, {"name": "cmp-scope-2"}),
-    *end(network, "scope", "/address-scopes"),
+    *deletion(network, "share", "/rbac-policies"),
+    *deletion(network, "child", "/ports"),
+    *deletion(network, "parent", "/ports"),
+    *deletion(network, "net", "/networks"),
+    *lifecycle(network, "scope", "/address-scopes", "address_scope", {"name": "cmp-scope", "ip_version": 4}, {"name": "cmp-scope-2"}),
+    *deletion(network, "scope", "/address-scopes"),
     network("wide", "POST", "/networks", {"network": {"name": "cmp-wide"}}),
-    *life(network, "segment", "/segments", "segment", {"network_id": "{wide.id}", "network_type": "vlan", "physical_network": "physnet1", "name": "s"}, {"name": "t"}),
+    *lifecycle(network, "segment", "/segments", "segment", {"network_id": "{wide.id}", "network_type": "vlan", "physical_network": "physnet1", "name": "s"}, {"name": "t"}),
     network("segment_list", "GET", "/segments?network_id={wide.id}"),
-    *end(network, "segment", "/segments"),
-    *end(network, "wide", "/networks"),
+    *deletion(network, "segment", "/segments"),
+    *deletion(network, "wide", "/networks"),
     network("quota", "GET", "/quotas/{project.demo}"),
     network("quota_put", "PUT", "/quotas/{project.demo}", {"quota": {"network": 7}}),
     network("quota_default", "GET", "/quotas/{project.demo}/default"),
@@ -170,7 +170,7 @@ TRUNKS = [
 SPECS = "/qos-specs"
 
 ADMIN = [
-    *life(compute, "aggregate", "/os-aggregates", "aggregate", {"name": "cmp-aggregate"}, {"name": "cmp-aggregate-2"}),
+    *lifecycle(compute, "aggregate", "/os-aggregates", "aggregate", {"name": "cmp-aggregate"}, {"name": "cmp-aggregate-2"}),
     compute("aggregate_zone", "POST", "/os-aggregates", {"aggregate": {"name": "cmp-aggregate-3", "availability_zone": "mars"}}),
     compute("aggregate_zone_delete", "DELETE", "/os-aggregates/{aggregate_zone.id}"),
     compute("aggregate_again", "POST", "/os-aggregates", {"aggregate": {"name": "cmp-aggregate-2"}}),
@@ -182,7 +182,7 @@ ADMIN = [
     compute("aggregate_list", "GET", "/os-aggregates"),
     compute("aggregate_no_host", "POST", "/os-aggregates/{aggregate.id}/action", {"remove_host": {"host": "mini"}}),
     compute("aggregate_no_host_again", "POST", "/os-aggregates/{aggregate.id}/action", {"remove_host": {"host": "mini"}}),
-    *end(compute, "aggregate", "/os-aggregates"),
+    *deletion(compute, "aggregate", "/os-aggregates"),
     compute("hosts", "GET", "/os-services?binary=nova-compute"),
     compute("quota", "GET", "/os-quota-sets/{project.demo}"),
     compute("quota_put", "PUT", "/os-quota-sets/{project.demo}", {"quota_set": {"instances": 7}}),
@@ -195,7 +195,7 @@ ADMIN = [
     volume("specs", "POST", SPECS, {"qos_specs": {"name": "cmp-specs", "consumer": "back-end", "a": "b"}}),
     volume("specs_get", "GET", "/qos-specs/{specs.qos_specs.id}"),
     volume("specs_change", "PUT", "/qos-specs/{specs.qos_specs.id}", {"qos_specs": {"a": "c", "d": "e"}}),
-    volume("specs_missing", "GET", f"{SPECS}/{NOBODY}"),
+    volume("specs_missing", "GET", f"{SPECS}/{MISSING_ID}"),
     volume("specs_again", "POST", SPECS, {"qos_specs": {"name": "cmp-specs"}}),
     volume("specs_keys", "PUT", "/qos-specs/{specs.qos_specs.id}/delete_keys", {"keys": ["d"]}),
     volume("specs_keys_again", "PUT", "/qos-specs/{specs.qos_specs.id}/delete_keys", {"keys": ["d"]}),
@@ -207,7 +207,7 @@ ADMIN = [
     volume("specs_in_use", "DELETE", "/qos-specs/{specs.qos_specs.id}"),
     volume("specs_part", "GET", "/qos-specs/{specs.qos_specs.id}/disassociate?vol_type_id={kind.id}"),
     volume("specs_part_again", "GET", "/qos-specs/{specs.qos_specs.id}/disassociate?vol_type_id={kind.id}"),
-    volume("specs_missing_join", "GET", f"/qos-specs/{NOBODY}/associations"),
+    volume("specs_missing_join", "GET", f"/qos-specs/{MISSING_ID}/associations"),
     volume("specs_delete", "DELETE", "/qos-specs/{specs.qos_specs.id}"),
     volume("specs_gone", "GET", "/qos-specs/{specs.qos_specs.id}"),
     volume("plain", "GET", "/types/{kind.id}/encryption"),
@@ -218,16 +218,16 @@ ADMIN = [
     volume("encrypt_delete", "DELETE", "/types/{kind.id}/encryption/{encrypted.encryption_id}"),
     volume("encrypt_delete_again", "DELETE", "/types/{kind.id}/encryption/{encrypted.encryption_id}"),
     volume("kind_delete", "DELETE", "/types/{kind.id}"),
-    volume("encrypt_missing", "GET", f"/types/{NOBODY}/encryption"),
+    volume("encrypt_missing", "GET", f"/types/{MISSING_ID}/encryption"),
 ]
 
-PEOPLE = [
-    *life(identity, "domain", "/domains", "domain", {"name": "cmp-domain", "description": "x"}, {"description": "y"}, "PATCH"),
-    *life(identity, "folk", "/projects", "project", {"name": "cmp-project", "domain_id": "{domain.id}"}, {"tags": ["a"]}, "PATCH"),
+IDENTITY = [
+    *lifecycle(identity, "domain", "/domains", "domain", {"name": "cmp-domain", "description": "x"}, {"description": "y"}, "PATCH"),
+    *lifecycle(identity, "folk", "/projects", "project", {"name": "cmp-project", "domain_id": "{domain.id}"}, {"tags": ["a"]}, "PATCH"),
     identity("folk_again", "POST", "/projects", {"project": {"name": "cmp-project", "domain_id": "{domain.id}"}}),
-    *life(identity, "group", "/groups", "group", {"name": "cmp-group", "domain_id": "{domain.id}"}, {"description": "x"}, "PATCH"),
-    *life(identity, "person", "/users", "user", {"name": "cmp-user", "domain_id": "{domain.id}", "password": "secret"}, {"email": "x@y"}, "PATCH"),
-    *life(identity, "role", "/roles", "role", {"name": "cmp-role", "description": "x"}, {"name": "cmp-role-2"}, "PATCH"),
+    *lifecycle(identity, "group", "/groups", "group", {"name": "cmp-group", "domain_id": "{domain.id}"}, {"description": "x"}, "PATCH"),
+    *lifecycle(identity, "person", "/users", "user", {"name": "cmp-user", "domain_id": "{domain.id}", "password": "secret"}, {"email": "x@y"}, "PATCH"),
+    *lifecycle(identity, "role", "/roles", "role", {"name": "cmp-role", "description": "x"}, {"name": "cmp-role-2"}, "PATCH"),
     identity("person_list", "GET", "/users?name=cmp-user"),
     identity("role_list", "GET", "/roles?name=cmp-role-2"),
     identity("in", "PUT", "/groups/{group.id}/users/{person.id}"),
@@ -240,20 +240,20 @@ PEOPLE = [
     identity("grant_domain", "PUT", "/domains/{domain.id}/groups/{group.id}/roles/{role.id}"),
     identity("granted", "GET", "/role_assignments?user.id={person.id}"),
     identity("granted_group", "GET", "/role_assignments?group.id={group.id}"),
-    identity("granted_nobody", "GET", "/role_assignments?user.id=" + NOBODY),
+    identity("granted_nobody", "GET", "/role_assignments?user.id=" + MISSING_ID),
     identity("revoke", "DELETE", "/projects/{folk.id}/users/{person.id}/roles/{role.id}"),
     identity("revoke_again", "DELETE", "/projects/{folk.id}/users/{person.id}/roles/{role.id}"),
-    *end(identity, "role", "/roles"),
-    *end(identity, "person", "/users"),
-    *end(identity, "group", "/groups"),
+    *deletion(identity, "role", "/roles"),
+    *deletion(identity, "person", "/users"),
+    *deletion(identity, "group", "/groups"),
     identity("domain_enabled", "DELETE", "/domains/{domain.id}"),
-    *end(identity, "folk", "/projects"),
+    *deletion(identity, "folk", "/projects"),
     identity("domain_disable", "PATCH", "/domains/{domain.id}", {"domain": {"enabled": False}}),
-    *end(identity, "domain", "/domains"),
-    *life(identity, "region", "/regions", "region", {"id": "cmp-region", "description": "x"}, {"description": "y"}, "PATCH"),
+    *deletion(identity, "domain", "/domains"),
+    *lifecycle(identity, "region", "/regions", "region", {"id": "cmp-region", "description": "x"}, {"description": "y"}, "PATCH"),
     identity("region_again", "POST", "/regions", {"region": {"id": "cmp-region"}}),
-    *life(identity, "service", "/services", "service", {"name": "cmp-service", "type": "cmp", "description": "x"}, {"name": "cmp-2"}, "PATCH"),
-    *life(
+    *lifecycle(identity, "service", "/services", "service", {"name": "cmp-service", "type": "cmp", "description": "x"}, {"name": "cmp-2"}, "PATCH"),
+    *lifecycle(
         identity,
         "endpoint",
         "/endpoints",
@@ -271,20 +271,20 @@ PEOPLE = [
     ),
     identity("endpoint_list", "GET", "/endpoints?service_id={service.id}"),
     identity("region_in_use", "DELETE", "/regions/{region.id}"),
-    *end(identity, "endpoint", "/endpoints"),
-    *end(identity, "service", "/services"),
-    *end(identity, "region", "/regions"),
+    *deletion(identity, "endpoint", "/endpoints"),
+    *deletion(identity, "service", "/services"),
+    *deletion(identity, "region", "/regions"),
 ]
 
-OF_BALANCERS = [
+BALANCER_CALLS = [
     network("ground", "POST", "/networks", {"network": {"name": "cmp-ground"}}),
     network("floor", "POST", "/subnets", {"subnet": {"network_id": "{ground.id}", "ip_version": 4, "cidr": "10.9.0.0/24"}}),
-    *life(balancer, "lb", "/loadbalancers", "loadbalancer", {"name": "cmp-lb", "vip_subnet_id": "{floor.id}"}, {}),
+    *lifecycle(balancer, "lb", "/loadbalancers", "loadbalancer", {"name": "cmp-lb", "vip_subnet_id": "{floor.id}"}, {}),
     ready("lb_there"),
     balancer("lb_change", "PUT", "/loadbalancers/{lb.id}", {"loadbalancer": {"description": "x"}}),
     balancer("lb_busy", "PUT", "/loadbalancers/{lb.id}", {"loadbalancer": {"description": "x"}}),
     ready("lb_changed"),
-    *life(
+    *lifecycle(
         balancer,
         "listener",
         "/listeners",
@@ -295,7 +295,7 @@ OF_BALANCERS = [
     ready("lb_listens"),
     balancer("listener_change", "PUT", "/listeners/{listener.id}", {"listener": {"connection_limit": 7}}),
     ready("listener_changed"),
-    *life(
+    *lifecycle(
         balancer,
         "pool",
         "/pools",
@@ -306,12 +306,12 @@ OF_BALANCERS = [
     ready("pool_there"),
     balancer("pool_change", "PUT", "/pools/{pool.id}", {"pool": {"lb_algorithm": "SOURCE_IP"}}),
     ready("pool_changed"),
-    *life(balancer, "member", "/pools/{pool.id}/members", "member", {"address": "10.9.0.7", "protocol_port": 80, "name": "m"}, {}),
+    *lifecycle(balancer, "member", "/pools/{pool.id}/members", "member", {"address": "10.9.0.7", "protocol_port": 80, "name": "m"}, {}),
     ready("member_there"),
     balancer("member_again", "POST", "/pools/{pool.id}/members", {"member": {"address": "10.9.0.7", "protocol_port": 80}}),
     balancer("member_change", "PUT", "/pools/{pool.id}/members/{member.id}", {"member": {"weight": 7}}),
     ready("member_changed"),
-    *life(
+    *lifecycle(
         balancer,
         "monitor",
         "/healthmonitors",
@@ -323,11 +323,11 @@ OF_BALANCERS = [
     balancer("monitor_again", "POST", "/healthmonitors", {"healthmonitor": {"pool_id": "{pool.id}", "type": "PING", "delay": 5, "timeout": 3, "max_retries": 2}}),
     balancer("monitor_change", "PUT", "/healthmonitors/{monitor.id}", {"healthmonitor": {"delay": 7}}),
     ready("monitor_changed"),
-    *life(balancer, "way", "/l7policies", "l7policy", {"listener_id": "{listener.id}", "action": "REJECT", "name": "cmp-way"}, {}),
+    *lifecycle(balancer, "way", "/l7policies", "l7policy", {"listener_id": "{listener.id}", "action": "REJECT", "name": "cmp-way"}, {}),
     ready("way_there"),
     balancer("way_change", "PUT", "/l7policies/{way.id}", {"l7policy": {"description": "x"}}),
     ready("way_changed"),
-    *life(balancer, "rule", "/l7policies/{way.id}/rules", "rule", {"type": "PATH", "compare_type": "STARTS_WITH", "value": "/x"}, {}),
+    *lifecycle(balancer, "rule", "/l7policies/{way.id}/rules", "rule", {"type": "PATH", "compare_type": "STARTS_WITH", "value": "/x"}, {}),
     ready("rule_there"),
     balancer("rule_change", "PUT", "/l7policies/{way.id}/rules/{rule.id}", {"rule": {"value": "/y"}}),
     ready("rule_changed"),
@@ -351,17 +351,17 @@ OF_BALANCERS = [
     balancer("lb_delete", "DELETE", "/loadbalancers/{lb.id}"),
     Call("lb_gone", "load-balancer", "GET", "/v2/lbaas/loadbalancers/{lb.id}", until="gone"),
     balancer("kind", "POST", "/flavorprofiles", {"flavorprofile": {"name": "cmp-kind", "provider_name": "octavia", "flavor_data": "{}"}}),
-    *life(balancer, "flavor", "/flavors", "flavor", {"name": "cmp-flavor", "flavor_profile_id": "{kind.id}"}, {"description": "x"}),
-    *end(balancer, "flavor", "/flavors"),
-    *end(balancer, "kind", "/flavorprofiles"),
+    *lifecycle(balancer, "flavor", "/flavors", "flavor", {"name": "cmp-flavor", "flavor_profile_id": "{kind.id}"}, {"description": "x"}),
+    *deletion(balancer, "flavor", "/flavors"),
+    *deletion(balancer, "kind", "/flavorprofiles"),
     balancer("quota", "GET", "/quotas/{project.demo}"),
     balancer("quota_put", "PUT", "/quotas/{project.demo}", {"quota": {"pool": 7}}),
     balancer("quota_delete", "DELETE", "/quotas/{project.demo}"),
     balancer("quota_delete_again", "DELETE", "/quotas/{project.demo}"),
-    *end(network, "ground", "/networks"),
+    *deletion(network, "ground", "/networks"),
 ]
 
 # The status of a newly created object depends on the cloud.
-BALANCERS = [call for call in OF_BALANCERS if not call.name.endswith("_get")]
+BALANCERS = [call for call in BALANCER_CALLS if not call.name.endswith("_get")]
 
-STORY = [*QOS, *TRUNKS, *ADMIN, *PEOPLE]
+SCENARIO = [*QOS, *TRUNKS, *ADMIN, *IDENTITY]

@@ -22,24 +22,24 @@ class Call:
     until: str = ""
 
 
-def filled(value: Any, known: dict[str, Any]) -> Any:
+def resolve(value: Any, responses: dict[str, Any]) -> Any:
     """Resolves references in a value. A reference that spans a whole string keeps its type."""
     if isinstance(value, dict):
-        return {filled(key, known): filled(one, known) for key, one in value.items()}
+        return {resolve(key, responses): resolve(item, responses) for key, item in value.items()}
     if isinstance(value, list):
-        return [filled(one, known) for one in value]
+        return [resolve(item, responses) for item in value]
     if not isinstance(value, str):
         return value
     whole = REFERENCE.fullmatch(value)
     if whole:
-        return found(whole[1], known)
-    return REFERENCE.sub(lambda match: str(found(match[1], known)), value)
+        return lookup(whole[1], responses)
+    return REFERENCE.sub(lambda match: str(lookup(match[1], responses)), value)
 
 
-def found(reference: str, known: dict[str, Any]) -> Any:
+def lookup(reference: str, responses: dict[str, Any]) -> Any:
     """Returns the value of a reference. Numeric path segments index into lists."""
     first, *path = reference.split(".")
-    value = known[first]
+    value = responses[first]
     if isinstance(value, dict) and len(value) == 1 and path and path[0] not in value:
         value = next(iter(value.values()))
     for step in path:
