@@ -31,28 +31,31 @@ pub(crate) struct ApplyContext<'s> {
     events: Vec<Event>,
     /// Resources to evaluate before the entry finishes.
     pub(crate) to_evaluate: VecDeque<ResourceId>,
-    /// Resources that may have an instance to forget under `deletion_policy: retain`.
+    /// Resources that may have an instance to remove from the state, without deleting its object,
+    /// because of `deletion_policy: retain`.
     pub(crate) retaining: BTreeSet<ResourceId>,
-    /// Newly settled resources with dependents left to notify, processed last in, first out.
+    /// Resources that have just settled and whose dependents still need to be notified. Processed
+    /// last in, first out.
     pub(crate) settling: Vec<ResourceId>,
-    /// Newly unsettled resources with dependents left to notify, processed last in, first out.
+    /// Resources that have just become unsettled and whose dependents still need to be notified.
+    /// Processed last in, first out.
     pub(crate) unsettling: Vec<ResourceId>,
-    /// The entry's remaining budget for settle and unsettle notifications combined.
+    /// How many more settle or unsettle notifications this log entry may deliver.
     pub(crate) notifications_left: usize,
-    /// Stacks whose persisted notification cursors are out of date.
+    /// Stacks whose notification progress has changed and must be written back to the stack's row.
     pub(crate) stale_cursors: BTreeSet<StackId>,
     /// The author of the change, as reported by the client.
     pub(crate) author: Option<Text>,
     /// Trace context of the request.
     pub(crate) trace: Option<Text>,
-    /// The stack action that the entry performs.
+    /// The stack-level action that this log entry performs.
     pub(crate) action: StackAction,
-    /// The instance, resource and start time of the action whose report is being applied.
+    /// While a report is being applied, identifies the reported action and when it started.
     pub(crate) action_start: Option<(InstanceId, ResourceId, ActionStart)>,
-    /// The scope of the physical id in the report that is being applied.
+    /// While a report is being applied, the scope in which the reported physical id is unique.
     pub(crate) reported: crate::command::ReportedScope,
-    /// Set while the state is loaded from rows. Notifications are replayed without side effects
-    /// such as events.
+    /// Set while the state is being loaded from rows, so that replayed notifications have no side
+    /// effects, such as emitting events.
     pub(crate) loading: bool,
 }
 
@@ -61,7 +64,8 @@ pub(crate) struct ApplyContext<'s> {
 struct DirtyKeys {
     cluster: bool,
     stacks: BTreeSet<StackId>,
-    /// Stacks that need an end-of-entry check, even if only their in-memory counts changed.
+    /// Stacks to check when the entry finishes, including those where only in-memory counts
+    /// changed.
     to_check: BTreeSet<StackId>,
     resources: BTreeSet<ResourceId>,
     instances: BTreeSet<InstanceId>,
@@ -136,13 +140,13 @@ impl<'s> ApplyContext<'s> {
         self.touched.tombstones.insert(id);
     }
 
-    /// Marks an access token as created or removed.
+    /// Marks an access token's row as dirty after the token is created or removed.
     pub(crate) fn touch_token(&mut self, id: Text) {
         self.touched.tokens.insert(id);
         self.record_access_change();
     }
 
-    /// Marks a certificate revocation as created or removed.
+    /// Marks a certificate revocation's row as dirty after the revocation is created or removed.
     pub(crate) fn touch_revoked(&mut self, fingerprint: Digest) {
         self.touched.revoked.insert(fingerprint);
         self.record_access_change();
@@ -153,7 +157,7 @@ impl<'s> ApplyContext<'s> {
         self.touch_cluster();
     }
 
-    /// Schedules the end-of-entry check for a stack.
+    /// Schedules a stack to be checked when the entry finishes.
     pub(crate) fn schedule_stack_check(&mut self, id: StackId) {
         self.touched.to_check.insert(id);
     }
@@ -163,7 +167,6 @@ impl<'s> ApplyContext<'s> {
         self.rows.insert(key, Some(value));
     }
 
-    /// Deletes a row.
     pub(crate) fn remove(&mut self, key: RowKey) {
         self.rows.insert(key, None);
     }
@@ -199,7 +202,7 @@ impl<'s> ApplyContext<'s> {
         self.push_event(stack, None, None, revision, kind, &message);
     }
 
-    /// Sets the stack action that starts or ends with the most recently emitted event.
+    /// Records on the most recently emitted event that it starts or ends a stack action.
     pub(crate) fn set_event_action(
         &mut self,
         action: Option<(StackAction, Option<StackActionResult>)>,
@@ -209,7 +212,6 @@ impl<'s> ApplyContext<'s> {
         }
     }
 
-    /// Emits an event for a resource.
     pub(crate) fn emit_resource(&mut self, id: ResourceId, kind: EventKind, message: Message) {
         let row = &self.state.resource(id).row;
         let (stack, name) = (row.stack, row.name.clone());
@@ -224,7 +226,6 @@ impl<'s> ApplyContext<'s> {
         );
     }
 
-    /// Emits an event for an instance.
     pub(crate) fn emit_instance(&mut self, id: InstanceId, kind: EventKind, message: Message) {
         let resource = self.state.instance(id).row.resource;
         let row = &self.state.resource(resource).row;
@@ -240,7 +241,7 @@ impl<'s> ApplyContext<'s> {
         );
     }
 
-    /// Encodes a message for a row, as the cluster's feature level requires.
+    /// Encodes a message for storage, in the format that the cluster's feature level supports.
     pub(crate) fn encode(&self, kind: EventKind, message: &Message) -> String {
         let escapes = self.state.has(Feature::ExternalTextIsEscaped);
         stored::encode(kind, message, escapes)

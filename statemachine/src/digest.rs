@@ -1,5 +1,5 @@
-//! Content digests and fingerprints. Each kind of content is hashed with BLAKE3 under its own
-//! domain, so digests of different kinds never collide.
+//! Content digests and fingerprints. Each kind of content is hashed with BLAKE3 using its own
+//! domain separator, so digests of different kinds never collide.
 
 use crate::id::Text;
 use std::fmt;
@@ -26,7 +26,8 @@ impl fmt::Display for Digest {
     }
 }
 
-/// Hashes length-prefixed fields, so that different field lists never produce the same input.
+/// A hasher that prefixes each field with its length, so that two different lists of fields never
+/// produce the same hash input.
 struct FieldHasher(blake3::Hasher);
 
 impl FieldHasher {
@@ -55,14 +56,15 @@ pub fn definition_digest(type_name: &str, body: &[u8]) -> Digest {
     fields.finish()
 }
 
-/// Computes the digest of a template head, a template fragment or a set of parameter values.
+/// Computes the digest of a blob: a template without its resources, a template fragment, or a set
+/// of parameter values.
 pub fn blob_digest(bytes: &[u8]) -> Digest {
     let mut fields = FieldHasher::new("anneal blob 1");
     fields.add(bytes);
     fields.finish()
 }
 
-/// Computes the digest of an attribute value or reference id in canonical encoding.
+/// Computes the digest of a canonically encoded attribute value or reference id.
 pub fn value_digest(bytes: &[u8]) -> Digest {
     let mut fields = FieldHasher::new("anneal value 1");
     fields.add(bytes);
@@ -74,7 +76,7 @@ pub fn missing_value() -> Digest {
     FieldHasher::new("anneal missing value 1").finish()
 }
 
-/// Computes the fingerprint of a definition together with all values that the definition
+/// Computes a fingerprint, which is a digest of a definition and of all the values that it
 /// references.
 ///
 /// A reference without a matching input is hashed as [`missing_value`]. Unreferenced inputs are
@@ -124,7 +126,7 @@ pub struct Reference {
     pub attribute: Option<Text>,
 }
 
-/// A dependency's value that an action used.
+/// A value that an action read from one of the resource's dependencies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Input {
     /// The dependency's name, as referenced in the definition.

@@ -1,5 +1,5 @@
-//! Events for users and watchers. The node stores each event under its stack, log index and
-//! ordinal, and handles retention.
+//! Events that record what happened to a stack or to the cluster. The node is responsible for
+//! storing and expiring them, keyed by stack, log index and ordinal.
 
 use crate::command::StackAction;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
@@ -25,15 +25,17 @@ pub struct Event {
     /// The instance's physical id at the time of the event. After a deletion, this is the only
     /// record of the id.
     pub physical_id: Option<Text>,
-    /// If the event ends an action, the start of that action.
+    /// When the action started, if this event marks the end of an action.
     pub action_start: Option<ActionStart>,
     /// The stack's latest revision at the time of the event.
     pub revision: Revision,
     pub kind: EventKind,
-    /// The message in its storage encoding. Never show this text: use [`Event::message`].
+    /// The message in its storage encoding, which is not meant for display. Use [`Event::message`]
+    /// to decode it.
     pub text: String,
-    /// The stack action that starts (with result `None`) or ends with this event. For a resource
-    /// that failed or waits for a signal, the action that was attempted.
+    /// The stack action that this event starts or ends, and its result (`None` at the start). If
+    /// the event reports that a resource failed or is waiting for a signal, this is the action that
+    /// was attempted.
     pub action: Option<(StackAction, Option<StackActionResult>)>,
 }
 
@@ -44,7 +46,7 @@ impl Event {
     }
 }
 
-/// The start of an action on an instance.
+/// When an action on an instance started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActionStart {
     /// Log index of the action's first assignment, or 0 if an earlier event already reported the
@@ -174,8 +176,8 @@ impl EventKind {
         )
     }
 
-    /// Returns whether an event of this kind fails the stack action, unless that action has already
-    /// ended.
+    /// Returns whether an event of this kind marks a stack action that is still in progress as
+    /// failed.
     pub(crate) fn may_fail_stack_action(self) -> bool {
         matches!(self, EventKind::Halted | EventKind::Cancelled)
     }

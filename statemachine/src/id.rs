@@ -51,8 +51,8 @@ impl Revision {
     }
 }
 
-/// Identifies a registration of a member's engine. Registering again invalidates the previous
-/// incarnation.
+/// Identifies one registration (incarnation) of a member's engine. Each new registration
+/// invalidates the previous one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EngineRef {
     /// Id of the member that runs the engine.
@@ -100,7 +100,7 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// The resource or instance that failed attempts are counted against.
+/// The resource or instance whose failed attempts are being counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RetrySubject {
     /// Failures to create or update a resource.

@@ -1,4 +1,5 @@
-//! The settings that apply until a log specifies its own: the defaults of the first release.
+//! The settings used until a log entry sets them explicitly. These are the defaults of the first
+//! release.
 //!
 //! Replaying old logs depends on these values, so they must never change. Newer defaults belong in
 //! [`Settings::default`], which is written to the log when a cluster is bootstrapped.
@@ -17,7 +18,7 @@ const ITEMS: u32 = 500;
 const NOTIFICATIONS: u32 = 2_500;
 
 impl Settings {
-    /// Returns the settings of a log that has not specified any.
+    /// Returns the settings to use when the log does not contain any.
     pub const fn implicit() -> Settings {
         Settings {
             request_window_ms: DAY_MS,

@@ -18,16 +18,17 @@ use crate::command::{
 /// The newest level that this build supports. Release `ece02ab` has level 0, and `4b966fbe` has level 1.
 pub const NEWEST: u32 = 2;
 
-/// A change to the behaviour of log entries, enabled by a feature level.
+/// A change in how log entries are applied, which takes effect once the cluster reaches a given
+/// feature level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// After a replaced instance is deleted, its replacement is probed. If both objects had the
-    /// same name, the deletion also removed the new object.
+    /// After a replaced instance is deleted, its replacement is probed, because the deletion also
+    /// removes the new object if both had the same name.
     ProbeAfterReplacement,
     /// If the create in a delete-first replacement fails, the previous definition is recreated.
     ReplacementFallback,
-    /// Types whose old and new objects may share a name are replaced delete-first, unless the
-    /// template specifies otherwise.
+    /// If a type's old and new objects may have the same name, a replacement deletes the old object
+    /// first, unless the template specifies otherwise.
     ReplacementOrderByType,
     /// Retrying a failed replacement starts again from the old instance, because the replacement
     /// order may have changed.
@@ -39,24 +40,25 @@ pub enum Feature {
     ExternalReferences,
     /// Resources can import existing objects.
     Imports,
-    /// Failed resources keep retrying at increasing intervals, and immediately when a dependency
+    /// Failed resources are retried at increasing intervals, or immediately when a dependency
     /// changes. A failed drift repair does not halt a settled stack.
     RetryAfterFailure,
     /// A renamed resource keeps the instances created under its previous name.
     ResourceRenames,
-    /// A declined call is known to have no late effect, regardless of its deadline.
+    /// A call that an engine declined is treated as having no effect, even if its deadline has not
+    /// passed.
     DeclinedCallsHaveNoEffect,
-    /// An object of a removed resource is deleted despite remaining dependents if another resource
-    /// needs its name.
+    /// If another resource needs the name of a removed resource's object, that object is deleted
+    /// even if it still has dependents.
     NeededNamesAreFreed,
     /// Revisions record their author.
     RevisionAuthors,
     /// Successful action results can include a remark from the provider.
     ResultsHaveRemarks,
-    /// An operator can forget an instance that cannot be deleted.
+    /// An operator can remove an instance from the state if its object cannot be deleted.
     ForgetUndeletable,
-    /// If a create in a lost chunk had no effect, the dependent creates are known to have never
-    /// been called.
+    /// If a chunk's result is lost and one of its creates turns out to have had no effect, the
+    /// creates that depend on it are treated as never started.
     FollowersWereNotCalled,
     /// Access tokens and certificate revocations are stored.
     AccessControl,
@@ -69,14 +71,15 @@ pub enum Feature {
     /// The state records each stack's last action and its result, object creation and update times,
     /// and deleted stacks.
     StackActionHistory,
-    /// Stacks support abandon, background checks, suspend, tags and snapshots. Objects can be
-    /// marked unhealthy.
+    /// Stacks can be abandoned, checked in the background, suspended, tagged and snapshotted.
+    /// Objects can be marked unhealthy.
     StackOperations,
-    /// Changes can be flagged as automatic re-expansions.
+    /// A change can be flagged as an automatic re-expansion of the template rather than a user's
+    /// submission.
     AutomaticRevisions,
     /// Events include the physical id of their instance.
     EventPhysicalIds,
-    /// Events that end an action include the action's start.
+    /// An event that ends an action also records when the action started.
     EventStartTimes,
     /// The whole cluster can be paused, and re-bootstrapped from a backup.
     ClusterPause,
@@ -89,24 +92,27 @@ pub enum Feature {
     /// In a delete-first replacement, dependents that cannot be updated in place are deleted before
     /// the replaced object.
     CascadingReplacement,
-    /// Provider plugins can supply resource types, which engines offer collectively as `hosted`.
+    /// Provider plugins can supply resource types. Engines advertise all such types under the
+    /// single name `hosted`.
     ProviderPlugins,
-    /// A lost call that outlives its engine is probed from the same host.
+    /// If a provider call can keep running after its engine is lost, the follow-up probe runs on
+    /// the same host.
     CallsOutliveEngines,
     /// Signals are recorded in the audit log.
     SignalsAreAudited,
-    /// A health mark on a nested template or a group applies to every object inside it, and marked
-    /// objects are deleted dependents first.
+    /// Marking the health of a nested template or a group applies to every object inside it. Marked
+    /// objects are deleted after their dependents.
     NestedResourcesAreMarked,
     /// The member numbers of a scaling group can have gaps. An older leader would assume that they
     /// are consecutive, and delete healthy members.
     ScalingGroupsHaveGaps,
-    /// Reports carry the scope of their physical id, and equal ids conflict only within a scope.
+    /// Reports include the scope of the physical id, and two equal ids conflict only within the
+    /// same scope.
     IdsAreScoped,
     /// An assignment that would delete a retained instance as part of a chunk is rejected.
     ChunksSpareRetained,
-    /// Text from a provider is stored with an escape if it would be decoded as one of Anneal's own
-    /// messages.
+    /// Provider text that could be mistaken for one of Anneal's own messages is escaped before it
+    /// is stored.
     ExternalTextIsEscaped,
 }
 
@@ -291,8 +297,8 @@ impl CommandKind {
     }
 }
 
-/// Returns the failure that replaces a signal wait, which older members would mistake for a
-/// completed action.
+/// Returns the failure to report instead of a wait for a signal, because older members would
+/// mistake the wait for a completed action.
 fn signals_unsupported() -> ActionResult {
     ActionResult::Failed(Failure {
         class: ErrorClass::Permanent,
@@ -305,8 +311,8 @@ fn signals_unsupported() -> ActionResult {
     })
 }
 
-/// Downgrades a command to the first release's behaviour, in which replacements are create-first
-/// unless the template specifies otherwise.
+/// Downgrades a command to the first release's behaviour, in which a replacement creates the new
+/// object first unless the template specifies otherwise.
 fn downgrade_replacement_order(kind: &mut CommandKind) {
     if let CommandKind::Report { items } = kind {
         for item in items {
@@ -344,7 +350,7 @@ fn for_each_definition(kind: &mut CommandKind, change: impl Fn(&mut Definition))
         .for_each(change);
 }
 
-/// Returns the stack difference in a command, if any.
+/// Returns the command's changes to a stack, if it has any.
 fn difference_of(kind: &mut CommandKind) -> Option<&mut Difference> {
     let change = match kind {
         CommandKind::ChangeStack(ChangeStack { change, .. }) => change,

@@ -12,14 +12,14 @@ use crate::state::{DeclaredCounts, State};
 /// An inconsistency in the persisted rows.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
-    /// A row's value has a different kind than its key.
+    /// A row's value is of the wrong kind for its key.
     #[error("row {0:?} has a value of the wrong type")]
     WrongKind(RowKey),
     /// A row refers to a row that does not exist.
     #[error("row {0:?} references {1}, which does not exist")]
     Dangling(RowKey, String),
-    /// The convergence rules would modify the rows, so the rows do not reflect the end of a single
-    /// log entry.
+    /// The convergence rules would modify the loaded rows, so they cannot be a consistent snapshot
+    /// taken at the end of a log entry.
     #[error("the rows are inconsistent: loading would change {0:?}")]
     NotAtRest(RowKey),
 }

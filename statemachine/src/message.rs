@@ -1,8 +1,8 @@
-//! Coded messages: the descriptions of events, failures, wait reasons and stack statuses.
+//! Structured messages that describe events, failures, wait reasons and stack statuses.
 //!
-//! A [`Message`] is a stable code with named arguments. Programs match on the code. The
-//! readable text is rendered by `Display` and may change in any release. Rows hold neither of the two, but
-//! the frozen encoding of [`stored`].
+//! A [`Message`] is a stable code with named arguments. Programs should match on the code, because
+//! the text rendered by `Display` may change in any release. Messages are persisted in a separate,
+//! frozen encoding, defined in [`stored`].
 
 mod catalog;
 mod differences;
@@ -14,18 +14,18 @@ pub use differences::{PropertyDifference, decode_differences, encode_differences
 
 use crate::id::Text;
 
-/// The argument that holds a physical id. An id may be derived from a secret and outlive it, so the
-/// API always masks this argument for viewers.
+/// The name of the argument that holds a physical id. The API always masks this argument for
+/// viewers, because an id may be derived from a secret and remain in use after the secret is gone.
 pub const PHYSICAL_ID: &str = "physical_id";
 
-/// The documentation of one code, for the reference manual.
+/// Documentation for a message code, used in the reference manual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CodeInfo {
     /// The stable code, in snake case.
     pub code: &'static str,
     /// The section of the reference that lists the code.
     pub category: Category,
-    /// The meaning of the code, on one line.
+    /// A one-line description of the code.
     pub description: &'static str,
     /// The names of the arguments, including optional ones.
     pub arguments: &'static [&'static str],
@@ -53,9 +53,10 @@ impl Message {
 
 /// A type that a message argument can have. Arguments are strings in the API and in storage.
 trait Argument: Sized {
-    /// Returns `None` if an optional argument is absent.
+    /// Converts the argument to a string. Returns `None` if an optional argument is absent.
     fn write(&self) -> Option<String>;
-    /// Returns `None` if `text` is malformed, or if a required argument is absent.
+    /// Parses the argument. Returns `None` if `text` is malformed, or if a required argument is
+    /// absent.
     fn read(text: Option<&str>) -> Option<Self>;
     /// Returns the argument if it is a string, and could therefore contain a secret.
     fn text_mut(&mut self) -> Option<&mut Text>;
@@ -120,7 +121,7 @@ macro_rules! messages {
         )+)+}
 
         impl Message {
-            /// Every code.
+            /// Documentation for all message codes.
             pub const ALL: &'static [CodeInfo] = &[$($(CodeInfo {
                 code: $code,
                 category: Category::$category,
@@ -135,7 +136,7 @@ macro_rules! messages {
                 }
             }
 
-            /// Returns the arguments that are present, by name.
+            /// Returns the arguments as `(name, value)` pairs, omitting absent optional arguments.
             pub fn arguments(&self) -> Vec<(&'static str, String)> {
                 let all: Vec<(&'static str, Option<String>)> = match self {$($(
                     Message::$variant $({ $($field),+ })? => {
@@ -145,7 +146,8 @@ macro_rules! messages {
                 all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
             }
 
-            /// Returns the string arguments by name, for redaction.
+            /// Returns the name of each string argument and a mutable reference to its value, so
+            /// that secrets can be redacted.
             pub fn texts_mut(&mut self) -> Vec<(&'static str, &mut Text)> {
                 let all: Vec<(&'static str, Option<&mut Text>)> = match self {$($(
                     Message::$variant $({ $($field),+ })? => {
@@ -155,8 +157,8 @@ macro_rules! messages {
                 all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
             }
 
-            /// Rebuilds a message from its code and a lookup of its arguments. Returns `None` if
-            /// the code is unknown, or if an argument is missing or malformed.
+            /// Rebuilds a message from its code and a function that looks up arguments by name.
+            /// Returns `None` if the code is unknown, or if an argument is missing or malformed.
             pub fn from_parts<'a>(
                 code: &str,
                 argument: impl Fn(&str) -> Option<&'a str>,
@@ -174,7 +176,8 @@ macro_rules! messages {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 match self {$($(
                     Message::$variant $({ $($field),+ })? => {
-                        // A text need not show every argument.
+                        // Avoid unused-variable warnings for arguments that the text does not
+                        // include.
                         $($(let _ = $field;)+)?
                         write!(f, $($text)+)
                     }

@@ -48,7 +48,8 @@ pub enum RowKey {
     /// A resource and its desired state.
     Resource(ResourceId),
     Instance(InstanceId),
-    /// An attribute value of an instance. `None` selects the reference id.
+    /// An attribute value of an instance, keyed by attribute name. The name `None` stands for the
+    /// reference id.
     Attribute(InstanceId, Option<Text>),
     /// An instance's private provider data.
     Private(InstanceId),
@@ -58,21 +59,22 @@ pub enum RowKey {
     Retry(RetrySubject),
     /// A definition's type, references and body.
     Definition(Digest),
-    /// A template head, a template fragment or a set of parameter values.
+    /// A template without its resources, a template fragment, or a set of parameter values.
     Blob(Digest),
     /// An engine, keyed by member id.
     Engine(u64),
     /// The stored outcome of a request, used for deduplication.
     Request(RequestId),
-    /// The stack-level state that a revision replaced, used for rollback.
+    /// The stack-level state as it was before a revision, used for rollback.
     Revision(StackId, Revision),
     /// The desired state of a resource before a revision changed it, used for rollback.
     Undo(StackId, Revision, Text),
     /// The progress of a staged change.
     Stage(RequestId),
-    /// The items in a part of a staged change, keyed by the position of the first item.
+    /// One part of a staged change, keyed by the position of its first item.
     Staged(RequestId, u32),
-    /// A forgotten instance for which a lost call may still take effect.
+    /// The record of an instance that was removed from the state while a lost call could still take
+    /// effect.
     Tombstone(InstanceId),
     /// An access token, keyed by id.
     Token(Text),
@@ -124,8 +126,7 @@ pub struct DesiredRow {
     pub definition: Option<Digest>,
     /// Digest of the template fragment that declares the resource.
     pub fragment: Digest,
-    /// Explicit dependencies: resources that must settle first although the definition does not
-    /// reference them.
+    /// Resources that must settle first even though the definition does not reference them.
     pub depends_on: Box<[Text]>,
     /// Parameters that the definition depends on.
     pub parameters_used: Box<[Text]>,
@@ -165,14 +166,16 @@ pub struct ResourceRow {
     pub name: Text,
     /// The desired state, or `None` if the resource is not in the template.
     pub desired: Option<DesiredRow>,
-    /// The last declared policy, which governs the remaining instances of a removed resource.
+    /// The policy that the template last declared. After the resource is removed, this policy still
+    /// applies to its remaining instances.
     pub last_policy: Option<Box<Policy>>,
     /// Dependencies of the desired definition, sorted by id and deduplicated.
     pub requires: Box<[ResourceId]>,
-    /// The desired fingerprint for which the provider required a replacement.
+    /// Set if the provider requires a replacement. Holds the desired fingerprint for which it made
+    /// that decision.
     pub replacing: Option<Box<Digest>>,
-    /// The instance that was deleted ahead of its replacement. Cleared once the replacement
-    /// settles.
+    /// The instance that was deleted before its replacement was created. Cleared once the
+    /// replacement settles.
     pub predecessor: Option<Box<Predecessor>>,
     /// An existing object to import instead of creating a new object. Cleared once the resource has
     /// an object.
@@ -181,7 +184,7 @@ pub struct ResourceRow {
     pub hooks: Option<Box<HookRow>>,
 }
 
-/// The state of a resource's hooks since the last change to its stack.
+/// Tracks which of a resource's hooks have been reached or cleared since its stack last changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HookRow {
     /// Hooks that have not been cleared yet.
@@ -197,10 +200,10 @@ pub struct Predecessor {
     pub definition: Digest,
     /// Capabilities of the deleted instance's type.
     pub traits: TypeTraits,
-    /// The error message, once creating the replacement has exhausted its attempts.
+    /// The error message, set once all attempts to create the replacement have failed.
     pub failure: Option<Text>,
-    /// Set when the resource falls back to this definition. Holds the number of failed attempts at
-    /// the desired definition.
+    /// Set when the resource falls back to this definition. Holds the number of times that the
+    /// desired definition failed to apply.
     pub fallback_after: Option<u32>,
 }
 
@@ -237,16 +240,18 @@ pub struct AssignmentRow {
     /// The fencing token: the log index of the assignment.
     pub token: Token,
     pub action: Action,
-    /// The definition to apply, or the definition of the object to delete or probe.
+    /// For a create or update, the definition to apply. For a delete or probe, the definition of
+    /// the existing object.
     pub definition: Digest,
-    /// Deadline for the provider call, in milliseconds of state time.
+    /// Deadline for the provider call, in milliseconds on the state machine's clock.
     pub not_after_ms: u64,
-    /// The chunk number within the log entry, and the position within the chunk.
+    /// If the action is part of a chunk, the chunk's number within the log entry and the action's
+    /// position in the chunk.
     pub chunk: Option<(u32, u32)>,
-    /// Set if the engine's lease ended before the engine reported. The action is no longer in
-    /// flight, but a late report is accepted until the instance is reassigned.
+    /// Set if the engine's lease ended before it reported a result. The action no longer counts as
+    /// running, but a late report is accepted until the instance is reassigned.
     pub lost: bool,
-    /// Time of the assignment, in milliseconds of state time.
+    /// When the assignment was made, in milliseconds on the state machine's clock.
     pub since_ms: u64,
     /// The instance's dependencies before the action, which are restored if the assignment is
     /// declined.
@@ -254,26 +259,29 @@ pub struct AssignmentRow {
     /// The instance's dependencies if the action succeeds. While the action runs, both the old and
     /// the new dependencies apply.
     pub requires_after: Box<[InstanceId]>,
-    /// Set for the first delete attempt. If that attempt is declined, the instance can become
-    /// desired again.
+    /// Set for the first attempt to delete the instance. If the engine declines that attempt, the
+    /// instance can still be put back into use.
     pub first_delete: bool,
-    /// Dependents that were detached when this delete-before-create deletion started.
+    /// Dependents that were detached when the deletion started, because this instance is deleted
+    /// before its replacement is created.
     pub detached: Box<[InstanceId]>,
 }
 
 /// An intended change to an object, tracked across all attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectRow {
-    /// Log index of the effect's first assignment. Forms the last part of the idempotency key.
+    /// Log index of the first assignment for this change. Used as the last part of the idempotency
+    /// key.
     pub key: u64,
     pub action: Action,
     /// The target definition.
     pub definition: Digest,
     /// The target fingerprint, or `None` if the inputs are not known yet.
     pub target_fingerprint: Option<Digest>,
-    /// The state time, in milliseconds, after which no attempt can still be running.
+    /// The time after which no attempt can still be running, in milliseconds on the state machine's
+    /// clock.
     pub not_after_ms: u64,
-    /// Set if an attempt had an indeterminate result, so the effect may have happened.
+    /// Set if the result of an attempt is unknown, so the change may already have happened.
     pub in_doubt: bool,
     /// Set if a probe has found no object.
     pub seen_absent: bool,
@@ -298,8 +306,8 @@ pub enum ReportedDrift {
 }
 
 impl ReportedDrift {
-    /// Returns whether the drift comes from a health mark, which takes precedence over provider
-    /// observations.
+    /// Returns whether the object was explicitly marked unhealthy. Such a mark takes precedence
+    /// over what the provider observes.
     pub fn is_mark(self) -> bool {
         matches!(self, ReportedDrift::Marked | ReportedDrift::Replaced)
     }
@@ -318,8 +326,8 @@ pub struct Output {
 pub struct InstanceRow {
     pub resource: ResourceId,
     pub role: Role,
-    /// The instance id in the object's ownership tag. Differs from the instance's own id only for
-    /// orphans found through a late report.
+    /// The instance id in the object's ownership tag. This is the instance's own id, unless the
+    /// object is an orphan that was discovered through a late report.
     pub origin: InstanceId,
     /// Capabilities of the instance's type.
     pub traits: TypeTraits,
@@ -342,23 +350,23 @@ pub struct InstanceRow {
     pub seen_present: bool,
     /// Set once deletion has started, which is irreversible.
     pub delete_begun: bool,
-    /// Set if the instance must be deleted because its create failed partway or its object is an
-    /// orphan.
+    /// Set if the instance must be deleted, either because its create failed partway or because its
+    /// object is an orphan.
     pub tainted: bool,
-    /// Set if a call on this instance may ever have been lost.
+    /// Set if the result of any past call for this instance may have been lost.
     pub had_lost_call: bool,
-    /// Set if a probe was inconclusive and an operator must resolve the instance.
+    /// Set if a probe could not determine the object's state, so an operator must supply it.
     pub on_hold: bool,
     /// Drift that has been reported but not repaired.
     pub drift: Option<ReportedDrift>,
     /// Set if an operator has cleared an unhealthy mark since the last action.
     pub marked_healthy: bool,
-    /// Set if a dependency is being replaced delete-first and this instance cannot be updated to
-    /// refer to the replacement.
+    /// Set if this instance must be replaced too, because a dependency is deleted before its
+    /// replacement and the instance cannot be updated to refer to the new object.
     pub cascade_replace: bool,
     /// The current assignment, if any.
     pub assignment: Option<Box<AssignmentRow>>,
-    /// The effect in progress, which persists across attempts.
+    /// The change being made to the object, which is tracked across attempts.
     pub effect: Option<Box<EffectRow>>,
     /// Set while the instance's action is waiting for a signal.
     pub signal_wait: Option<Box<SignalWaitRow>>,
@@ -371,16 +379,18 @@ pub struct InstanceRow {
     pub updated_s: u32,
 }
 
-/// An action that the engine has finished but that completes only after a signal.
+/// The state of an action that the engine has finished running but that is not complete until a
+/// signal arrives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignalWaitRow {
     /// The instance's fingerprint once the action completes.
     pub fingerprint: Digest,
-    /// The instances whose signals are relevant, sorted by id.
+    /// The instances whose signals can end the wait, sorted by id.
     pub sources: Box<[InstanceId]>,
     /// Signals up to this log index have already been processed.
     pub processed_through: u64,
-    /// Deadline for the signals, in milliseconds of state time. `None` means no deadline.
+    /// Deadline for the signals, in milliseconds on the state machine's clock, or `None` if the
+    /// wait is unlimited.
     pub until_ms: Option<u64>,
     /// The action that started the wait.
     pub action: Action,
@@ -414,11 +424,11 @@ pub struct RetryRow {
     pub attempts: u32,
     /// Error class of the last failure.
     pub class: ErrorClass,
-    /// Earliest time of the next attempt, in milliseconds of state time.
+    /// Earliest time of the next attempt, in milliseconds on the state machine's clock.
     pub not_before_ms: u64,
-    /// Set once the attempts are exhausted.
+    /// Set once the attempt limit has been reached.
     pub failed: bool,
-    /// The instance that holds the name that the resource needs.
+    /// After a name conflict, the instance that is using the name.
     pub holder: Option<InstanceId>,
     /// Error message of the last failure. Not held in memory.
     pub message: Text,
@@ -434,10 +444,10 @@ pub struct DefinitionRow {
     pub body: Bytes,
 }
 
-/// Metadata of a revision, and the stack-level state that the revision replaced.
+/// A revision's metadata, and the stack-level state as it was before the revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RevisionRow {
-    /// The previous template head.
+    /// Digest of the previous template, without its resources.
     pub head: Option<Digest>,
     /// The previous parameter values.
     pub parameters: Option<Digest>,
@@ -464,7 +474,8 @@ pub struct StageRow {
     /// Items before this position have been applied or dropped, although their rows may still
     /// exist.
     pub done: u32,
-    /// Deadline for the commit, in milliseconds of state time. `None` once the change is committed.
+    /// Deadline for committing the change, in milliseconds on the state machine's clock. `None`
+    /// once the change is committed.
     pub expires_ms: Option<u64>,
 }
 
@@ -476,7 +487,8 @@ pub struct StagedRow {
     pub desired: Option<DesiredRow>,
 }
 
-/// The record of a forgotten instance, retained in case a late report returns a physical id.
+/// The record of an instance that was removed from the state, kept in case a late report returns a
+/// physical id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TombstoneRow {
     pub stack: StackId,
@@ -487,12 +499,12 @@ pub struct TombstoneRow {
     pub traits: TypeTraits,
     /// The instance's host, if the type is host-bound.
     pub host: Option<Text>,
-    /// Log index at which the instance was forgotten, which is an upper bound on its fencing
-    /// tokens.
+    /// Log index at which the instance was removed. None of the instance's fencing tokens is larger
+    /// than this.
     pub token: Token,
-    /// When the instance was forgotten, in milliseconds since the Unix epoch.
+    /// When the instance was removed, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// The id of an object that was deliberately retained. A late report of this id must not cause
-    /// a deletion.
+    /// The id of the object, if it was deliberately left in place. A late report of this id must
+    /// not cause the object to be deleted.
     pub retained: Option<Text>,
 }

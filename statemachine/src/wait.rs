@@ -4,7 +4,7 @@ use crate::id::{EngineRef, InstanceId, Text};
 use crate::message::Message;
 use std::fmt;
 
-/// The reason a resource or instance is not starting an action.
+/// The reason an action on a resource or instance has not started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitReason {
     /// The action is ready but has not been dispatched yet.
@@ -33,7 +33,7 @@ pub enum WaitReason {
         /// Name of the first such dependent.
         first: Text,
     },
-    /// The deposed instance is retained until its replacement is settled.
+    /// The replaced instance cannot be deleted until its replacement has settled.
     SuccessorNotSettled,
     /// The old instance must be deleted before the replacement is created.
     PredecessorFirst(InstanceId),
@@ -45,33 +45,32 @@ pub enum WaitReason {
     ProbeOrder(InstanceId),
     /// A probe found no object, but a lost call may still take effect.
     LateEffect {
-        /// End of the waiting period, in milliseconds of state time.
+        /// End of the waiting period, in milliseconds on the state machine's clock.
         until_ms: u64,
     },
     /// The action is backing off after a failed attempt.
     BackingOff {
         /// Number of failed attempts.
         attempts: u32,
-        /// Time of the next attempt, in milliseconds of state time.
+        /// Time of the next attempt, in milliseconds on the state machine's clock.
         not_before_ms: u64,
     },
     /// The action has exhausted its attempts.
     Failed {
         /// Number of failed attempts.
         attempts: u32,
-        /// Time of the next automatic retry, in milliseconds of state time. `None` if no retry is
-        /// scheduled.
+        /// Time of the next automatic retry, in milliseconds on the state machine's clock. `None`
+        /// if no retry is scheduled.
         retry_at_ms: Option<u64>,
     },
-    /// The provider cannot determine the instance's state, so an operator must resolve the
-    /// instance.
+    /// The provider cannot determine the instance's state, so an operator must supply it.
     OnHold(InstanceId),
     /// The resource's dependencies are bound to different hosts.
     HostsDiffer(Text, Text),
     /// The required host has no live engine.
     HostGone(Text),
-    /// A call was lost with its engine, and the only host that can determine the result has no live
-    /// engine.
+    /// An engine was lost during a call. Only the same host can determine the result, but it has no
+    /// live engine.
     CallHostLost {
         /// The action whose result was lost.
         action: crate::action::Action,
@@ -82,15 +81,16 @@ pub enum WaitReason {
     TypeNotOfferedOn { host: Text, type_name: Text },
     /// No live engine supports the resource type.
     TypeNotOffered(Text),
-    /// The resource type is worker-defined, and no such worker is running.
+    /// The resource type is provided by a worker, and no such worker is running.
     NoWorker(Text),
-    /// Every otherwise eligible engine lacks a label that `placement` requires.
+    /// No engine that could otherwise run the action has the labels that `placement` requires.
     LabelMissing { name: Text, value: Text },
     /// All eligible engines are drained.
     OutOfService,
     /// The resource is waiting for a signal.
     Signal {
-        /// Deadline in milliseconds of state time. If `None`, only the stack's timeout applies.
+        /// Deadline, in milliseconds on the state machine's clock. If `None`, only the stack's
+        /// timeout applies.
         until_ms: Option<u64>,
     },
     /// The resource is waiting for an operator to clear a hook.
@@ -119,7 +119,8 @@ pub enum StackBlocker {
 }
 
 impl WaitReason {
-    /// Returns the coded message. Deadlines become the time that remains at state time `now_ms`.
+    /// Converts the reason to a [`Message`]. Deadlines are expressed as the time remaining at
+    /// `now_ms`.
     pub fn message(&self, now_ms: u64) -> Message {
         let remaining = |until_ms: u64| until_ms.saturating_sub(now_ms);
         match self.clone() {
@@ -190,7 +191,8 @@ fn action_name(action: crate::row::Action) -> Text {
     }
 }
 
-/// Formats the reason for logs and tests. Without a clock, deadlines are shown in state time.
+/// Formats the reason for logs and tests. The current time is not available here, so deadlines are
+/// shown as absolute times on the state machine's clock.
 impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -212,7 +214,7 @@ impl fmt::Display for WaitReason {
 }
 
 impl StackBlocker {
-    /// Returns the coded message.
+    /// Converts the blocker to a [`Message`].
     pub fn message(self) -> Message {
         match self {
             Self::Paused => Message::StackPaused,

@@ -32,7 +32,7 @@ const ISOLATION_FLAGS: [&str; 10] = [
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
 ];
-/// Environment variables for directories that Chromium writes to regardless of its profile.
+/// Environment variables that name directories Chromium writes to outside its profile directory.
 const DIRECTORY_VARIABLES: [&str; 4] = ["HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"];
 /// Minimum window width that Chromium supports, in pixels. Narrower screens must be emulated.
 const MIN_WINDOW_WIDTH: u32 = 500;
@@ -57,7 +57,7 @@ impl Drop for Browser {
     fn drop(&mut self) {
         let _ = kill_process_group(Pid::from_child(&self.driver), Signal::KILL);
         let _ = self.driver.wait();
-        // Retry the removal: only the driver process can be awaited, and browser processes may
+        // Retry the removal. We can only wait for the driver to exit, so browser processes may
         // still be creating files.
         let home = self.home.path();
         let _ = poll(TEST_TIMEOUT, || {
@@ -284,7 +284,7 @@ impl Browser {
         .await;
     }
 
-    /// Appends the page's text, if available, to the message of a failed wait.
+    /// Appends the page's text, if available, to a timeout message.
     async fn with_page_text(&self, message: String) -> String {
         let script = json!({ "script": "return document.body.innerText", "args": [] });
         let text = self.request(Method::POST, "/execute/sync", script).await;

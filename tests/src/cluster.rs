@@ -10,7 +10,7 @@ use crate::{
     TEST_TIMEOUT, Variables, eventually, free_port,
 };
 
-/// Description of the condition that cluster startup waits for. Chaos runs match on this text to
+/// Label for the wait at cluster startup. Chaos runs look for this text in a panic message to
 /// recognize a startup timeout.
 pub(crate) const ALL_VOTE: &str = "all members vote";
 
@@ -21,7 +21,8 @@ pub struct Cluster {
     pub members: Vec<MemberProcess>,
     /// Build used to start additional members.
     pub build: Build,
-    /// Dedicated disk of one of the members. Must be dropped after `members` and before `dir`.
+    /// A small disk mounted for one of the members. Must be dropped after `members` and before
+    /// `dir`.
     pub disk: Option<SmallDisk>,
     dir: TempDir,
     /// Number of data directories abandoned so far, used to name their replacements.
@@ -199,7 +200,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until the cluster has exactly `count` voters, including a leader.
+    /// Waits until the cluster has exactly `count` voters, one of which is the leader.
     pub fn wait_for_voters(&self, count: usize) {
         eventually(ALL_VOTE, TEST_TIMEOUT, || {
             let roles: Vec<_> = self

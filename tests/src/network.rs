@@ -12,7 +12,7 @@ use std::{
 /// interface names.
 const NETWORKS_PER_PROCESS: u32 = 26;
 
-/// Subnets of size /24 in 10.128.0.0/10.
+/// Number of /24 subnets in 10.128.0.0/10.
 const SUBNETS: u32 = 64 * 256;
 
 /// A bridge with one network namespace per member. Dropping the network removes the bridge and the
@@ -76,7 +76,8 @@ impl Network {
         let pid = std::process::id();
         let subnet = (pid * NETWORKS_PER_PROCESS + serial) % SUBNETS;
         let network = Self {
-            // Interface names have at most 15 characters, including the member's number.
+            // Keep the name short: interface names are limited to 15 characters, including the
+            // member number that is appended later.
             name: format!("anl{pid}-{letter}"),
             prefix: format!("10.{}.{}", 128 + subnet / 256, subnet % 256),
             size,
@@ -194,9 +195,9 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         for n in 0..self.size {
-            // A namespace persists while any process or socket uses it, and provider plugins
-            // outlive members. Delete the link explicitly so that the next network can reuse its
-            // name. Errors are ignored because setup may have been incomplete.
+            // Delete the link explicitly, so that the next network can reuse its name. The
+            // namespace persists while any process or socket uses it, and provider plugins outlive
+            // members. Ignore errors, because setup may have been incomplete.
             let namespace = self.namespace(n);
             let _ = ip(&format!("link del {namespace}"));
             let _ = ip(&format!("netns del {namespace}"));

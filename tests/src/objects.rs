@@ -1,5 +1,5 @@
-//! External objects for tests: directories managed by commands that record every side effect in a
-//! journal.
+//! Test objects that live outside Anneal. Each is a directory, managed by commands that record
+//! every side effect in a journal.
 //!
 //! Tests use these records, not Anneal's own state, to detect duplicated, lost, leaked or
 //! misordered objects.

@@ -6,8 +6,8 @@ use tempfile::TempDir;
 
 use crate::Variables;
 
-/// A temporary directory with a Terraform filesystem mirror and the members' host directory.
-/// Dropping the value removes both, and plugins started from them exit shortly afterwards.
+/// A temporary directory that holds a Terraform filesystem mirror and the members' host directory.
+/// Both are removed on drop, and any plugins started from them exit shortly afterwards.
 #[derive(Debug)]
 pub struct Plugins {
     dir: TempDir,
@@ -41,8 +41,8 @@ impl Plugins {
         Ok(Self { dir })
     }
 
-    /// Returns `true` if a provider call is in progress. A call's file starts with `k` until the
-    /// response is recorded.
+    /// Returns `true` if a provider call is in progress. Each call has a record file, whose content
+    /// starts with `k` until the response is stored.
     pub fn is_busy(&self) -> bool {
         let calls = fs::read_dir(self.dir.path().join("host/terraform/calls"));
         let mut calls = calls.into_iter().flatten().flatten();

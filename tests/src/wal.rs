@@ -24,8 +24,9 @@ const HEADER_BYTES: usize = 7;
 const LENGTH_OFFSET: usize = 4;
 /// Size in bytes of the batch header that precedes the first write.
 const BATCH_HEADER_BYTES: usize = 12;
-/// Prefix of a write that stores a Raft entry: the tag for a column family write, and the ID of the
-/// entries column family (the first that a member creates).
+/// The first bytes of a write that stores a Raft entry: RocksDB's tag for a column family write,
+/// then the ID of the entries column family. That ID is 1 because members create this column family
+/// first.
 const ENTRY_WRITE_PREFIX: [u8; 2] = [5, 1];
 
 /// Ways to corrupt a record that was already flushed to disk.

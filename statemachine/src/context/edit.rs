@@ -1,5 +1,6 @@
-//! All modifications of instance rows. These methods enforce the lifecycle transition table,
-//! maintain the indexes, and schedule affected resources for evaluation.
+//! Methods for modifying instance rows. Every modification goes through this module, which
+//! validates lifecycle transitions, updates the indexes, and schedules affected resources for
+//! evaluation.
 
 use crate::command::IdScope;
 use crate::context::ApplyContext;
@@ -62,8 +63,8 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Sets whether an instance is replaced along with one of its dependencies. Does not unsettle
-    /// the resource.
+    /// Sets whether an instance must be replaced because one of its dependencies is being replaced.
+    /// The resource is not marked as unsettled.
     pub(crate) fn set_cascade_replace(&mut self, id: InstanceId, cascade: bool) {
         let row = &mut self.state.instance_mut(id).row;
         if std::mem::replace(&mut row.cascade_replace, cascade) != cascade {
@@ -73,7 +74,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Modifies an instance's row, and unsettles the resource if the instance is current.
+    /// Modifies an instance's row. If this is the resource's current instance, also marks the
+    /// resource as unsettled.
     ///
     /// `change` must not modify the role, host, physical id or dependencies, which have their own
     /// setters.
@@ -141,7 +143,7 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Modifies an instance's row without unsettling its resource or waking related instances.
+    /// Like `edit`, but does not mark the resource as unsettled or re-evaluate related instances.
     /// `change` must not alter the lifecycle state.
     pub(crate) fn edit_metadata(&mut self, id: InstanceId, change: impl FnOnce(&mut InstanceRow)) {
         let instance = self.state.instance_mut(id);
@@ -210,8 +212,8 @@ impl ApplyContext<'_> {
         self.wake_unknown_requirers(id);
     }
 
-    /// Re-evaluates `Unknown` dependents, which may be waiting for this instance to be probed
-    /// first.
+    /// Re-evaluates dependents in the `Unknown` state, since they may be waiting for this instance
+    /// to be probed.
     pub(crate) fn wake_unknown_requirers(&mut self, id: InstanceId) {
         let dependents: Vec<ResourceId> = self
             .state
@@ -271,7 +273,7 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Re-evaluates an obsolete or deposed instance after its dependents have changed.
+    /// Re-evaluates an obsolete or replaced instance after its dependents have changed.
     fn wake_deposed(&mut self, id: InstanceId) {
         if let Some(instance) = self.state.instances.get(&id)
             && (instance.unwanted || !instance.row.is_current())
@@ -281,7 +283,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Makes an instance current or deposed.
+    /// Sets whether an instance is current or deposed (replaced and awaiting deletion).
     pub(crate) fn set_role(&mut self, id: InstanceId, role: Role) {
         let instance = self.state.instance_mut(id);
         let before = std::mem::replace(&mut instance.row.role, role);
@@ -341,8 +343,8 @@ impl ApplyContext<'_> {
         self.state.resource_mut(from).current = None;
     }
 
-    /// Sets an instance's physical id. If the instance is unscoped, no other unscoped instance may
-    /// hold the same id.
+    /// Sets an instance's physical id. Ids without a scope must be unique among the instances that
+    /// have no scope.
     pub(crate) fn set_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let row = &self.state.instance(id).row;
         if row.physical_id == physical_id {
@@ -370,7 +372,8 @@ impl ApplyContext<'_> {
         self.touched.instances.insert(id);
     }
 
-    /// Narrows or moves the scope of an instance's physical id. A scope is never removed.
+    /// Updates the scope in which an instance's physical id is unique. A scope can be narrowed or
+    /// moved, but never removed.
     pub(crate) fn set_id_scope(&mut self, id: InstanceId, scope: IdScope) {
         let row = &self.state.instance(id).row;
         if !scope.is_scoped() || row.id_scope == scope {
@@ -406,8 +409,8 @@ impl ApplyContext<'_> {
         self.touched.instances.insert(id);
     }
 
-    /// Detaches an instance's dependents, except for the dependents that are deleted first. Returns
-    /// the detached instances.
+    /// Removes the dependency edges that point to an instance, and returns the dependents that were
+    /// detached. Dependents that must be deleted before the instance stay attached.
     pub(crate) fn detach_requirers(&mut self, id: InstanceId) -> Box<[InstanceId]> {
         let requirers = self.state.requirers_of(id);
         let stays = |requirer: &InstanceId| !self.state.instance(*requirer).cascade_delete;
@@ -520,8 +523,8 @@ impl ApplyContext<'_> {
         self.touch_tombstone(id);
     }
 
-    /// Re-evaluates the holder of a contested name, since its deletion order depends on whether
-    /// another resource needs the name.
+    /// Re-evaluates an instance whose name another resource wants, because such a conflict affects
+    /// when the instance can be deleted.
     pub(crate) fn wake_holder(&mut self, holder: InstanceId) {
         if self.state.has(Feature::NeededNamesAreFreed)
             && let Some(instance) = self.state.instances.get(&holder)

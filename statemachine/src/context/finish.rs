@@ -5,8 +5,8 @@ use crate::id::RetrySubject;
 use crate::outcome::{Applied, Outcome};
 use crate::row::{RetryRow, RowChange, RowKey, RowValue};
 
-/// Writes a retry row immediately. The row cannot be rebuilt later, because its error message is
-/// not held in memory.
+/// Writes a retry row immediately. Unlike other rows, it cannot be built when the entry finishes,
+/// because the error message is not held in memory.
 pub(crate) fn put_retry_row(context: &mut ApplyContext<'_>, subject: RetrySubject, row: RetryRow) {
     context.put(RowKey::Retry(subject), RowValue::Retry(row));
 }
@@ -31,7 +31,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Takes the stacks that need an end-of-entry check.
+    /// Removes and returns the stacks that must be checked when the entry finishes.
     pub(crate) fn take_stacks_to_check(&mut self) -> Vec<crate::id::StackId> {
         std::mem::take(&mut self.touched.to_check)
             .into_iter()

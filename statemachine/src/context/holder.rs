@@ -1,7 +1,8 @@
-//! Finds the instance that owns an object.
+//! Finds the holder of an object, meaning the instance that owns it.
 //!
-//! A provider plugin may give several objects the same id, and several stacks may find the same
-//! object by its id. Lookups by exact physical id and by display id are therefore separate.
+//! A provider plugin may give several objects the same id, so their physical ids carry a suffix
+//! that tells them apart. Several stacks may also find the same object by its display id, which
+//! omits the suffix. There are therefore separate lookups by physical id and by display id.
 
 use crate::command::{IdScope, TypeTraits, Value};
 use crate::context::ApplyContext;
@@ -16,8 +17,9 @@ impl ApplyContext<'_> {
         &self.state.catalogue.definition(definition).type_name
     }
 
-    /// Returns the realm that an instance has after applying `definition`. If that definition is no
-    /// longer desired, its realm is unknown and the instance keeps its current realm.
+    /// Returns the realm (such as a region) that the instance will be in once `definition` is
+    /// applied. If `definition` is no longer the desired one, its realm is unknown, so this returns
+    /// the instance's current realm.
     pub(crate) fn realm_of(&self, id: InstanceId, definition: Digest) -> u32 {
         let row = &self.state.instance(id).row;
         let resource = self.state.resource(row.resource);
@@ -27,7 +29,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the id scope from the current report, falling back to the instance's stored scope.
+    /// Returns the scope of the instance's physical id, preferring the report being applied over
+    /// the stored value.
     pub(crate) fn scope_of(&self, id: InstanceId) -> IdScope {
         match self.reported.scope.is_scoped() {
             true => self.reported.scope,
@@ -41,20 +44,21 @@ impl ApplyContext<'_> {
         self.state.other_holders(id, physical_id, scope).next()
     }
 
-    /// Returns the instance that owns the object that a create conflicted with.
+    /// After a create fails with a conflict, returns the instance that owns the existing object.
     pub(crate) fn conflicting_holder(
         &self,
         id: InstanceId,
         physical_id: &str,
     ) -> Option<InstanceId> {
-        // The provider has seen the object, so a different account does not hide it.
+        // The conflict proves that the provider can see the object, so search all accounts.
         let scope = self.scope_of(id).in_any_account();
         let in_scope = self.state.other_holders(id, physical_id, scope).next();
         if in_scope.is_some() || !self.reported.shared {
             return in_scope;
         }
-        // A shared scope follows the definition, and may have changed along with it. The object then
-        // belongs to the predecessor, or to a resource that was removed in the same change.
+        // A shared scope is derived from the definition, so it may have changed with the
+        // definition. In that case, the object belongs to the instance being replaced or to a
+        // resource that the same change removed.
         let stack_of = |id: InstanceId| {
             let resource = self.state.instance(id).row.resource;
             self.state.resource(resource).row.stack
@@ -65,16 +69,18 @@ impl ApplyContext<'_> {
         all.find(|holder| !self.state.wanted(*holder) && stack_of(*holder) == stack_of(id))
     }
 
-    /// Returns the holder that prevents an instance with a scoped id from claiming that id.
+    /// Returns another instance whose ownership prevents `id` from taking the scoped id
+    /// `physical_id`, if any.
     fn scoped_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
         let row = &self.state.instance(id).row;
         if row.seen_present && row.physical_id.as_deref() == Some(physical_id) {
-            // An update may move the scope. The object is still the one that the instance had.
+            // The instance already owned this object. An update can change the scope without
+            // changing the object.
             return None;
         }
         if self.is_importing_by_id(id) {
-            // No object was created, so a rejection cannot leak an object. Different credentials
-            // may still reach the holder's object.
+            // An import creates nothing, so rejecting it cannot leak an object. Search all
+            // accounts, because different credentials may reach the same object.
             let scope = self.scope_of(id).in_any_account();
             return self.state.other_holders(id, physical_id, scope).next();
         }
@@ -84,8 +90,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the unscoped holder of a physical id in the realm of `traits`. Scoped holders are
-    /// checked when an engine reports, because only engines can compute scopes.
+    /// Returns the instance that holds `physical_id` in the realm of `traits`, ignoring instances
+    /// whose ids have a scope. Only engines can compute scopes, so those instances are checked
+    /// later, when an engine reports.
     pub(crate) fn holder_of_object(
         &self,
         type_name: &str,
@@ -130,11 +137,11 @@ impl ApplyContext<'_> {
         exact.or_else(|| self.others_with_display_id(id, physical_id).next())
     }
 
-    /// Returns another instance that already owns the object reported for `id`.
+    /// Returns another instance that already owns the object that an engine reported for `id`.
     ///
-    /// An object that was found by its id may belong to another instance, so display ids are
-    /// compared as well. This applies to imports, and to lost creates whose host can no longer
-    /// report the result.
+    /// If the object was looked up by id rather than created, another instance may own it under a
+    /// different suffix, so display ids are compared too. This happens for imports, and for lost
+    /// creates whose host can no longer report the result.
     pub(crate) fn holder_of_reported(
         &self,
         id: InstanceId,
@@ -157,15 +164,16 @@ impl ApplyContext<'_> {
             });
         let display = display_id(self.type_name_of(id), physical_id);
         match import {
-            // The importer has distinguished this object from other objects with the same id.
+            // The import specifies the suffix, so it identifies exactly one object.
             Some(object) if object.physical_id.contains(ID_SUFFIX_SEPARATOR) => {
                 self.other_holder(id, physical_id)
             }
             Some(object) if *object.physical_id == *display => {
                 self.other_holder_of_object(id, physical_id)
             }
-            // Some providers import by a different id than they report. Some give the same id to
-            // many objects, so compare the attribute values as well.
+            // Some providers report a different id from the one used for the import. A matching
+            // display id is not enough here, because some providers give many objects the same id,
+            // so also compare the attributes.
             Some(_) => self.other_holder(id, physical_id).or_else(|| {
                 let mut by_display_id = self.others_with_display_id(id, physical_id);
                 by_display_id.find(|holder| self.attributes_match(*holder, values))

@@ -6,7 +6,7 @@ use crate::digest::Digest;
 use crate::row::{DefinitionRow, DesiredRow, RowKey, RowValue};
 
 impl ApplyContext<'_> {
-    /// Acquires a reference to a definition, and writes its row if the definition is new.
+    /// Increments a definition's reference count, and writes its row if the definition is new.
     pub(crate) fn intern_definition(&mut self, definition: &Definition) {
         let new = self.state.catalogue.intern_definition(
             definition.digest,
@@ -26,7 +26,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Acquires a reference to a blob, and writes its row if the blob is new.
+    /// Increments a blob's reference count, and writes its row if the blob is new.
     pub(crate) fn intern_blob(&mut self, blob: &Blob) {
         if self.state.catalogue.intern_blob(blob.digest) {
             let row = RowValue::Blob(blob.bytes.clone());

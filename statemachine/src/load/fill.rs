@@ -244,8 +244,9 @@ fn insert_resource(
     Ok(())
 }
 
-/// Builds the dependency index. Every dependency starts as unsettled, except for dependents that an
-/// unsettle notification has not reached yet.
+/// Builds the dependency index and counts each resource's unsettled dependencies. Initially every
+/// dependency counts as unsettled, unless its unsettle notification has not reached the dependent
+/// yet.
 fn link_resources(state: &mut State) -> Result<(), LoadError> {
     for (id, resource) in state.resources.iter_mut() {
         for required in &resource.row.requires {

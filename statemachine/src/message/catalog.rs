@@ -1,7 +1,8 @@
-//! Every message code with its description, arguments and text.
+//! The catalog of message codes, with the description, arguments and text of each.
 //!
-//! Codes and argument names are public API and never change. Texts may be reworded freely. The doc
-//! comment of each row is its description in the reference manual, and must be a single line.
+//! Codes and argument names are public API and never change, but the text may be reworded freely.
+//! Each entry's doc comment becomes its description in the reference manual, and must be a single
+//! line.
 
 use super::render::{and_more, duration, listing, plural, suffix};
 use super::{Argument, Category, CodeInfo, messages};
@@ -83,7 +84,7 @@ messages! {
              {dependent}{}",
             and_more(more.unwrap_or(0))
         );
-        /// A replaced instance matches the template again and is current.
+        /// A replaced instance matches the template again and is back in use.
         InstanceReused = "instance_reused" => ("reusing the previous instance");
         /// A renamed resource keeps its object.
         Moved { previous_name: Text } = "moved"
@@ -98,15 +99,15 @@ messages! {
             => ("host {host} is gone, so the outcome of the call is unknown");
         /// The object was removed from the state because its host was forgotten.
         ObjectLostWithHost { host: Text } = "object_lost_with_host" => ("host {host} is gone");
-        /// Another instance is recorded under the same name; a refresh will decide.
+        /// Another instance has the same name; a refresh will determine the owner.
         NameDisputed { instance: u64 } = "name_disputed"
             => ("instance {instance} is recorded under the same name");
-        /// The object is gone, because another instance was found under its name.
+        /// The object is gone; its name now belongs to another instance.
         NameTakenOver { instance: u64 } = "name_taken_over"
             => ("instance {instance} was found under the same name");
-        /// A refresh found the object that the interrupted action was to produce.
+        /// A refresh found that the interrupted action produced the expected object.
         RefreshedMatching = "refreshed_matching" => ("refreshed: exists and matches the template");
-        /// A refresh found the object in a different state.
+        /// A refresh found the object, but it differs from the template.
         RefreshedDifferent = "refreshed_different"
             => ("refreshed: exists, but differs from the template");
         /// A refresh confirmed that the object does not exist.
@@ -119,7 +120,7 @@ messages! {
         GoneBeforeUpdate = "gone_before_update" => ("the object to update no longer exists");
         /// A vanished object was removed from the state.
         Gone = "gone" => ("the object no longer exists");
-        /// A late report named an object, which is tracked from now on.
+        /// A late report identified an object, which is now tracked.
         LateIdRecorded { physical_id: Text } = "late_id_recorded"
             => ("a late report named the object {physical_id}");
         /// Drift detection found that the object no longer exists.
@@ -216,7 +217,7 @@ messages! {
             "cannot restore the previous definition: it references a resource that is no longer \
              a dependency"
         );
-        /// The provider still waits for a signal after its own deadline.
+        /// The provider is still waiting for a signal after its own deadline.
         SignalOverdue = "signal_overdue" => ("still waiting for a signal after the deadline");
         /// `restricted_actions` forbids the `update` or `replace` that the change requires.
         ActionRestricted { action: Text } = "action_restricted"
@@ -238,7 +239,7 @@ messages! {
     Wait {
         /// The action can start and has not been assigned yet.
         Ready = "ready" => ("ready, waiting for an engine");
-        /// The stack already runs as many actions as its parallelism allows.
+        /// The stack has reached its limit on concurrent actions.
         ParallelismLimit { limit: u64 } = "parallelism_limit"
             => ("ready, waiting for a free slot: the stack's parallelism is {limit}");
         /// An action is running.
@@ -273,14 +274,14 @@ messages! {
         /// An attempt failed and will be retried.
         BackingOff { attempts: u64, remaining_ms: u64 } = "backing_off"
             => ("retrying in {}, after attempt {attempts}", duration(*remaining_ms));
-        /// The resource has used up its attempts.
+        /// The resource has reached its retry limit.
         Failed { attempts: u64 } = "failed" => ("failed after {}", plural(*attempts, "attempt"));
         /// The provider cannot determine whether the object exists.
         OnHold { instance: u64 } = "on_hold" => (
             "cannot determine whether instance {instance} exists: check manually, then run \
              `anneal resource resolve`"
         );
-        /// As `on_hold`, with the names that `anneal resource resolve` needs.
+        /// Like `on_hold`, but includes the names to pass to `anneal resource resolve`.
         ResolveRequired { instance: u64, stack: Text, resource: Text } = "resolve_required" => (
             "cannot determine whether instance {instance} exists (see its events): check \
              manually, then run `anneal resource resolve {stack} {resource} --absent` or \
@@ -295,7 +296,7 @@ messages! {
              permanently lost, run `anneal engine forget {host}` and change any placement that \
              names it"
         );
-        /// Only a host without a live engine knows the outcome of an interrupted call.
+        /// The outcome of an interrupted call is known only to a host with no live engine.
         CallHostUnavailable { action: Text, host: Text } = "call_host_unavailable" => (
             "the {action} started on host {host}, which alone knows the outcome and has no live \
              engine: start a member on that host, or, if the host is permanently lost, run \
@@ -345,16 +346,16 @@ messages! {
         RollbackPending = "rollback_pending" => ("the stack is about to be rolled back");
         /// A large change is still being written to the state.
         ChangePending = "change_pending" => ("a change to the stack is still being processed");
-        /// Resources have failed: those in `names` (comma-separated), and `more` others.
+        /// Resources have failed; `names` lists some (comma-separated), `more` counts the rest.
         ResourcesFailed { first: Option<Text>, names: Option<Text>, more: u64 } = "resources_failed"
             => ("{}", listing("failed", names, *more));
-        /// Resources need an operator's decision; arguments as for `resources_failed`.
+        /// Resources need an operator's decision; has the arguments of `resources_failed`.
         ResourcesOnHold { first: Option<Text>, names: Option<Text>, more: u64 } = "resources_on_hold"
             => ("{}", listing("on hold", names, *more));
         /// The stack cannot progress; `cause` is the code of the resource's wait reason.
         ResourceBlocked { resource: Text, cause: Text, reason: Text } = "resource_blocked"
             => ("{resource}: {reason}");
-        /// As `resource_blocked`, for a resource of a stack that is being deleted.
+        /// Like `resource_blocked`, but the stack is being deleted.
         DeletionBlocked { resource: Text, cause: Text, reason: Text } = "deletion_blocked"
             => ("{resource} (to be deleted): {reason}");
         /// Resources have drifted, and the drift policy is `report`.

@@ -1,6 +1,8 @@
-//! The encoding of drifted properties in [`crate::command::DriftObservation::Changed`] and in drift events.
+//! The encoding of drifted properties in [`crate::command::DriftObservation::Changed`] and in drift
+//! events.
 //!
-//! FROZEN: stored events hold this form, and the API decodes it into a list of differences.
+//! FROZEN: this format must not change, because stored events use it and the API decodes it into a
+//! list of differences.
 
 const SEPARATOR: &str = "; ";
 const DESIRED: &str = ": should be ";
@@ -25,7 +27,7 @@ pub fn encode_differences<'a>(differences: impl Iterator<Item = PropertyDifferen
     encoded.collect::<Vec<_>>().join(SEPARATOR)
 }
 
-/// Decodes differences, up to the first malformed entry.
+/// Decodes a list of differences, stopping at the first malformed entry.
 pub fn decode_differences(mut text: &str) -> Vec<PropertyDifference<'_>> {
     let mut differences = Vec::new();
     while let Some((difference, rest)) = decode_first(text) {
@@ -47,7 +49,7 @@ fn decode_first(text: &str) -> Option<(PropertyDifference<'_>, &str)> {
     Some((PropertyDifference { path, values }, rest))
 }
 
-/// Splits `text` before the first `end` that is outside a JSON string.
+/// Splits `text` at the first occurrence of `end` outside a JSON string.
 fn split_value<'a>(text: &'a str, end: &str) -> (&'a str, &'a str) {
     let (mut in_string, mut is_escaped) = (false, false);
     for (at, character) in text.char_indices() {

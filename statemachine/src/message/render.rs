@@ -1,8 +1,8 @@
-//! Formatting helpers for the texts of the catalog.
+//! Formatting helpers for the messages in the catalog.
 
 use crate::id::Text;
 
-/// Durations from this many seconds on are shown in minutes.
+/// Durations of at least this many seconds are shown in minutes.
 const MINUTES_FROM_S: u64 = 120;
 
 /// Formats an optional argument after `prefix`, or as the empty string if it is absent.
@@ -11,13 +11,13 @@ pub(super) fn suffix(prefix: &str, argument: &Option<Text>) -> String {
     text.map_or_else(String::new, |text| format!("{prefix}{text}"))
 }
 
-/// Formats `1 attempt` or `2 attempts`.
+/// Formats a count with its noun, such as `1 attempt` or `2 attempts`.
 pub(super) fn plural(count: u64, noun: &str) -> String {
     let ending = if count == 1 { "" } else { "s" };
     format!("{count} {noun}{ending}")
 }
 
-/// Formats ` and 2 more`, or the empty string for zero.
+/// Formats a suffix such as ` and 2 more`. Returns an empty string if `count` is zero.
 pub(super) fn and_more(count: u64) -> String {
     match count {
         0 => String::new(),
@@ -25,7 +25,7 @@ pub(super) fn and_more(count: u64) -> String {
     }
 }
 
-/// Formats `failed: a, b and 2 more`, or `4 failed` if no names are known.
+/// Formats a list such as `failed: a, b and 2 more`, or just `4 failed` if no names are known.
 pub(super) fn listing(state: &str, names: &Option<Text>, more: u64) -> String {
     match names {
         Some(names) => format!("{state}: {names}{}", and_more(more)),

@@ -1,8 +1,8 @@
-//! The storage encoding of messages, in event rows and in the rows of failed attempts.
+//! The encoding used to store messages in event rows and retry rows.
 //!
-//! The first releases stored English sentences. Replaying their logs must produce the same bytes,
-//! so those sentences are now a frozen encoding that the API decodes and never shows. Text that
-//! matches no pattern is [`Message::External`].
+//! The first releases stored messages as English sentences. Replaying their logs must produce the
+//! same bytes, so those sentences now serve as a frozen encoding, which the API decodes and never
+//! displays. Text that matches no pattern is decoded as [`Message::External`].
 
 mod patterns;
 
@@ -10,16 +10,18 @@ use super::Message;
 use crate::event::EventKind;
 use patterns::{PATTERNS, Pattern};
 
-/// Precedes external text that would otherwise be decoded as another message.
+/// Prefix for external text that would otherwise be decoded as one of Anneal's own messages.
 const ESCAPE: char = '\u{1}';
 
-/// Encodes the message of an event of this kind. Failure rows use [`EventKind::Failed`].
+/// Encodes a message for an event of type `kind`. For a failed attempt, pass [`EventKind::Failed`].
 ///
-/// `escapes` is whether the cluster has [`crate::level::Feature::ExternalTextIsEscaped`]. Without
-/// the feature, external text that imitates a pattern is decoded as that pattern's message.
+/// Set `escapes` if the cluster has [`crate::level::Feature::ExternalTextIsEscaped`]. Otherwise,
+/// external text that happens to match a pattern is later decoded as that pattern's message.
 ///
 /// # Panics
-/// If the message has no stored form. Wait reasons and statuses are computed, never stored.
+///
+/// Panics if the message has no stored form. Wait reasons and statuses are always computed, so they
+/// have none.
 pub(crate) fn encode(kind: EventKind, message: &Message, escapes: bool) -> String {
     match message {
         Message::External { text } if escapes && is_ambiguous(kind, text) => {
@@ -36,7 +38,7 @@ pub(crate) fn encode(kind: EventKind, message: &Message, escapes: bool) -> Strin
     }
 }
 
-/// Decodes the stored text of an event of this kind.
+/// Decodes the stored message of an event of type `kind`.
 pub fn decode(kind: EventKind, stored: &str) -> Message {
     let external = |text: &str| Message::External { text: text.into() };
     match stored.strip_prefix(ESCAPE).filter(|_| has_external(kind)) {
@@ -50,14 +52,14 @@ pub fn decode_failure(stored: &str) -> Message {
     decode(EventKind::Failed, stored)
 }
 
-/// Returns the text by which an engine reports that `restricted_actions` forbids an update.
+/// Returns the error text that an engine must report when `restricted_actions` forbids an update.
 pub fn restricted_update() -> String {
     let action = "update".into();
     let message = Message::ActionRestricted { action };
     encode(EventKind::Failed, &message, false)
 }
 
-/// Whether events of this kind can hold external text.
+/// Returns whether events of this kind can contain text from a provider or an engine.
 fn has_external(kind: EventKind) -> bool {
     use EventKind::{
         Checked, Declined, Drifted, Failed, Looked, OnHold, Replacing, Retrying, Unknown,
@@ -86,14 +88,15 @@ fn first_match(kind: EventKind, stored: &str) -> Option<(&'static Pattern, Messa
     })
 }
 
-/// Splits a form at its first placeholder: the literal before, the placeholder, and the rest.
+/// Splits a format string at its first placeholder into `(prefix, placeholder, rest)`.
 fn split(form: &str) -> Option<(&str, &str, &str)> {
     let (literal, rest) = form.split_once('{')?;
     let (placeholder, rest) = rest.split_once('}')?;
     Some((literal, placeholder, rest))
 }
 
-/// Fills in a form. Returns `None` unless its placeholders are exactly the given arguments.
+/// Substitutes `arguments` into a format string. Returns `None` unless the placeholders match the
+/// arguments exactly.
 fn fill(mut form: &str, arguments: &[(&str, String)]) -> Option<String> {
     let (mut filled, mut used) = (String::new(), 0);
     while let Some((literal, placeholder, rest)) = split(form) {
@@ -105,7 +108,8 @@ fn fill(mut form: &str, arguments: &[(&str, String)]) -> Option<String> {
     (used == arguments.len()).then(|| filled + form)
 }
 
-/// Matches `text` against a form and returns the arguments. A string takes the shortest match.
+/// Matches `text` against a format string and returns the captured arguments. String placeholders
+/// are non-greedy.
 fn capture<'f, 't>(form: &'f str, text: &'t str) -> Option<Vec<(&'f str, &'t str)>> {
     let Some((literal, placeholder, rest)) = split(form) else {
         return (form == text).then(Vec::new);
@@ -130,7 +134,8 @@ mod tests {
     use super::*;
     use crate::message::PHYSICAL_ID;
 
-    /// Returns the message of a pattern with `text` for every string argument and 7 for numbers.
+    /// Builds a sample message for `pattern`, using `text` for every string argument and 7 for
+    /// every number.
     fn sample(pattern: &Pattern, text: &str) -> Message {
         let has = |placeholder: String| pattern.form.contains(&placeholder);
         let argument = |name: &str| match has(format!("{{#{name}}}")) {
@@ -158,7 +163,7 @@ mod tests {
             let stored = encode(kind, &message, true);
             format!("{kind}\t{}\t{stored}", message.code())
         };
-        // Lines may be added to this file, and never changed.
+        // This file is append-only. Never change an existing line.
         let golden = include_str!("../../tests/stored_messages.txt");
         let lines: Vec<String> = samples("x").map(line).collect();
         assert_eq!(lines, Vec::from_iter(golden.lines()));

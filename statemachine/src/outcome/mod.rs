@@ -1,6 +1,7 @@
 //! The result of applying a command.
 //!
-//! [`Outcome`] is defined with the rows, because a row stores the outcome of each request.
+//! [`Outcome`] is defined alongside the row types, because the outcome of each request is persisted
+//! in a row.
 
 use crate::event::Event;
 use crate::row::RowChange;

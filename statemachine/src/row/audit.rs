@@ -15,6 +15,6 @@ pub struct AuditRow {
     pub namespace: Text,
     /// The stack's name. Empty for cluster operations.
     pub stack: Text,
-    /// The affected resource or other object, if any. Otherwise empty.
+    /// The resource or other object that the request affected. Empty if not applicable.
     pub target: Text,
 }

@@ -14,12 +14,13 @@ pub struct ClusterRow {
     pub last_member: u64,
     pub feature_level: u32,
     pub settings: Settings,
-    /// Removed hosts whose instances are still being forgotten.
+    /// Hosts that were declared permanently lost and whose instances are still being removed from
+    /// the state.
     pub forgetting: Vec<Text>,
-    /// Index of the last log entry that created or revoked an access token or revoked a
-    /// certificate. Zero if no such entry exists.
+    /// Index of the last log entry that changed access tokens or revoked a certificate, or zero if
+    /// no entry has.
     pub access_changed: u64,
-    /// Suspends creates, updates and deletes in all stacks.
+    /// Whether creates, updates and deletes are paused in all stacks.
     pub paused: bool,
     /// Ids of the drained members, sorted.
     pub drained: Vec<u64>,

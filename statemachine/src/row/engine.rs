@@ -24,8 +24,8 @@ impl LeaseState {
     }
 }
 
-/// The offer by which an engine advertises all provider plugin types, which are the types without
-/// `::` in their names.
+/// The name that an engine advertises to support all provider plugin types. These are the types
+/// without `::` in their names.
 pub const HOSTED: &str = "hosted";
 
 /// Returns whether a type comes from a provider plugin. The first release has no such types.
@@ -33,8 +33,8 @@ pub(crate) fn is_plugin_type(type_name: &str) -> bool {
     !type_name.contains("::")
 }
 
-/// Separates a provider plugin's object id from the suffix that distinguishes objects with the same
-/// id. Together, the two parts form the physical id.
+/// Separates the two parts of a provider plugin's physical id: the plugin's own id for the object,
+/// and a suffix that distinguishes objects with the same id.
 pub const ID_SUFFIX_SEPARATOR: &str = "@anneal:";
 
 /// The persisted registration of an engine.

@@ -28,7 +28,7 @@ pub enum Outcome {
         /// Whether queued work remains.
         more: bool,
     },
-    /// Expired deadlines were fired.
+    /// Expired deadlines were processed.
     Fired { count: u64 },
     /// The result for each item of an `Assign` command.
     Assigned(Vec<Result<Assigned, AssignRejection>>),
@@ -97,7 +97,8 @@ pub enum ChunkRejection {
     /// The resource already has an instance, or the action is not a create.
     #[error("a chunk can only contain first creates and deletes")]
     NotACreate,
-    /// The provider cannot probe the object if the chunk is lost.
+    /// The provider cannot probe the object, which would be necessary if the chunk's result were
+    /// lost.
     #[error("the provider cannot probe for objects")]
     CannotProbe,
     /// A dependency outside the chunk is not settled.
@@ -111,12 +112,12 @@ pub enum ChunkRejection {
     AnotherEngine,
 }
 
-/// The state machine's handling of a reported action result.
+/// How the state machine handled a reported action result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportOutcome {
     /// The report matched the current assignment and was applied.
     Counts,
-    /// The report was ignored as a duplicate or because its assignment was superseded.
+    /// The report was ignored, because it is a duplicate or its assignment was superseded.
     Late,
     /// The report was late, but its physical id was recorded.
     IdKept,
@@ -124,13 +125,14 @@ pub enum ReportOutcome {
     UnknownInstance,
 }
 
-/// The reason a command was rejected. Every replica reaches the same rejection.
+/// The reason a command was rejected. Rejections are deterministic, so all replicas agree on them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// A stack with this name already exists.
     #[error("stack {name} already exists")]
     AlreadyExists { name: Text },
-    // The Python package of release `4b966fbe` matches on this text, and on "exists" above.
+    // Do not reword this message or the word "exists" above. The Python package of release
+    // `4b966fbe` matches on both.
     #[error("there is no stack {name}")]
     StackNotFound {
         /// The stack's name or id.
@@ -194,7 +196,7 @@ pub enum Rejection {
     /// The engine has expired or registered again.
     #[error("engine {0} is not live")]
     EngineNotLive(EngineRef),
-    /// The registration expected a different previous incarnation. Contains the current
+    /// The previous incarnation named in the registration is not the current one. Holds the current
     /// incarnation, which is 0 if the member has no engine.
     #[error("the engine has since registered as {0}")]
     EngineChanged(EngineRef),
@@ -210,7 +212,7 @@ pub enum Rejection {
     /// Another instance holds this physical id.
     #[error("physical id {physical_id} is held by another instance")]
     PhysicalIdHeld { physical_id: Text },
-    /// The resource already manages an object other than the import target.
+    /// The import was rejected because the resource already manages a different object.
     #[error("resource {name} already has an object: {physical_id}")]
     HasObject {
         name: Text,
@@ -246,7 +248,7 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    /// Returns the values that the rejection's text mentions, by name, for API clients.
+    /// Returns the values in the rejection's message as `(name, value)` pairs, for API clients.
     pub fn arguments(&self) -> Vec<(&'static str, String)> {
         let argument = |name, value: &dyn std::fmt::Display| (name, value.to_string());
         match self {

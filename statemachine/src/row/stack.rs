@@ -9,8 +9,8 @@ use crate::id::{RequestId, ResourceId, Revision, Text};
 pub struct StackRow {
     pub namespace: Text,
     pub name: Text,
-    /// `false` for a deleted stack that was recreated only to clean up orphaned objects. Such a
-    /// stack cannot be found by name.
+    /// Whether the stack can be looked up by name. This is `false` for a deleted stack that was
+    /// recreated only to clean up orphaned objects.
     pub owns_name: bool,
     /// The latest revision.
     pub revision: Revision,
@@ -29,7 +29,8 @@ pub struct StackRow {
     pub deleting: bool,
     /// Set if a failure or timeout has stopped the stack.
     pub stop: Option<StopReason>,
-    /// Set if the latest revision is an automatic rollback, which is never rolled back itself.
+    /// Set if the latest revision is an automatic rollback. Such a revision is never itself rolled
+    /// back.
     pub rolling_back: bool,
     /// The timeout of the latest change.
     pub deadline: Option<Deadline>,
@@ -37,9 +38,10 @@ pub struct StackRow {
     pub events_from: u64,
     /// Accepted changes that are not fully applied yet, oldest first.
     pub queue: Vec<PendingStep>,
-    /// Unfinished notifications about settled resources, resumed last in, first out.
+    /// Progress of notifying dependents that resources have settled. Resumed last in, first out.
     pub settling: Vec<SettleCursor>,
-    /// Unfinished notifications about unsettled resources, resumed last in, first out.
+    /// Progress of notifying dependents that resources have become unsettled. Resumed last in,
+    /// first out.
     pub unsettling: Vec<UnsettleCursor>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
@@ -47,14 +49,14 @@ pub struct StackRow {
     pub revised_wall_ms: u64,
     /// The last stack-level action, or `None` if no action has been recorded.
     pub last_action: Option<LastAction>,
-    /// Set if the deletion forgets objects instead of deleting them.
+    /// Set if deleting the stack leaves its objects in place.
     pub abandoning: bool,
     /// Saved revisions that can be restored, oldest first.
     pub snapshots: Vec<Snapshot>,
 }
 
-/// The most recent stack-level action. Only reported to users, and never read by the convergence
-/// rules.
+/// The most recent stack-level action. This is informational only, and the convergence rules never
+/// read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastAction {
     pub action: StackAction,
@@ -71,8 +73,8 @@ pub struct LastAction {
 pub enum StackActionResult {
     /// The action succeeded.
     Complete,
-    /// The stack was stopped, or only retries of failed work remain. Provider calls may still be
-    /// running.
+    /// The stack was stopped, or its only remaining work is retrying failed resources. Provider
+    /// calls may still be running.
     Failed,
 }
 
@@ -142,7 +144,7 @@ impl StackRow {
     }
 }
 
-/// The reason a stack starts no new actions until its next change.
+/// The reason a stack is stopped. A stopped stack starts no new actions until its next change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopReason {
     /// A resource failed with `on_failure: halt`.
@@ -156,7 +158,7 @@ pub enum StopReason {
 /// A stack timeout, which is suspended while the stack is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deadline {
-    /// The timeout expires at this state time, in milliseconds.
+    /// The timeout expires at this time, in milliseconds on the state machine's clock.
     At(u64),
     /// The timeout is suspended with this many milliseconds remaining.
     Remaining(u64),

@@ -13,7 +13,8 @@ use crate::state::State;
 use crate::state::displacement::may_delete_before_create;
 use std::collections::BTreeSet;
 
-/// Returns the dependency whose replacement requires this instance to be deleted first, if any.
+/// If this instance must be deleted because one of its dependencies is being replaced, returns that
+/// dependency.
 pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId> {
     let row = &state.instance(id).row;
     let owner = state.resource(row.resource);
@@ -43,8 +44,8 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     (may_delete && !is_never_deleted(state, id)).then(|| owner_of(first))
 }
 
-/// Returns whether the instance's object is never deleted, because the object is retained or
-/// externally managed.
+/// Returns whether the instance's object is retained or externally managed, and therefore never
+/// deleted.
 fn is_never_deleted(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let policy = state.resource(row.resource).policy();
@@ -53,13 +54,13 @@ fn is_never_deleted(state: &State, id: InstanceId) -> bool {
 }
 
 /// Returns whether the pending change requires a new object, either because the type cannot be
-/// updated in place or because the provider reported so for this change.
+/// updated in place or because the provider requested a replacement.
 fn requires_replacement(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
     let type_name = |digest| &state.catalogue.definition(digest).type_name;
-    // Prefer the desired traits, since the type may have gained in-place updates after the object
-    // was created.
+    // Use the traits of the desired definition if possible, since the type may have gained support
+    // for in-place updates after the object was created.
     let same_type = |digest: &_| type_name(*digest) == type_name(row.definition);
     match resource.definition().filter(same_type) {
         _ if row.cascade_replace => true,
@@ -84,8 +85,8 @@ fn refers_to(state: &State, id: InstanceId, required: ResourceId) -> bool {
     references.any(|reference| reference.resource == *name)
 }
 
-/// Returns whether a cascade must skip the resource because the resource cannot be replaced or has
-/// a pending hook.
+/// Returns whether a cascade must skip the resource because it cannot be replaced or has a pending
+/// hook.
 fn is_exempt_from_cascade(state: &State, id: ResourceId) -> bool {
     let hooks = state.resource(id).row.hooks.as_deref();
     is_irreplaceable(state, id)
@@ -118,8 +119,8 @@ fn is_up_to_date(state: &State, id: InstanceId) -> bool {
         && row.fingerprint == desired_fingerprint(state, row.resource)
 }
 
-/// Returns the deposed instances whose replacement may have cascaded to `dependents` and can still
-/// be undone.
+/// Returns the replaced instances that may have caused a cascade to `dependents`, limited to those
+/// whose replacement can still be undone.
 fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTreeSet<InstanceId> {
     let (mut pending, mut seen) = (Vec::from_iter(dependents.iter().copied()), dependents);
     let mut replaced = BTreeSet::new();
@@ -143,8 +144,9 @@ fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTr
 }
 
 impl ApplyContext<'_> {
-    /// If `id` is replaced delete-first, flags the instances in `cascade` that depend on `id`
-    /// directly or through each other.
+    /// If `id` is deleted before its replacement, flags the instances in `cascade` for replacement
+    /// too. An instance is flagged only if it depends on `id` directly or through other flagged
+    /// instances.
     pub(crate) fn start_cascade(&mut self, id: InstanceId, cascade: &[InstanceId]) {
         if !cascade.is_empty() && self.state.instance(id).row.may_delete_before_create() {
             let cascade: BTreeSet<&InstanceId> = cascade.iter().collect();
@@ -154,8 +156,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Clears the cascade flags of a restored instance and its transitive dependents. Returns other
-    /// replaced instances that may have caused these flags.
+    /// Clears the cascade flags of a restored instance and its transitive dependents. Returns any
+    /// other replaced instances that may have caused the flags to be set.
     pub(crate) fn cancel_cascade(&mut self, id: InstanceId) -> BTreeSet<InstanceId> {
         self.set_cascade_replace(id, false);
         let spared = self.flag_dependents(id, false, |state, dependent| {
@@ -164,8 +166,9 @@ impl ApplyContext<'_> {
         replaced_dependencies(self.state, spared)
     }
 
-    /// Sets the cascade flag to `cascade` on the transitive dependents that match `filter`, and
-    /// returns them. The traversal stops at dependents that do not match.
+    /// Sets the cascade flag to `cascade` on each transitive dependent that matches `filter`, and
+    /// returns those dependents. The traversal does not continue past a dependent that does not
+    /// match.
     fn flag_dependents(
         &mut self,
         id: InstanceId,
@@ -216,8 +219,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether the resource's current instance depends on an instance that is deleted
-    /// before its replacement.
+    /// Returns whether a dependency of the resource's current instance will be deleted before its
+    /// replacement is created.
     pub(crate) fn may_cascade_delete(&self, id: ResourceId) -> bool {
         let resource = self.state.resource(id);
         let early_deletes = &self.state.stack(resource.row.stack).early_deletes;
@@ -228,7 +231,7 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Re-evaluates the dependents that a deletion of this instance could cascade to.
+    /// Re-evaluates the dependents that might have to be deleted along with this instance.
     pub(crate) fn wake_cascade_dependents(&mut self, id: InstanceId) {
         let requirers = self.state.requirers_of(id);
         let affected = requirers.filter(|requirer| requires_replacement(self.state, *requirer));

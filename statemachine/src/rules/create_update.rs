@@ -1,5 +1,5 @@
-//! Decides whether a resource may be created or updated now, and if not, why. The only engine
-//! property considered is the host.
+//! Decides whether a resource can be created or updated now, or why it must wait. The decision
+//! considers hosts, but no other properties of engines.
 
 use crate::id::{InstanceId, ResourceId};
 use crate::outcome::WaitReason;
@@ -12,8 +12,8 @@ use crate::rules::probe::{can_repeat_create, probe_readiness};
 use crate::rules::signal::{is_signalled, signal_readiness};
 use crate::state::State;
 
-/// Returns whether a create or update of the resource may start. `covered` returns `true` for an
-/// unsettled dependency that is created earlier in the same chunk.
+/// Returns whether a create or update of the resource may start. `covered` must return `true` for
+/// dependencies that are created earlier in the same chunk, which need not be settled yet.
 pub(crate) fn apply_readiness(
     state: &State,
     id: ResourceId,
@@ -51,14 +51,14 @@ pub(crate) fn apply_readiness(
     retry_readiness(state, retry_state, action)
 }
 
-/// Returns the obsolete instance that holds the name that the resource needs, if any.
+/// Returns the obsolete instance that is still using the name this resource needs, if any.
 pub(crate) fn obsolete_name_holder(state: &State, id: ResourceId) -> Option<InstanceId> {
     let holder = state.resource(id).retry_state.as_ref()?.holder?;
     let instance = state.instances.get(&holder)?;
     instance.unwanted.then_some(holder)
 }
 
-/// Returns the reason to wait if the current instance has an action in flight or needs a probe.
+/// Returns the reason to wait if the current instance has a running action or must be probed first.
 fn current_instance_wait(state: &State, id: ResourceId) -> Option<WaitReason> {
     let current = state.resource(id).current?;
     let row = &state.instance(current).row;

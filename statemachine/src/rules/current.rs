@@ -1,5 +1,6 @@
-//! Selects a resource's current instance by forgetting absent instances, restoring deposed
-//! instances and starting replacements. These steps need no provider call or separate log entry.
+//! Decides which instance of a resource is current. This involves dropping instances that have no
+//! object, restoring replaced instances and starting replacements, none of which needs a provider
+//! call or a separate log entry.
 
 use crate::command::TypeTraits;
 use crate::context::ApplyContext;
@@ -14,8 +15,8 @@ use crate::state::State;
 use std::collections::BTreeSet;
 
 impl ApplyContext<'_> {
-    /// Performs the first applicable step. Returns `true` if the resource changed and must be
-    /// re-evaluated.
+    /// Applies the first rule in this module that matches the resource. Returns `true` if the
+    /// resource changed and must be re-evaluated.
     pub(crate) fn update_current_instance(&mut self, id: ResourceId) -> bool {
         self.repair_pending_drift(id)
             || self.move_renamed(id)
@@ -33,7 +34,8 @@ impl ApplyContext<'_> {
         self.state.instance(current).row.drift.is_some() && self.repair_reported_drift(current)
     }
 
-    /// Forgets an instance that has no object and is obsolete or cannot be reused.
+    /// Removes an instance that has no object from the state, if it is obsolete or cannot be
+    /// reused.
     fn forget_absent(&mut self, id: ResourceId) -> bool {
         let leftover = self.state.instances_of(id).find(|instance| {
             self.state.instance(*instance).row.is_absent()
@@ -45,7 +47,7 @@ impl ApplyContext<'_> {
         leftover.is_some()
     }
 
-    /// Restores a deposed instance if that instance matches the desired state or its replacement
+    /// Makes a replaced instance current again if it matches the desired state or its replacement
     /// was never created.
     fn restore_deposed(&mut self, id: ResourceId) -> bool {
         let Some(deposed) = instance_to_restore(self.state, id) else {
@@ -54,10 +56,10 @@ impl ApplyContext<'_> {
         let mut pending = BTreeSet::from([deposed]);
         while let Some(deposed) = pending.pop_first() {
             self.restore_instance(deposed);
-            // A cascade flag does not record which replacement set it, so also undo other
-            // replacements beneath a flagged instance and let their providers plan again. Keeping
-            // the flag might delete an object unnecessarily, and only clearing the flag would
-            // delete a dependency that is still in use.
+            // A cascade flag does not record which replacement set it. We therefore also undo the
+            // replacements of the flagged instance's other dependencies and let their providers
+            // plan again. Keeping the flag might delete an object unnecessarily, and merely
+            // clearing it would delete a dependency that is still in use.
             pending.extend(self.cancel_cascade(deposed));
         }
         true
@@ -117,16 +119,17 @@ impl ApplyContext<'_> {
         {
             return false;
         }
-        // Neither provider knows how the other names its objects, so assume a clash unless a type
-        // has no external object.
+        // The two providers do not know how each other's objects are named, so assume that the
+        // names may clash, unless one of the types has no external object.
         let is_external = |traits: TypeTraits| !traits.derived_id;
         let may_share_name = is_external(row.traits) && is_external(resource.traits());
         self.replace(id, Message::TypeChanged, may_share_name);
         true
     }
 
-    /// Deposes the current instance so that a replacement is created. `may_share_name` indicates
-    /// that deleting the old object could delete the new object.
+    /// Marks the current instance as deposed, so that a replacement is created. Set
+    /// `may_share_name` if both objects may have the same name, in which case deleting the old
+    /// object could delete the new one.
     pub(crate) fn replace(&mut self, id: ResourceId, reason: Message, may_share_name: bool) {
         let resource = self.state.resource(id);
         let current = resource
@@ -152,10 +155,10 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns whether an absent instance must not be reused.
+/// Returns whether an instance that has no object must not be reused for the next create.
 ///
-/// A lost call may still report an id, and the next create may use a different type or host. A new
-/// instance is then needed, so that the late id stays associated with the original type and host.
+/// A lost call may still report an id, which must stay associated with the original type and host.
+/// If the next create uses a different type or host, it therefore needs a new instance.
 fn is_unusable(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let definition = state.resource(row.resource).definition();

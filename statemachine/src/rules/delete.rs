@@ -1,4 +1,4 @@
-//! Decides whether an obsolete instance may be deleted now, and if not, why. Deletion is
+//! Decides whether an obsolete instance can be deleted now, or why it must wait. Deletion is
 //! irreversible, and dependents are deleted first.
 
 use crate::command::DeletionPolicy;
@@ -14,8 +14,8 @@ use crate::rules::hook::hook_readiness;
 use crate::state::State;
 use crate::state::displacement::name_claimant;
 
-/// Returns whether a delete of the instance may start. `covered` returns `true` for a dependent
-/// that is deleted earlier in the same chunk.
+/// Returns whether a delete of the instance may start. `covered` must return `true` for dependents
+/// that are deleted earlier in the same chunk.
 pub(crate) fn delete_readiness(
     state: &State,
     id: InstanceId,
@@ -93,8 +93,8 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
     instance.cascade_delete
         || match state.resource(instance.row.resource).definition() {
-            // A first delete that has not started will be declined, so dependents must stay
-            // attached.
+            // The engine declines a first delete attempt that it has not started yet, so the
+            // dependents must stay attached.
             Some(_) => {
                 instance.row.may_delete_before_create() && !instance.row.is_delete_revocable()
             }
@@ -102,9 +102,11 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
         }
 }
 
-/// Returns whether a delete-before-create deletion must wait for this dependent because the
-/// dependent is busy, `Unknown` or about to be deleted. A cascading delete is awaited even after a
-/// failure.
+/// Returns whether this dependent delays the deletion of an instance that is deleted before its
+/// replacement.
+///
+/// That is the case if the dependent is busy, `Unknown` or about to be deleted. A dependent that is
+/// part of a cascading delete keeps blocking even if its delete has failed.
 fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
     let instance = state.instance(requirer);
     instance.cascade_delete
@@ -113,9 +115,9 @@ fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
         || (!state.wanted(requirer) && instance.slot.is_awaited())
 }
 
-/// Returns an instance that is ready for deletion but must be retained. Under `deletion_policy:
-/// retain`, tainted instances and orphans are still deleted, because they never represented the
-/// resource.
+/// Returns an instance that is ready for deletion but whose object must be left in place. Tainted
+/// instances and orphans are deleted even under `deletion_policy: retain`, because they were never
+/// in use as the resource's object.
 fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
     let row = &state.resource(id).row;
     if state.stack(row.stack).abandons(&row.name) {
@@ -142,11 +144,11 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
 }
 
 impl ApplyContext<'_> {
-    /// Forgets the next instance with `deletion_policy: retain`. Returns `false` if no such
-    /// instance is ready.
+    /// Removes the next retained instance from the state, leaving its object in place. Returns
+    /// `false` if no such instance is ready.
     ///
-    /// Runs after all other rules, because the deletion order is only known then and forgetting is
-    /// irreversible.
+    /// This must run after all other rules, because the removal is irreversible and the deletion
+    /// order is not known until then.
     pub(crate) fn retain_next(&mut self) -> bool {
         while let Some(id) = self.retaining.pop_first() {
             if !self.state.resources.contains_key(&id) {
@@ -170,7 +172,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Queues the resource for `retain_next` if the resource has an instance to retain.
+    /// Queues the resource for `retain_next` if it has an instance to retain.
     pub(crate) fn queue_retention(&mut self, id: ResourceId) {
         if instance_to_retain(self.state, id).is_some() {
             self.retaining.insert(id);

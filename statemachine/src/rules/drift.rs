@@ -55,7 +55,8 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Updates the instance to reflect the drift, so that the convergence rules repair the object.
+    /// Records the drift in the instance's state, which causes the convergence rules to repair the
+    /// object.
     pub(crate) fn repair_drift(&mut self, id: InstanceId, drift: ReportedDrift) {
         self.track_drift(id, false);
         match drift {
@@ -84,7 +85,7 @@ impl ApplyContext<'_> {
             return false;
         };
         match drift {
-            // A marked object is replaced by the stack's next change.
+            // An object that is marked unhealthy is not replaced until the stack's next change.
             ReportedDrift::Marked => return false,
             ReportedDrift::Replaced => return self.replace_marked(id),
             _ => {}

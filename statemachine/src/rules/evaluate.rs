@@ -1,18 +1,17 @@
 //! Runs the convergence rules on every resource that a log entry affected, until the state reaches
 //! a fixed point.
 //!
-//! The order matters. A modified resource is first unsettled, along with its transitive dependents
-//! ([`unsettle`](super::unsettle)). Only then are resources evaluated, from settled dependencies to
-//! their dependents ([`notify`](super::notify)). As a result, no rule reads a value that is about
-//! to change. Notifications that exceed the entry's budget are saved in the stack's row
+//! The order matters. First, a modified resource and its transitive dependents are marked as
+//! unsettled ([`unsettle`](super::unsettle)). Then resources are evaluated in dependency order
+//! ([`notify`](super::notify)). This ensures that no rule reads a value that is about to change.
+//! Notifications beyond the per-entry limit are saved in the stack's row for later entries
 //! ([`propagation`](super::propagation)).
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, RetrySubject};
 
 impl ApplyContext<'_> {
-    /// Unsettles, evaluates and notifies resources until no work remains or the entry's
-    /// notification budget is exhausted.
+    /// Runs the rules until no work remains or the entry reaches its limit on notifications.
     pub(crate) fn apply_rules(&mut self) {
         loop {
             while self.unsettle_next() {}

@@ -14,8 +14,9 @@ use crate::row::{Action, RetryRow, RowKey, StackActionResult, StopReason};
 use crate::rules::Readiness;
 use crate::state::{RetryState, State};
 
-/// Delay before the first retry of a resource that is marked as failed, in milliseconds. Doubles
-/// with each further attempt. Long enough for a client that follows the change to see the failure.
+/// Delay before the first retry of a resource that is marked as failed, in milliseconds. The delay
+/// doubles with each further attempt, and starts long enough for a client that is watching the
+/// change to see the failure.
 const FAILED_BASE_MS: u64 = 30_000;
 
 /// A failed attempt to record in the retry state.
@@ -49,8 +50,8 @@ impl ApplyContext<'_> {
             .map_or(0, |retry_state| retry_state.attempts)
             .saturating_add(1);
         let settings = &self.state.cluster.settings;
-        // Never mark work in a nameless stack as failed, because no operator can address that stack
-        // to request a retry.
+        // A stack without a name exists only for cleanup. Never mark its work as failed, because an
+        // operator could not refer to the stack to request a retry.
         let max_attempts = attempt_limit(settings, failure.class);
         let failed = (attempts >= max_attempts || failed_before) && self.stack_owns_name(subject);
         let mut wait_ms = back_off_ms(settings, attempts).max(failure.retry_after_ms.unwrap_or(0));
@@ -95,8 +96,8 @@ impl ApplyContext<'_> {
         failed
     }
 
-    /// Makes a resource wait until the obsolete holder of its name is deleted. Does not count as a
-    /// failed attempt.
+    /// Makes a resource wait for the deletion of `holder`, an obsolete instance that is using its
+    /// name. This does not count as a failed attempt.
     pub(crate) fn wait_for_holder(&mut self, id: ResourceId, holder: InstanceId, message: Message) {
         let before = self.retry_state_of(RetrySubject::Resource(id));
         let row = RetryRow {
@@ -265,7 +266,7 @@ fn doubled(base_ms: u64, times: u32) -> u64 {
     base_ms.saturating_mul(1 << times.min(32))
 }
 
-/// Returns the readiness of an action that has failed at least once.
+/// Returns whether and when an action that has already failed can be retried.
 pub(crate) fn retry_readiness(
     state: &State,
     retry_state: &RetryState,

@@ -13,8 +13,8 @@ use crate::row::{ObservedState, Predecessor};
 use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// Records the definition of an instance that was deleted ahead of its replacement, for use as
-    /// a fallback.
+    /// Records the definition of an instance that was deleted before its replacement, so that it
+    /// can be recreated if the replacement fails.
     pub(crate) fn record_predecessor(&mut self, id: InstanceId) {
         let instance = self.state.instance(id);
         let row = &instance.row;
@@ -38,14 +38,14 @@ impl ApplyContext<'_> {
             };
             self.set_predecessor(owner, Some(predecessor));
             if is_changed_by_cascade {
-                // Earlier failures involved the dependency that is being replaced. Retry with the
-                // new dependency before falling back.
+                // Any earlier failures occurred with the old dependency. Reset them, so that the
+                // new dependency is tried before falling back.
                 self.clear_retry_state(RetrySubject::Resource(owner));
             }
         }
     }
 
-    /// Stores the error of a replacement that has exhausted its attempts.
+    /// Stores the error after all attempts to create a replacement have failed.
     pub(crate) fn record_replacement_failure(&mut self, id: ResourceId, message: &Text) {
         let resource = self.state.resource(id);
         if resource.fallback().is_none()
@@ -93,7 +93,8 @@ impl ApplyContext<'_> {
         let Some(previous) = self.state.resource(id).row.predecessor.as_deref() else {
             return;
         };
-        // Keep the predecessor as a fallback candidate until another definition settles.
+        // Keep the previous definition available as a fallback until the resource settles with
+        // another definition.
         let predecessor = desired.then(|| Predecessor {
             failure: None,
             fallback_after: None,
@@ -151,7 +152,7 @@ impl ApplyContext<'_> {
             return;
         };
         let row = &self.state.instance(current).row;
-        // If ids are names, different ids always refer to different objects.
+        // If the id is the object's name, different ids always mean different objects.
         let is_distinct = row.traits.id_is_name && row.physical_id.as_ref() != deleted;
         if self.state.has(Feature::ProbeAfterReplacement)
             && self.state.wanted(current)
@@ -180,8 +181,8 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     is_pending.then(|| previous.clone())
 }
 
-/// Returns whether every resource that the previous definition references is still a dependency, so
-/// that a fallback is ordered correctly.
+/// Returns whether the resource still depends on everything that its previous definition
+/// references. Otherwise, a fallback could run in the wrong order.
 fn references_are_dependencies(state: &State, id: ResourceId, previous: &Predecessor) -> bool {
     let required = &state.resource(id).row.requires;
     let references = &state.catalogue.definition(previous.definition).references;

@@ -1,5 +1,5 @@
-//! Pauses resources at their hooks until an operator clears them. Every user submission re-arms the
-//! hooks, even if the template is unchanged.
+//! Pauses resources at their hooks until an operator clears them. The hooks are re-armed each time
+//! a user submits the stack, even if the template is unchanged.
 
 use crate::command::{Hook, Hooks};
 use crate::context::ApplyContext;
@@ -12,7 +12,7 @@ use crate::rules::Readiness;
 use crate::rules::delete::delete_readiness;
 use crate::state::State;
 
-/// Returns an indefinite wait if the resource is paused at a hook.
+/// If the resource is paused at a hook, returns a `Readiness` that blocks it indefinitely.
 pub(crate) fn hook_readiness(state: &State, id: ResourceId, action: Action) -> Option<Readiness> {
     let hook = state.resource(id).row.hooks.as_deref()?.waiting_at?;
     Some(Readiness::Later(action, u64::MAX, WaitReason::Hook(hook)))

@@ -34,7 +34,7 @@ pub(crate) enum Readiness {
     Idle,
     /// The action may start now.
     Now(Action),
-    /// The action may start at the given state time.
+    /// The action may start at the given time, in milliseconds on the state machine's clock.
     Later(Action, u64, WaitReason),
     /// The action is blocked for the given reason.
     Blocked(WaitReason),

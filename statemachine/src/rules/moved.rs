@@ -7,8 +7,9 @@ use crate::message::Message;
 use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// Moves all instances of a removed resource to the resource that declares it as `moved_from`.
-    /// Returns `true` if instances moved and the resource must be re-evaluated.
+    /// Completes a rename by moving all instances of the removed resource to the resource whose
+    /// `moved_from` names it. Returns `true` if any instance moved and the resource must be
+    /// re-evaluated.
     pub(crate) fn move_renamed(&mut self, id: ResourceId) -> bool {
         let Some((from, to, reused)) = pending_move(self.state, id) else {
             return false;
@@ -17,8 +18,8 @@ impl ApplyContext<'_> {
             self.forget(planned);
         }
         self.clear_retry_state(RetrySubject::Resource(to));
-        // Move deposed instances too. During a replacement, an old instance left under the old name
-        // would be deleted immediately.
+        // Move deposed instances too. If a replacement is in progress, an old instance that stayed
+        // under the old name would be deleted immediately.
         let all: Vec<InstanceId> = self.state.instances_of(from).collect();
         for instance in all {
             self.move_instance(instance, to);
@@ -37,8 +38,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Finds a pending move from or to this resource. Returns the source, the target and the first
-/// reusable instance.
+/// Finds a pending rename that involves this resource. Returns `(old resource, new resource, first
+/// reusable instance)`.
 fn pending_move(state: &State, id: ResourceId) -> Option<(ResourceId, ResourceId, InstanceId)> {
     let outgoing = move_targets(state, id).map(|target| (id, target));
     let incoming = move_source(state, id).map(|source| (source, id));
@@ -46,7 +47,7 @@ fn pending_move(state: &State, id: ResourceId) -> Option<(ResourceId, ResourceId
     pairs.find_map(|(from, to)| Some((from, to, movable_instance(state, from, to)?)))
 }
 
-/// Returns the resources that declare this resource as their previous name.
+/// Returns the resources whose `moved_from` names this resource.
 pub(crate) fn move_targets(state: &State, id: ResourceId) -> impl Iterator<Item = ResourceId> {
     let row = &state.resource(id).row;
     let from = (row.name.clone(), ResourceId(0));
@@ -55,15 +56,15 @@ pub(crate) fn move_targets(state: &State, id: ResourceId) -> impl Iterator<Item 
     targets.map(|(_, target)| *target)
 }
 
-/// Returns the resource that this resource declares as its previous name.
+/// Returns the resource named by this resource's `moved_from`.
 fn move_source(state: &State, id: ResourceId) -> Option<ResourceId> {
     let resource = state.resource(id);
     let names = &state.stack(resource.row.stack).names;
     names.get(resource.moved_from()?).copied()
 }
 
-/// Returns a reusable instance of `from`, provided that `from` is no longer desired and `to` is
-/// desired, has the same type and has no object yet.
+/// Returns an instance of `from` that `to` can reuse. This requires that `from` is no longer
+/// desired, and that `to` is desired, has the same type and has no object yet.
 fn movable_instance(state: &State, from: ResourceId, to: ResourceId) -> Option<InstanceId> {
     let (old, new) = (state.resource(from), state.resource(to));
     let definition = new.definition()?;

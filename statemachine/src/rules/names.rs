@@ -26,8 +26,8 @@ impl ApplyContext<'_> {
         };
         let instance = &self.state.instance(holder).row;
         match instance.role {
-            // The replacement conflicts with its own predecessor, so switch to
-            // delete-before-create.
+            // The name is used by the instance that is being replaced, so delete that instance
+            // first.
             Role::Deposed { since, .. } if instance.resource == id => {
                 let role = Role::Deposed {
                     since,

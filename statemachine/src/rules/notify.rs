@@ -3,8 +3,8 @@
 //! Each log entry delivers a bounded number of notifications. The rest are saved in the stack's
 //! row, and no action starts in the stack until all are delivered.
 //!
-//! The traversal is depth-first, so few resources have partially notified dependents at any time,
-//! regardless of the size of the graph.
+//! The traversal is depth-first, so even in a large graph, only a few resources are partway through
+//! notifying their dependents at any time.
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, RetrySubject};
@@ -44,15 +44,15 @@ impl ApplyContext<'_> {
         self.enqueue(dependent);
     }
 
-    /// Notifies the next dependent. Returns `false` if no notifications remain or the entry's
-    /// budget is exhausted.
+    /// Notifies the next dependent. Returns `false` if no notifications remain or the log entry has
+    /// reached its limit.
     pub(crate) fn notify_next(&mut self) -> bool {
         let Some(id) = self.settling.last().copied() else {
             return false;
         };
         let Some(through) = self.state.notified.get(&id).copied() else {
-            // The resource is no longer settled, or a duplicate list entry has already notified its
-            // dependents.
+            // Either the resource is no longer settled, or it was listed twice and its dependents
+            // have already been notified.
             self.settling.pop();
             return true;
         };
@@ -68,8 +68,8 @@ impl ApplyContext<'_> {
                 self.state.notified.insert(id, dependent);
             }
             _ => {
-                // Pop before the last notification pushes more work, so that a long dependency
-                // chain does not grow the list.
+                // Pop the resource before its last notification pushes more work, so that the list
+                // stays short on a long dependency chain.
                 self.state.notified.remove(&id);
                 self.settling.pop();
             }

@@ -45,8 +45,8 @@ pub(crate) fn failed_with_leftover(state: &State, id: ResourceId) -> bool {
     failed && leftover.is_some()
 }
 
-/// Returns whether the resource has fallen back to its previous definition and its current instance
-/// is neither busy nor `Unknown`.
+/// Returns whether the resource has fallen back to its previous definition, and its current
+/// instance has a known state and no running action.
 pub(crate) fn is_idle_in_fallback(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let is_busy = resource.current.is_some_and(|current| {

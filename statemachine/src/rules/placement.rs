@@ -6,8 +6,8 @@ use crate::outcome::{AssignRejection, WaitReason};
 use crate::row::LeaseState;
 use crate::state::{Engine, State};
 
-/// Returns the host on which the resource must be created or updated, if constrained. Fails with
-/// both hosts if the dependencies are bound to different hosts.
+/// Returns the host on which the resource must be created or updated, or `None` if any host will
+/// do. If its dependencies are bound to different hosts, returns two of those hosts as the error.
 pub(crate) fn required_host(state: &State, id: ResourceId) -> Result<Option<Text>, (Text, Text)> {
     let resource = state.resource(id);
     if resource.desired().is_none() {
@@ -41,7 +41,7 @@ pub(crate) fn required_host(state: &State, id: ResourceId) -> Result<Option<Text
     }
 }
 
-/// Returns the host on which an instance must be probed or deleted, if constrained.
+/// Returns the host on which an instance must be probed or deleted, or `None` if any host will do.
 pub(crate) fn instance_host(state: &State, id: InstanceId) -> Option<Text> {
     let row = &state.instance(id).row;
     if let Some(host) = row.pinned_host() {

@@ -1,5 +1,6 @@
-//! Decides when to probe an instance. An `Unknown` instance must be probed before any other action,
-//! and only information from a provider or an operator resolves that state.
+//! Decides when to probe an instance, that is, to read its object's actual state. An `Unknown`
+//! instance must be probed before any other action, and stays `Unknown` until a provider or an
+//! operator supplies its state.
 
 use crate::digest::{Digest, fingerprint_with};
 use crate::id::InstanceId;
@@ -27,9 +28,9 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     if row.on_hold || !row.traits.can_probe {
         return Readiness::Blocked(WaitReason::OnHold(id));
     }
-    // A create that can be repeated under its idempotency key needs no probe, unless the create is
-    // blocked. Other instances, including the holder of a contested name, may be waiting for the
-    // result.
+    // Skip the probe if the create can simply be repeated with the same idempotency key. If the
+    // create is blocked, probe anyway, because other instances (such as one that is using the same
+    // name) may be waiting for the result.
     let apply_failed = state
         .resource(row.resource)
         .retry_state
@@ -68,16 +69,16 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     }
 }
 
-/// If a probe has found no object, returns the state time until which a lost call may still take
-/// effect.
+/// Returns the time until which a lost call may still take effect, or `None` unless a probe has
+/// already found no object.
 pub(crate) fn late_effect_until(state: &State, id: InstanceId) -> Option<u64> {
     let row = &state.instance(id).row;
     let seen_absent = row.effect.as_ref().is_some_and(|effect| effect.seen_absent);
     row.effect_visible_from_ms().filter(|_| seen_absent)
 }
 
-/// Returns whether a dependency must be probed before its dependents, whose target fingerprints
-/// depend on the result. Dependencies that cannot be probed are skipped.
+/// Returns whether a dependency must be probed before its dependents, which need the result to
+/// compute their target fingerprints. Returns `false` if the dependency cannot be probed.
 fn must_probe_first(state: &State, required: InstanceId) -> bool {
     state.instances.get(&required).is_some_and(|instance| {
         instance.row.observed == ObservedState::Unknown
@@ -90,10 +91,10 @@ fn must_probe_first(state: &State, required: InstanceId) -> bool {
     })
 }
 
-/// Returns whether a lost create can be repeated under the same idempotency key.
+/// Returns whether a lost create can be repeated with the same idempotency key.
 ///
-/// This requires that the provider honours keys, the object was never seen, a probe found no
-/// object, and the desired state is unchanged.
+/// This requires that the provider honours idempotency keys, the object was never seen, a probe
+/// found no object, and the desired state is unchanged.
 pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let Some(effect) = row.effect.as_deref().filter(|_| row.is_unknown()) else {

@@ -1,5 +1,5 @@
-//! Marks a resource as settled once the resource matches its desired state and all of its
-//! dependencies are settled.
+//! Marks a resource as settled once it matches its desired state and all of its dependencies are
+//! settled.
 
 use crate::context::ApplyContext;
 use crate::digest::{Digest, fingerprint_with};
@@ -8,7 +8,7 @@ use crate::row::ObservedState;
 use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// Settles the resource, without an action, if the resource already matches its desired state.
+    /// Marks the resource as settled if it already matches its desired state and needs no action.
     pub(super) fn try_settle(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let at_hook = resource
@@ -79,8 +79,8 @@ pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Diges
     ))
 }
 
-/// Returns whether a resource matches its desired state. The identity of dependency instances is
-/// not compared; they are recorded when the resource settles.
+/// Returns whether a resource matches its desired state. Which instances it depends on is ignored
+/// here, and is recorded when the resource settles.
 fn matches_desired_state(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let Some(current) = resource.current else {

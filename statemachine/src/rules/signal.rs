@@ -1,7 +1,7 @@
 //! Handles actions that complete only after an external signal.
 //!
-//! No engine is busy during the wait. An update becomes ready when a signal arrives or the wait
-//! times out. Signal payloads are not interpreted here.
+//! The wait does not occupy an engine. Instead, an update is scheduled when a signal arrives or the
+//! wait times out. This module does not interpret signal payloads.
 
 use crate::command::{ErrorClass, SignalWait, StackAction};
 use crate::context::ApplyContext;
@@ -64,8 +64,8 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|id| self.enqueue(id));
     }
 
-    /// Starts or continues waiting for a signal after an action. The original deadline applies as
-    /// long as the fingerprint is unchanged.
+    /// Starts or continues waiting for a signal after an action. A continued wait keeps its
+    /// original deadline unless the fingerprint has changed.
     pub(crate) fn await_signal(
         &mut self,
         id: InstanceId,
@@ -112,7 +112,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instances whose signals are relevant: the instance itself, and the instances
+    /// Returns the instances whose signals can end the wait: the instance itself, and any instance
     /// that its definition references by id.
     fn signal_sources(&self, id: InstanceId, definition: Digest) -> Box<[InstanceId]> {
         let resource = self.state.resource(self.state.instance(id).row.resource);

@@ -1,5 +1,5 @@
-//! Stack timeouts. Deadlines use state time and are suspended while the stack or the cluster is
-//! paused.
+//! Stack timeouts. Deadlines use the state machine's clock, and are suspended while the stack or
+//! the cluster is paused.
 
 use crate::command::OnFailure;
 use crate::context::ApplyContext;

@@ -32,7 +32,7 @@ use crate::id::ResourceId;
 use crate::state::phase::Phase;
 use crate::state::resource::DependentRange;
 
-/// A cursor value that includes all dependents.
+/// The largest possible resource id, used as a cursor that covers all dependents.
 pub(super) const ALL: ResourceId = ResourceId(u64::MAX);
 
 impl ApplyContext<'_> {
@@ -78,7 +78,7 @@ impl ApplyContext<'_> {
     }
 
     /// Delivers the next unsettle notification. Returns `false` if no notifications remain or the
-    /// entry's budget is exhausted.
+    /// log entry has reached its limit.
     pub(crate) fn unsettle_next(&mut self) -> bool {
         let Some(id) = self.unsettling.last().copied() else {
             return false;
@@ -95,8 +95,8 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Notifies all direct dependents immediately, ignoring the budget, because the resource's
-    /// current instance is about to change.
+    /// Notifies all direct dependents immediately, ignoring the per-entry limit. Used when the
+    /// resource's current instance is about to change.
     pub(crate) fn flush_unsettle_notifications(&mut self, id: ResourceId) {
         if !self.dependents_notified(id) {
             let stack = self.state.resource(id).row.stack;
@@ -146,8 +146,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Defers settling a resource while its stack has pending unsettle notifications. Returns
-    /// `true` if deferred, in which case the resource is re-evaluated after the last notification.
+    /// Postpones settling a resource while its stack has pending unsettle notifications. Returns
+    /// `true` if postponed, in which case the resource is re-evaluated after the last notification.
     pub(crate) fn defer_settling(&mut self, id: ResourceId) -> bool {
         let stack = self.state.resource(id).row.stack;
         let stack = self.state.stack_mut(stack);

@@ -1,14 +1,14 @@
-//! The log indexes that have an audit record, and which record expires next.
+//! Tracks which log entries have an audit record, and evicts the oldest records.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-/// The `action` of a record for a signal.
+/// The `action` value of audit records for signals.
 pub(crate) const SIGNAL: &str = "signal";
-/// Records of requests other than signals that are retained.
+/// Maximum number of audit records to keep, excluding those for signals.
 const REQUESTS: usize = 100_000;
-/// Records of signals that are retained. Signals have their own limit, so that the holder of a
-/// signal token cannot push other requests out of the audit log.
+/// Maximum number of audit records to keep for signals. The limit is separate, so that the holder
+/// of a signal token cannot push other requests out of the audit log.
 const SIGNALS: usize = 10_000;
 
 /// The log indexes of the `Audit` rows.
@@ -30,7 +30,7 @@ impl AuditIndex {
         (records.len() > limit).then(|| records.pop_first())?
     }
 
-    /// Lists the records before an index (`None`: all), newest first.
+    /// Iterates over the log indexes of the records, newest first, starting below `index` if given.
     pub(crate) fn before(&self, index: Option<u64>) -> impl Iterator<Item = u64> {
         let newest_before = |index: Option<u64>| {
             let range = (

@@ -7,8 +7,8 @@ use crate::id::Text;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of entries to scan before falling back to a tree lookup. This many steps cost
-/// about as much as a lookup among a million definitions.
+/// Maximum number of entries to scan before falling back to a tree lookup. A scan of this length
+/// costs about as much as one lookup among a million definitions.
 const MAX_SCAN_STEPS: usize = 16;
 
 /// The in-memory part of a definition. The body is only stored in its row.
@@ -41,8 +41,8 @@ impl Catalogue {
         self.definitions.get(&digest)
     }
 
-    /// Looks up many definitions. Each lookup scans forward from the previous position first, which
-    /// is fast for sorted input.
+    /// Looks up many definitions. Each lookup first scans forward from the previous result, so
+    /// sorted input is faster.
     pub(crate) fn find_each(
         &self,
         digests: impl Iterator<Item = Digest>,
@@ -65,8 +65,8 @@ impl Catalogue {
         })
     }
 
-    /// Adds a reference to a definition, inserting the definition if necessary. Returns `true` for
-    /// the first reference.
+    /// Increments a definition's reference count, inserting the definition if necessary. Returns
+    /// `true` if this is the first reference.
     pub(crate) fn intern_definition(
         &mut self,
         digest: Digest,
@@ -107,8 +107,8 @@ impl Catalogue {
         self.definitions.insert(digest, value);
     }
 
-    /// Adds a reference to a blob, inserting the blob if necessary. Returns `true` for the first
-    /// reference.
+    /// Increments a blob's reference count, inserting the blob if necessary. Returns `true` if this
+    /// is the first reference.
     pub(crate) fn intern_blob(&mut self, digest: Digest) -> bool {
         let count = self.blobs.entry(digest).or_default();
         *count += 1;
@@ -158,7 +158,7 @@ impl Catalogue {
         *count == 0
     }
 
-    /// Removes a definition if unreferenced, and returns whether the definition was removed.
+    /// Removes a definition if it has no references. Returns `true` if it was removed.
     pub(crate) fn collect_definition(&mut self, digest: Digest) -> bool {
         let unused = self
             .definitions
@@ -170,7 +170,7 @@ impl Catalogue {
         unused
     }
 
-    /// Removes a blob if unreferenced, and returns whether the blob was removed.
+    /// Removes a blob if it has no references. Returns `true` if it was removed.
     pub(crate) fn collect_blob(&mut self, digest: Digest) -> bool {
         let unused = self.blobs.get(&digest) == Some(&0);
         if unused {

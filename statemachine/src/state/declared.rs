@@ -1,5 +1,5 @@
-//! Reads the desired state of a stack's latest revision, including queued changes. The results stay
-//! the same while the queued changes are applied.
+//! Reads the desired state of a stack's latest revision as if all queued changes had been applied.
+//! The results therefore do not depend on how much of the queue has been processed.
 
 use crate::id::{RequestId, Text};
 use crate::row::{DesiredRow, PendingStep};
@@ -18,8 +18,8 @@ impl State {
         self.resource(*id).desired()
     }
 
-    /// Returns a resource's desired state according to the queued changes. The outer `None` means
-    /// that no queued change affects the resource.
+    /// Returns a resource's desired state according to the queued changes. Returns `None` if no
+    /// queued change affects the resource, and `Some(None)` if one removes it.
     fn queued_desired<'s>(
         &'s self,
         stack: &'s Stack,
@@ -39,7 +39,7 @@ impl State {
         })
     }
 
-    /// Returns the stack's queued staged changes, oldest first.
+    /// Returns the staged changes in the stack's queue, oldest first.
     pub(crate) fn stages_of<'s>(
         &'s self,
         stack: &'s Stack,
@@ -52,8 +52,8 @@ impl State {
         })
     }
 
-    /// Iterates over resource names after `after` with their desired state in the latest revision,
-    /// which is `None` for removed resources.
+    /// Iterates over `(name, desired state)` pairs of the latest revision, starting after the name
+    /// `after`. The desired state is `None` for removed resources.
     pub(crate) fn declared_after<'s>(
         &'s self,
         stack: &'s Stack,
@@ -84,8 +84,8 @@ impl State {
         })
     }
 
-    /// Computes the resource counts of the latest revision from `applied`, the counts without the
-    /// queued changes.
+    /// Computes the resource counts of the latest revision by adding the effect of the queued
+    /// changes to `applied`.
     pub(crate) fn count_declared(&self, stack: &Stack, applied: DeclaredCounts) -> DeclaredCounts {
         let mut seen = BTreeSet::new();
         let (mut before, mut after) = (DeclaredCounts::default(), DeclaredCounts::default());

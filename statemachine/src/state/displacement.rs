@@ -13,9 +13,8 @@ pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
         || name_claimant(state, id).is_some()
 }
 
-/// Returns the first resource in the same stack that is blocked because `holder` holds its name.
-/// Other stacks are ignored, because they cannot block the holder's dependents from releasing the
-/// holder.
+/// Returns the first resource in the same stack that is waiting for `holder` to release its name.
+/// Resources in other stacks are ignored, because the dependents of `holder` never wait for them.
 pub(crate) fn name_claimant(state: &State, holder: InstanceId) -> Option<ResourceId> {
     if !state.has(Feature::NeededNamesAreFreed) {
         return None;

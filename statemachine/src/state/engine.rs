@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug)]
 pub(crate) struct Engine {
     pub(crate) row: EngineRow,
-    /// Instances with an assignment in flight on this incarnation.
+    /// Instances with an action running on this incarnation of the engine.
     pub(crate) assigned: BTreeSet<InstanceId>,
 }
 

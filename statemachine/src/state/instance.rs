@@ -10,8 +10,8 @@ pub(crate) struct Instance {
     pub(crate) row: InstanceRow,
     /// Number of dependents with an action in flight.
     pub(crate) busy_requirers: u32,
-    /// Set if the instance must be deleted first, because a dependency is replaced delete-first and
-    /// the instance cannot be updated in place.
+    /// Set if the instance is part of a cascading delete: a dependency will be deleted before its
+    /// replacement, and this instance cannot be updated in place.
     pub(crate) cascade_delete: bool,
     /// Set if the instance is included in its stack's count of obsolete instances.
     pub(crate) unwanted: bool,
@@ -55,8 +55,8 @@ impl InstanceRow {
         )
     }
 
-    /// Returns whether the instance must be deleted despite its dependents, assuming that its
-    /// resource is still desired.
+    /// Returns whether the instance must be deleted without waiting for its dependents. Assumes
+    /// that its resource is still desired.
     pub(crate) fn may_delete_before_create(&self) -> bool {
         self.is_delete_first() || (self.is_current() && (self.delete_begun || self.tainted))
     }
@@ -79,7 +79,7 @@ impl InstanceRow {
         effect.and_then(|effect| effect.host.as_ref())
     }
 
-    /// Returns the host that any action on the instance must run on, if constrained.
+    /// Returns the host on which actions for this instance must run, or `None` if any host will do.
     pub fn required_host(&self) -> Option<&Text> {
         self.host.as_ref().or_else(|| self.pinned_host())
     }
@@ -105,7 +105,7 @@ impl InstanceRow {
             && !self.tainted
     }
 
-    /// Returns the digest of an attribute value. `None` selects the reference id.
+    /// Returns the digest of the attribute `name`, or of the reference id if `name` is `None`.
     pub(crate) fn output(&self, name: Option<&Text>) -> Option<Digest> {
         self.outputs
             .iter()
@@ -113,14 +113,14 @@ impl InstanceRow {
             .map(|output| output.digest)
     }
 
-    /// Returns the state time from which the effect of any attempt is guaranteed to be visible. The
-    /// extra millisecond covers a call that takes effect exactly at its deadline.
+    /// Returns the time by which the effect of every attempt is guaranteed to be visible. One
+    /// millisecond is added in case a call takes effect exactly at its deadline.
     pub(crate) fn effect_visible_from_ms(&self) -> Option<u64> {
         let last_ms = self.effect.as_deref()?.not_after_ms;
         Some(last_ms.saturating_add(u64::from(self.traits.lag_ms) + 1))
     }
 
-    /// Returns the definitions that this row holds references to.
+    /// Returns the digests of the definitions that this row refers to.
     pub(crate) fn definitions(&self) -> [Option<Digest>; 3] {
         [
             Some(self.definition),
@@ -167,11 +167,11 @@ impl LifecycleState {
             None => &[Absent, Present, Unknown],
             // The create is retried, a late report arrives, or the instance is forgotten.
             Absent => &[Running(Create), Present, Unknown, None],
-            // The instance is probed, recreated under the same key, or resolved by a late report or
-            // an operator.
+            // The instance is probed, its create is repeated with the same idempotency key, or a
+            // late report or an operator supplies its state.
             Unknown => &[Running(Probe), Running(Create), Absent, Present, None],
-            // The object is updated, deleted, put in doubt by a late report, found missing, or
-            // retained.
+            // The object is updated, deleted, found missing or retained, or a late report makes its
+            // state uncertain.
             Present => &[Running(Update), Running(Delete), Unknown, None],
             // A running action can succeed, fail or be lost.
             Running(Create) => &[Absent, Present, Unknown, None],

@@ -51,13 +51,15 @@ pub(crate) struct State {
     pub(crate) dependents: BTreeSet<(ResourceId, ResourceId)>,
     /// Instance dependency edges, as `(dependency, dependent)`.
     pub(crate) required_by: BTreeSet<(InstanceId, InstanceId)>,
-    /// Settled resources with pending notifications, mapped to the last dependent notified.
+    /// For each settled resource that is still notifying its dependents, the last dependent
+    /// notified.
     pub(crate) notified: BTreeMap<ResourceId, ResourceId>,
-    /// Unsettled resources with pending notifications, mapped to the dependents left to notify.
+    /// For each unsettled resource that is still notifying its dependents, the dependents that
+    /// remain.
     pub(crate) unsettling: BTreeMap<ResourceId, DependentRange>,
     pub(crate) catalogue: Catalogue,
     pub(crate) physical_ids: PhysicalIdIndex,
-    /// Instances that are bound or pinned to a host, as `(host, instance)`.
+    /// Instances whose actions must run on a particular host, as `(host, instance)`.
     pub(crate) hosts: BTreeSet<(Text, InstanceId)>,
     pub(crate) engines: BTreeMap<u64, Engine>,
     pub(crate) requests: BTreeMap<RequestId, Outcome>,
@@ -69,7 +71,7 @@ pub(crate) struct State {
     pub(crate) revoked: BTreeMap<Digest, access::Revocation>,
     /// Metadata of the signals that each instance has received.
     pub(crate) signals: BTreeMap<InstanceId, Signals>,
-    /// Signal waits, as `(signal recipient, waiting instance)`.
+    /// Instances that are waiting for a signal, as `(signal recipient, waiting instance)`.
     pub(crate) signal_waiters: BTreeSet<(InstanceId, InstanceId)>,
     /// Records of recently deleted stacks.
     pub(crate) deleted_stacks: BTreeMap<StackId, DeletedStackRow>,
@@ -135,8 +137,9 @@ impl State {
         self.resource(required).settled && notified.is_none_or(|through| dependent <= *through)
     }
 
-    /// Returns the reason a stack cannot start creates, updates or deletes, including a cluster
-    /// pause. Probes ignore a cluster pause and use `Stack::blocker` instead.
+    /// Returns the reason a stack cannot start creates, updates or deletes, including a
+    /// cluster-wide pause. Probes run even while the cluster is paused, so they use
+    /// `Stack::blocker` instead.
     pub(crate) fn blocker(&self, stack: &Stack) -> Option<StackBlocker> {
         let paused = || self.cluster.paused.then_some(StackBlocker::ClusterPaused);
         stack.blocker().or_else(paused)
@@ -161,15 +164,14 @@ impl State {
             .map(|(_, requirer)| *requirer)
     }
 
-    /// Returns whether an instance should continue to exist. The instance must be the current
-    /// instance of a desired resource, untainted, and not being deleted or part of a cascading
+    /// Returns whether an instance should continue to exist. This is the case for the current
+    /// instance of a desired resource, unless it is tainted, being deleted, or part of a cascading
     /// delete.
     pub(crate) fn wanted(&self, id: InstanceId) -> bool {
         !self.instance(id).cascade_delete && self.wanted_unless_cascaded(id)
     }
 
-    /// Returns whether an instance is wanted when cascading deletes, which can still be cancelled,
-    /// are ignored.
+    /// Like `wanted`, but ignores cascading deletes, which can still be cancelled.
     pub(crate) fn wanted_unless_cascaded(&self, id: InstanceId) -> bool {
         let row = &self.instance(id).row;
         row.is_current()
@@ -212,7 +214,7 @@ impl State {
         stack.hosts.keys().find(|host| !self.is_live(host))
     }
 
-    /// Returns the lowest-numbered instance that is bound or pinned to `host`.
+    /// Returns the lowest id among the instances whose actions must run on `host`.
     pub(crate) fn first_instance_on(&self, host: &Text) -> Option<InstanceId> {
         let from = (host.clone(), InstanceId(0));
         let through = (host.clone(), InstanceId(u64::MAX));
@@ -226,15 +228,14 @@ impl State {
         engines.any(|engine| !engine.expired() && engine.row.host == *host)
     }
 
-    /// Returns whether an unexpired engine offers the type, on `host` if given. Always `true`
-    /// before the first engine registers, so that stacks in a new cluster are not reported as
-    /// failed.
+    /// Returns whether any unexpired engine supports the type, considering only engines on `host`
+    /// if given. Returns `true` until the first engine registers, so that stacks in a new cluster
+    /// are not reported as failed.
     pub(crate) fn reachable(&self, type_name: &str, host: Option<&str>) -> bool {
         self.has_engine(type_name, host, |lease| lease != LeaseState::Expired)
     }
 
-    /// Returns whether an engine that accepts new work offers the type, on `host` if given. Always
-    /// `true` before the first engine registers.
+    /// Like `reachable`, but only considers engines that accept new work.
     pub(crate) fn is_served(&self, type_name: &str, host: Option<&str>) -> bool {
         self.has_engine(type_name, host, |lease| lease == LeaseState::Live)
     }

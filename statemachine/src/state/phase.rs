@@ -11,17 +11,17 @@ pub enum Phase {
     InFlight,
     /// The resource matches its desired state.
     Settled,
-    /// The resource has exhausted its attempts and is retried at increasing intervals, or its
-    /// dependencies are on different hosts.
+    /// The resource has reached its attempt limit and is being retried at increasing intervals, or
+    /// it cannot be placed because its dependencies are on different hosts.
     Failed,
-    /// An operator must resolve the resource's state.
+    /// The object's state is unknown, and an operator must supply it.
     OnHold,
     /// The resource is no longer desired but still has instances.
     Unwanted,
 }
 
 impl Phase {
-    /// Returns the status's name as shown in listings.
+    /// Returns the phase's name as shown in listings.
     pub fn as_str(self) -> &'static str {
         match self {
             Phase::Waiting => "waiting",
@@ -48,7 +48,7 @@ pub struct PhaseCounts {
 }
 
 impl PhaseCounts {
-    /// Returns each phase with its count.
+    /// Returns `(phase, count)` pairs for all phases.
     pub fn by_phase(&self) -> [(Phase, u64); 7] {
         [
             (Phase::Waiting, self.waiting),
@@ -72,7 +72,6 @@ impl PhaseCounts {
             + self.unwanted
     }
 
-    /// Returns a mutable reference to the count for `phase`.
     pub fn count_mut(&mut self, phase: Phase) -> &mut u64 {
         match phase {
             Phase::Waiting => &mut self.waiting,

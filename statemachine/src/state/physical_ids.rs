@@ -1,5 +1,6 @@
-//! The index from (type, host, physical id) to the instances that hold the id. At most one of them
-//! is unscoped. Conflicts between holders are resolved elsewhere.
+//! An index from `(type, host, physical id)` to the instances that hold that id. Several instances
+//! can hold the same id, but at most one of them without a scope. This module does not resolve
+//! conflicts between them.
 
 use crate::command::IdScope;
 use crate::digest::Digest;
@@ -8,9 +9,9 @@ use crate::row::{ID_SUFFIX_SEPARATOR, is_plugin_type};
 use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the part of a physical id that is shown to users, without the disambiguating suffix. If
-/// the result is empty, only the instance identifies the object. Only ids of provider plugin types
-/// have a suffix.
+/// Returns the part of a physical id that is shown to users, which omits the disambiguating suffix.
+/// Only provider plugin types have such a suffix. An empty result means that the object has no id
+/// of its own and is identified only by its instance.
 pub(crate) fn display_id<'id>(type_name: &str, physical_id: &'id str) -> &'id str {
     let parts = physical_id
         .split_once(ID_SUFFIX_SEPARATOR)
@@ -18,8 +19,8 @@ pub(crate) fn display_id<'id>(type_name: &str, physical_id: &'id str) -> &'id st
     parts.map_or(physical_id, |(display, _)| display)
 }
 
-/// Returns whether two physical ids of an instance refer to the same object. Users and imports
-/// specify ids without the disambiguating suffix.
+/// Returns whether two physical ids of an instance refer to the same object. The disambiguating
+/// suffix is ignored, because users and imports omit it.
 pub(crate) fn is_same_object(type_name: &str, first: &str, second: &str) -> bool {
     let display = display_id(type_name, first);
     first == second || (!display.is_empty() && display == display_id(type_name, second))
@@ -28,12 +29,12 @@ pub(crate) fn is_same_object(type_name: &str, first: &str, second: &str) -> bool
 /// An index from physical ids to the instances that hold them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PhysicalIdIndex {
-    /// Unscoped holders, keyed by a 128-bit digest of the type, host and id. Collisions are
-    /// negligible at 10^6 ids.
+    /// Instances whose ids have no scope, keyed by a 128-bit digest of the type, host and id. The
+    /// risk of a collision is negligible at a million ids.
     by_name: BTreeMap<[u8; 16], InstanceId>,
-    /// Unscoped holders by display id, for physical ids that have a suffix.
+    /// Instances whose ids have a suffix but no scope, keyed by display id.
     by_display_id: BTreeSet<([u8; 16], InstanceId)>,
-    /// Instances whose ids have a scope. They are in neither of the other two indexes.
+    /// Instances whose ids have a scope. These do not appear in the other two indexes.
     scoped: BTreeSet<([u8; 16], IdScope, InstanceId)>,
 }
 
@@ -56,8 +57,8 @@ fn key(type_name: &str, host: Option<&str>, physical_id: &str) -> [u8; 16] {
     key
 }
 
-/// Returns the inclusive ranges of scopes that overlap `scope`. Ranges keep a lookup cheap when
-/// many instances report the same id.
+/// Returns the inclusive ranges of scopes that overlap `scope`. Searching by range keeps lookups
+/// cheap when many instances report the same id.
 fn overlapping(scope: IdScope) -> [Option<(IdScope, IdScope)>; 2] {
     let last_in = |location| IdScope {
         location,
@@ -72,7 +73,7 @@ fn overlapping(scope: IdScope) -> [Option<(IdScope, IdScope)>; 2] {
 }
 
 impl PhysicalIdIndex {
-    /// Returns the unscoped holder of an id.
+    /// Returns the instance that holds the id without a scope, if any.
     pub(crate) fn holder(
         &self,
         type_name: &str,
@@ -84,8 +85,8 @@ impl PhysicalIdIndex {
             .copied()
     }
 
-    /// Returns all holders of an id whose scopes overlap `scope`, starting with the unscoped
-    /// holder.
+    /// Returns all instances that hold the id in a scope that overlaps `scope`. An instance without
+    /// a scope comes first.
     pub(crate) fn holders(
         &self,
         type_name: &str,
@@ -102,7 +103,7 @@ impl PhysicalIdIndex {
         self.by_name.get(&key).copied().into_iter().chain(scoped)
     }
 
-    /// Returns the holders of provider plugin objects that have this display id.
+    /// Returns the instances of a provider plugin type whose objects have this display id.
     pub(crate) fn with_display_id(
         &self,
         type_name: &str,
@@ -158,8 +159,8 @@ impl PhysicalIdIndex {
 }
 
 impl State {
-    /// Returns the other instances of `id`'s type and host that hold `physical_id` in a scope that
-    /// overlaps `scope`.
+    /// Returns the other instances that hold `physical_id` in a scope that overlaps `scope`. Only
+    /// instances with the same type and host as `id` are considered.
     pub(crate) fn other_holders(
         &self,
         id: InstanceId,

@@ -12,12 +12,12 @@ pub(crate) struct Stage {
     rows: BTreeMap<u32, RemainingItems>,
     /// Item positions by resource name.
     pub(crate) names: BTreeMap<Text, u32>,
-    /// Number of remaining items that set a resource instead of removing a resource.
+    /// Number of remaining items that add or update a resource, as opposed to removing one.
     sets: u64,
     /// Names of the remaining items that are protected.
     pub(crate) protected: BTreeSet<Text>,
-    /// The comparison accumulated as the parts arrived. Not persisted, so it is recomputed after a
-    /// restart.
+    /// How the parts received so far compare with the stack. This is not persisted, and is
+    /// recomputed after a restart.
     pub(crate) comparison: Option<ChangeComparison>,
 }
 
@@ -54,7 +54,7 @@ impl Stage {
         }
     }
 
-    /// Returns the number of remaining sets and removals.
+    /// Returns the number of remaining items as `(additions and updates, removals)`.
     pub(crate) fn size(&self) -> (u64, u64) {
         (self.sets, self.names.len() as u64 - self.sets)
     }

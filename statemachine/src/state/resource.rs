@@ -10,7 +10,8 @@ use crate::state::phase::Phase;
 pub(crate) struct Resource {
     pub(crate) row: ResourceRow,
     pub(crate) current: Option<InstanceId>,
-    /// Deposed instances with the log index at which they were deposed, oldest first.
+    /// Replaced instances that await deletion, oldest first, as `(log index of the replacement,
+    /// instance)`.
     deposed: Vec<(u64, InstanceId)>,
     pub(crate) retry_state: Option<Box<RetryState>>,
     /// Number of dependencies that are not settled.
@@ -40,15 +41,16 @@ impl DependentRange {
 /// The position of an action in its stack's work lists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Slot {
-    /// The action is not listed.
+    /// The action is not in any work list.
     #[default]
     None,
-    /// The action is ready, in the given lane.
+    /// The action is ready. Holds the index of its `Lane`.
     Ready(WorkKind, u32),
-    /// The action becomes ready at the given state time in milliseconds, in the given lane.
+    /// The action is scheduled for later. Holds its start time, in milliseconds on the state
+    /// machine's clock, and the index of its `Lane`.
     Later(WorkKind, u64, u32),
-    /// A scheduled retry of an action that has exhausted its attempts, with its state time and
-    /// lane. Other work does not wait for such a retry.
+    /// Like `Later`, but for the retry of an action that has reached its attempt limit. Other work
+    /// does not wait for such a retry.
     FailedRetry(WorkKind, u64, u32),
 }
 
@@ -143,8 +145,8 @@ impl Resource {
         previous.or(desired).unwrap_or_default()
     }
 
-    /// Returns the predecessor whose definition is being recreated because the replacement failed,
-    /// if any.
+    /// If the resource has fallen back after a failed replacement, returns the predecessor whose
+    /// definition is being recreated.
     pub(crate) fn fallback(&self) -> Option<&Predecessor> {
         let predecessor = self.row.predecessor.as_deref();
         predecessor.filter(|previous| previous.fallback_after.is_some())

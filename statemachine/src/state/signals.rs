@@ -28,7 +28,7 @@ impl Signals {
         }
     }
 
-    /// Returns the next number that is not in use as a signal id.
+    /// Generates a signal id from the next unused number.
     pub(crate) fn next_id(&self) -> Text {
         let mut numbers = self.sizes.len() + 1..;
         let free = numbers.find_map(|number| {

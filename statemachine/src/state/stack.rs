@@ -20,18 +20,19 @@ pub(crate) struct Stack {
     pub(crate) desired: u64,
     /// Desired resources that are protected.
     pub(crate) protected: BTreeSet<ResourceId>,
-    /// Desired resources that every submission affects, because they have hooks or `always_update`.
+    /// Desired resources with hooks or `always_update`, which must be processed each time the stack
+    /// is submitted.
     pub(crate) hooked: BTreeSet<ResourceId>,
     /// Number of obsolete instances.
     pub(crate) unwanted: u64,
-    /// Instances that are deleted despite remaining dependents. Excludes instances that are only
-    /// forgotten.
+    /// Instances that are deleted without waiting for their dependents. Excludes instances whose
+    /// objects are left in place.
     pub(crate) early_deletes: BTreeSet<InstanceId>,
     /// Number of instances with an action in flight.
     pub(crate) running: u64,
-    /// Work that can start now, mapped to its lane.
+    /// Work that can start now, with the index of its `Lane`.
     pub(crate) ready: BTreeMap<Work, u32>,
-    /// Work that can start at a given state time.
+    /// Work that is scheduled for later, ordered by start time.
     pub(crate) later: BTreeSet<(u64, Work)>,
     pub(crate) lanes: Vec<Lane>,
     /// Resources and instances that have failed at least once since their last success.
@@ -42,34 +43,34 @@ pub(crate) struct Stack {
     pub(crate) drifted: BTreeSet<InstanceId>,
     /// Number of resources with pending unsettle notifications.
     pub(crate) unsettling: usize,
-    /// Resources whose dependencies have new instances. They settle once all pending notifications
-    /// are delivered.
+    /// Resources that cannot settle until all pending notifications are delivered, because their
+    /// dependencies have new instances.
     pub(crate) deferred_settles: BTreeSet<ResourceId>,
     /// Number of the stack's instances on each host.
     pub(crate) hosts: BTreeMap<Text, u64>,
     /// Declared renames, as `(previous name, renamed resource)`.
     pub(crate) moved: BTreeSet<(Text, ResourceId)>,
-    /// Parameter usage, as `(parameter name, resource)`.
+    /// The resources that use each parameter, as `(parameter name, resource)`.
     pub(crate) parameter_users: BTreeSet<(Text, ResourceId)>,
     pub(crate) history: BTreeMap<Revision, UndoRecord>,
-    /// Undo items of expired revisions whose rows have not been removed yet.
+    /// Rollback data of expired revisions whose rows have not been removed yet.
     pub(crate) expired_history: BTreeMap<Revision, UndoItems>,
     /// Whether the stack was converged after the last log entry that affected the stack.
     pub(crate) converged: bool,
 }
 
-/// A count of the ready and scheduled work that shares a resource type and host, and can therefore
-/// run on the same engines.
+/// Counts the ready and scheduled actions that have the same resource type and host, and can
+/// therefore run on the same engines.
 #[derive(Clone, Debug)]
 pub(crate) struct Lane {
     pub(crate) type_name: Text,
     pub(crate) host: Option<Text>,
     pub(crate) count: u64,
-    /// Number of actions in the lane that are retries after exhausted attempts.
+    /// How many of the actions are retries of work that has reached its attempt limit.
     pub(crate) failed: u64,
 }
 
-/// The state that a revision replaced, used for rollback.
+/// The state as it was before a revision, used for rollback.
 #[derive(Clone, Debug)]
 pub(crate) struct UndoRecord {
     pub(crate) row: RevisionRow,
@@ -116,8 +117,8 @@ impl Stack {
             || !self.row.settling.is_empty()
     }
 
-    /// Returns whether the stack is being abandoned and the batched removal has reached this
-    /// resource.
+    /// Returns whether the stack is being abandoned and this resource has already been processed.
+    /// Resources are removed in batches.
     pub(crate) fn abandons(&self, resource: &Text) -> bool {
         let newest_first = self.row.queue.iter().rev();
         let mut clears = newest_first.filter_map(|pending| match pending {
@@ -210,7 +211,7 @@ impl Stack {
         self.type_if_idle(lane)
     }
 
-    /// Returns the lane's resource type if no lane of that type, on any host, has work.
+    /// Returns the lane's resource type if the stack has no work of that type on any host.
     fn type_if_idle(&self, lane: u32) -> Option<Text> {
         let Lane {
             type_name, count, ..

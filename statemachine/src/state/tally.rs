@@ -1,5 +1,5 @@
-//! Counts a stack's declared resources and the effect of a change on these counts. Limits are
-//! enforced elsewhere.
+//! Counts a stack's declared resources and computes how a change affects the counts. This module
+//! does not enforce limits.
 
 use crate::id::{Revision, StackId, Text};
 use crate::row::DesiredRow;
@@ -48,11 +48,11 @@ impl DeclaredCounts {
     }
 }
 
-/// The comparison of a change with a stack revision, restricted to the resources that the change
-/// lists.
+/// The result of comparing a change with a stack revision. Only covers the resources that the
+/// change lists.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangeComparison {
-    /// The stack and revision compared against, or `None` for a new stack.
+    /// The stack and revision that the change was compared with, or `None` for a new stack.
     pub(crate) base: Option<(StackId, Revision)>,
     /// Counts of the listed resources before the change.
     pub(crate) before: DeclaredCounts,

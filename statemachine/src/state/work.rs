@@ -1,4 +1,4 @@
-//! The entries of the lists of ready work that each stack maintains.
+//! The items in a stack's list of ready work.
 
 use crate::id::{InstanceId, ResourceId};
 

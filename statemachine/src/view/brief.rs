@@ -18,7 +18,8 @@ pub struct ResourceBrief<'s> {
 }
 
 impl<'s> ResourceBrief<'s> {
-    /// Returns the desired definition, or otherwise the definition of a remaining instance.
+    /// Returns the desired definition. If the resource has none, returns the definition of a
+    /// remaining instance.
     pub fn definition(&self) -> Option<Digest> {
         let resource = self.resource;
         resource.definition().or_else(|| {

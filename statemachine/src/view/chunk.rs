@@ -1,5 +1,5 @@
-//! Decides which actions may share a chunk. The dispatcher and the state machine use the same
-//! checks.
+//! Decides which actions may be assigned to an engine together, as a chunk. The dispatcher and the
+//! state machine use the same checks.
 
 use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
@@ -19,14 +19,14 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// Adds a create, which must either start the chunk or be allowed to follow the earlier
-    /// actions.
+    /// Appends a create. Unless the chunk is empty, the create must be allowed to follow the
+    /// earlier actions.
     pub fn add_create(&mut self, resource: ResourceId) {
         self.creates.insert(resource);
     }
 
-    /// Adds a delete, which must either start the chunk or be allowed to follow the earlier
-    /// actions.
+    /// Appends a delete. Unless the chunk is empty, the delete must be allowed to follow the
+    /// earlier actions.
     pub fn add_delete(&mut self, instance: InstanceId) {
         self.deletes.insert(instance);
     }
@@ -69,15 +69,15 @@ impl Chunk {
     }
 }
 
-/// Returns whether a resource has `deletion_policy: retain`. Its instances are forgotten only once
-/// they have no dependents, so a chunk that deletes their dependents must not include them.
+/// Returns whether a resource has `deletion_policy: retain`. A retained instance is removed from
+/// the state only after its dependents are gone, so it must not join the chunk that deletes them.
 pub(crate) fn is_retained(state: &State, id: ResourceId) -> bool {
     let policy = state.resource(id).policy();
     policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
 }
 
-/// Returns whether a resource has pending hooks, which could pause the resource and its successors
-/// in the middle of a chunk.
+/// Returns whether a resource has pending hooks. A hook could pause a chunk partway through,
+/// blocking the actions that follow.
 fn has_pending_hooks(state: &State, id: ResourceId) -> bool {
     state.resource(id).row.hooks.is_some()
 }
@@ -98,8 +98,8 @@ pub(crate) fn check_chunk_follower(
     if !resource.traits().is_chunkable() {
         return Err(ChunkRejection::CannotProbe);
     }
-    // Every unsettled dependency must be in the chunk. Comparing counts first avoids scanning a
-    // resource with many dependencies each time a dependency is added.
+    // Every unsettled dependency must be in the chunk. Compare the counts first, to avoid
+    // rescanning a long dependency list each time the chunk grows.
     if resource.unsettled as usize > creates.len() {
         return Err(ChunkRejection::Dependency);
     }

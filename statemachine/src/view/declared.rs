@@ -1,5 +1,5 @@
-//! Queries for the desired state of a stack's latest revision, including queued changes. The
-//! results stay the same while the queued changes are applied.
+//! Queries for the desired state of a stack's latest revision, as if all queued changes had been
+//! applied. The results do not depend on how much of the queue has been processed.
 
 use crate::StateMachine;
 use crate::id::{RequestId, StackId, Text};
@@ -34,7 +34,7 @@ impl StateMachine {
             || referred.any(|reference| &*reference.resource == other)
     }
 
-    /// Returns the ids of a stack's queued staged changes, oldest first.
+    /// Returns the ids of the staged changes in a stack's queue, oldest first.
     pub fn stages_of(&self, stack: StackId) -> Vec<RequestId> {
         let stack = self.state.stacks.get(&stack);
         let stages = stack

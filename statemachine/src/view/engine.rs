@@ -41,22 +41,23 @@ pub struct AssignmentView {
     pub key: u64,
     /// The target fingerprint, if known.
     pub target_fingerprint: Option<Digest>,
-    /// Deadline for the provider call, in milliseconds of state time.
+    /// Deadline for the provider call, in milliseconds on the state machine's clock.
     pub not_after_ms: u64,
-    /// Time of the assignment, in milliseconds of state time.
+    /// When the assignment was made, in milliseconds on the state machine's clock.
     pub since_ms: u64,
-    /// The chunk number within the log entry, and the position within the chunk.
+    /// If the action is part of a chunk, the chunk's number within the log entry and the action's
+    /// position in the chunk.
     pub chunk: Option<(u32, u32)>,
     /// The provider's id for the object, if known.
     pub physical_id: Option<Text>,
     pub observed: ObservedState,
-    /// Set if the desired state has changed or the stack is blocked. The engine must decline the
-    /// action unless the action has already started.
+    /// Set if the desired state has changed or the stack is blocked. The engine must then decline
+    /// the action, unless it has already started.
     pub revoked: bool,
     /// Set if a user has asked to cancel running actions.
     pub cancel: bool,
-    /// Set if the desired state has changed. A running action continues unless aborting is
-    /// harmless.
+    /// Set if the desired state has changed. If the action is already running, it is aborted only
+    /// when that is harmless.
     pub superseded: bool,
 }
 
@@ -88,8 +89,8 @@ impl StateMachine {
             .map(|engine| engine_view(member, engine))
     }
 
-    /// Returns whether a host's instances are still being forgotten. Engines on the host receive no
-    /// work in the meantime.
+    /// Returns whether a lost host's instances are still being removed from the state. Until that
+    /// finishes, engines on the host receive no work.
     pub fn is_forgetting(&self, host: &Text) -> bool {
         self.state.cluster.forgetting.contains(host)
     }
@@ -100,7 +101,7 @@ impl StateMachine {
         !self.state.is_live(host) && self.state.first_instance_on(host).is_some()
     }
 
-    /// Returns exactly the assignments that this engine incarnation must be running.
+    /// Returns the complete set of assignments that this engine incarnation should be running.
     pub fn assignments_of(&self, engine: EngineRef) -> impl Iterator<Item = AssignmentView> {
         let found = self
             .state
@@ -152,8 +153,8 @@ impl StateMachine {
             observed: row.observed,
             revoked: superseded || blocker.is_some(),
             cancel: row.traits.cancellable && stack.row.cancelling,
-            // A started deletion is irreversible, so aborting would only cause a probe and another
-            // delete.
+            // Never abort a delete. Deletion is irreversible once started, so aborting would only
+            // lead to a probe and another delete.
             superseded: superseded && flight.action != Action::Delete,
         })
     }
@@ -198,7 +199,7 @@ impl StateMachine {
         })
     }
 
-    /// Returns the instance of the named resource that instance `id` depends on.
+    /// Returns the dependency of instance `id` that belongs to the resource called `name`.
     pub fn dependency_instance(&self, id: InstanceId, name: &str) -> Option<InstanceId> {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;

@@ -28,16 +28,16 @@ pub struct ResourceView<'s> {
     pub desired: Option<&'s DesiredRow>,
     /// The resource's policy, or `None` for the default policy.
     pub policy: Option<&'s Policy>,
-    /// The phase, or `None` if the resource has no definition and no instances and is omitted from
-    /// listings.
+    /// The resource's phase. If it has no definition and no instances, this is `None` and listings
+    /// omit the resource.
     pub phase: Option<Phase>,
     pub current: Option<InstanceView<'s>>,
-    /// The desired type, or otherwise the type of the current instance.
+    /// The desired type. If the resource has none, the type of the current instance.
     pub type_name: Option<&'s Text>,
     /// Number of dependencies that are not settled.
     pub unsettled: u32,
-    /// Number of failed attempts at the current desired state. The error message is in the `Retry`
-    /// row.
+    /// Number of failed attempts to reach the current desired state. The error message is in the
+    /// `Retry` row.
     pub attempts: u32,
     /// The desired fingerprint, available once all dependencies are settled.
     pub desired_fingerprint: Option<Digest>,
@@ -212,7 +212,7 @@ impl StateMachine {
         })
     }
 
-    /// Returns the resources with failed attempts since their last success, possibly with
+    /// Returns the resources that have failed at least once since their last success. May contain
     /// duplicates.
     pub fn resources_with_failures(&self, id: StackId) -> impl Iterator<Item = ResourceId> {
         let stack = self.state.stacks.get(&id).into_iter();
@@ -224,11 +224,10 @@ impl StateMachine {
             })
     }
 
-    /// Returns the first resource that blocks the stack, with the reason. Used to explain a
-    /// `failed` stack status.
+    /// Returns the first resource that blocks the stack, and the reason. Used to explain a `failed`
+    /// stack status.
     ///
-    /// A resource blocks the stack if the resource has failed, is on hold, or cannot run on any
-    /// live engine.
+    /// A resource blocks the stack if it has failed, is on hold, or cannot run on any live engine.
     pub fn blocking_resource(&self, id: StackId) -> Option<(ResourceId, WaitReason)> {
         let stack = self.state.stacks.get(&id)?;
         let retrying = self.resources_with_failures(id);
@@ -321,8 +320,8 @@ impl StateMachine {
     }
 }
 
-/// Returns a wait reason if every otherwise eligible engine lacks a label that the resource's
-/// placement requires.
+/// Returns a wait reason if the resource cannot be placed only because each engine lacks a required
+/// label.
 fn missing_label(
     state: &State,
     id: ResourceId,

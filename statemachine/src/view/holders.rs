@@ -1,13 +1,14 @@
-//! Queries for other holders of a physical id. Engines check these before importing or deleting an
-//! object.
+//! Queries that find other instances with the same physical id. Engines use them before importing
+//! or deleting an object.
 
 use crate::StateMachine;
 use crate::command::IdScope;
 use crate::id::InstanceId;
 
 impl StateMachine {
-    /// Returns the other instances of `instance`'s type and host that hold `physical_id` in a scope
-    /// that overlaps `scope`. An unscoped holder comes first.
+    /// Returns the other instances that hold `physical_id` in a scope that overlaps `scope`,
+    /// considering only those with the same type and host as `instance`. An instance without a
+    /// scope comes first.
     pub fn other_holders(
         &self,
         instance: InstanceId,
@@ -20,13 +21,14 @@ impl StateMachine {
     }
 
     /// Returns another instance that refers to the same object as `instance` and is not being
-    /// deleted. While a co-owner exists, `instance` must be forgotten without a delete call.
+    /// deleted. If one exists, `instance` must be removed from the state without deleting the
+    /// object.
     pub fn co_owner(&self, instance: InstanceId) -> Option<InstanceId> {
         let state = &self.state;
         let row = &state.instances.get(&instance)?.row;
         let physical_id = row.physical_id.as_ref()?;
-        // A replacement that reports its predecessor's id at the same location has kept the object,
-        // even if the replacement changed the account.
+        // If a replacement reports the same id and location as the instance it replaced, both refer
+        // to the same object, even if the account has changed.
         let same_resource = state.instances_of(row.resource).filter(|other| {
             let other_row = &state.instance(*other).row;
             *other != instance

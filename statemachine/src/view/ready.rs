@@ -27,11 +27,11 @@ pub struct WorkView {
     /// The definition to put in the `Assign` command. For probes and deletes, the instance's
     /// definition.
     pub definition: Digest,
-    /// The host that the work must run on, if constrained.
+    /// The host on which the work must run, or `None` if any host will do.
     pub host: Option<Text>,
     /// Labels that the engine must have.
     pub labels: Vec<(Text, Text)>,
-    /// Earliest start, in milliseconds of state time. Zero means immediately.
+    /// Earliest start time, in milliseconds on the state machine's clock. Zero means immediately.
     pub not_before_ms: u64,
     /// Timeout for the provider call, in milliseconds. `None` uses the dispatcher's default.
     pub timeout_ms: Option<u64>,
@@ -58,8 +58,8 @@ impl StateMachine {
         active.filter(move |id| self.is_ready(*id, now_ms))
     }
 
-    /// Like [`Self::ready_stacks`], but only returns stacks with work of the given type. The work
-    /// of that type may be scheduled for later.
+    /// Like [`Self::ready_stacks`], but only returns stacks that have work of the given type, even
+    /// if that particular work is scheduled for later.
     pub fn ready_stacks_with(
         &self,
         type_name: &str,
@@ -104,8 +104,9 @@ impl StateMachine {
         first.map(|(from_ms, _)| *from_ms)
     }
 
-    /// Returns the work that can start in a stack at `now_ms`: probes, deletes, creates and
-    /// updates, then retries whose backoff has elapsed. Empty if the stack is blocked.
+    /// Returns the work that can start in a stack at `now_ms`, or nothing if the stack is blocked.
+    /// Probes come first, then deletes, then creates and updates, and finally retries whose backoff
+    /// has elapsed.
     pub fn ready_in(&self, id: StackId, now_ms: u64) -> impl Iterator<Item = Work> {
         let stack = self
             .state
@@ -188,7 +189,8 @@ impl StateMachine {
         Some(self.work_view(work, action, target, not_before_ms))
     }
 
-    /// Returns `None` if the resource is not desired or its dependencies are on different hosts.
+    /// Returns the target of a create or update, or `None` if the resource is not desired or its
+    /// dependencies are on different hosts.
     fn resource_target(&self, id: ResourceId) -> Option<WorkTarget> {
         let resource = self.state.resource(id);
         Some(WorkTarget {
@@ -247,8 +249,8 @@ impl StateMachine {
     }
 
     /// Returns the dependents of `resource` that can join the chunk because all of their unsettled
-    /// dependencies are already in the chunk. Calling this after each addition yields dependency
-    /// order.
+    /// dependencies are already in it. Call this after each addition to build the chunk in
+    /// dependency order.
     pub fn creates_after(&self, chunk: &Chunk, resource: ResourceId) -> Vec<WorkView> {
         let can_join =
             |id: &ResourceId| !chunk.has_create(*id) && chunk.accepts_create(&self.state, *id);
@@ -281,7 +283,8 @@ impl StateMachine {
             .collect()
     }
 
-    /// Returns the state time, in milliseconds, at which the next scheduled work becomes ready.
+    /// Returns when the next scheduled work becomes ready, in milliseconds on the state machine's
+    /// clock.
     pub fn work_due_ms(&self) -> Option<u64> {
         let startable = self
             .state
@@ -294,8 +297,8 @@ impl StateMachine {
             .min()
     }
 
-    /// Returns the state time, in milliseconds, at which the leader must next propose
-    /// `FireDeadlines`.
+    /// Returns when the leader must next propose `FireDeadlines`, in milliseconds on the state
+    /// machine's clock.
     pub fn deadline_due_ms(&self) -> Option<u64> {
         let timed = self.state.timed.iter();
         let stacks = timed.filter_map(|id| self.state.stack(*id).row.times_out_ms());

@@ -1,5 +1,5 @@
-//! Lists the running actions of a stack with their start times, for display. An action later in a
-//! chunk starts when its dependencies finish.
+//! Lists a stack's running actions and their start times, for display. Within a chunk, an action
+//! counts as started once its dependencies have finished.
 
 use crate::StateMachine;
 use crate::command::Stamp;
@@ -15,7 +15,7 @@ pub struct RunningAction {
     /// The resource's name.
     pub resource: Text,
     pub action: Action,
-    /// The action's start. The event that ends the action reports the same value.
+    /// When the action started. The event that ends the action reports the same value.
     pub start: ActionStart,
 }
 
@@ -47,8 +47,8 @@ impl StateMachine {
     }
 }
 
-/// Returns the start of an instance's action. Returns `None` for probes, for actions that have not
-/// started, and if the start is unknown.
+/// Returns when an instance's action started. Returns `None` if the action is a probe, has not
+/// started, or has an unknown start time.
 pub(crate) fn action_start(state: &State, id: InstanceId, now: Stamp) -> Option<ActionStart> {
     let row = &state.instance(id).row;
     let assignment = row.assignment.as_deref()?;

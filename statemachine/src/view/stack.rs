@@ -40,8 +40,8 @@ pub struct StackView<'s> {
 #[derive(Clone, Copy, Debug)]
 pub struct RevisionView<'s> {
     pub revision: Revision,
-    /// The stack-level state that the revision replaced. The previous resource states are in `Undo`
-    /// rows, which the first revision does not have.
+    /// The stack-level state as it was before this revision. The previous state of each resource is
+    /// in an `Undo` row, except for the first revision, which has no such rows.
     pub row: &'s RevisionRow,
 }
 
@@ -103,19 +103,20 @@ impl StateMachine {
         self.state.deleted_stacks.iter().map(|(id, row)| (*id, row))
     }
 
-    /// Returns the record of a deleted stack, if still retained.
+    /// Returns the record of a deleted stack, unless the record has expired.
     pub fn deleted_stack(&self, id: StackId) -> Option<&DeletedStackRow> {
         self.state.deleted_stacks.get(&id)
     }
 
-    /// Returns whether an unscoped instance that is not host-bound holds this physical id.
+    /// Returns whether any instance holds this physical id. Ignores instances that are bound to a
+    /// host or whose ids have a scope.
     pub fn is_held(&self, type_name: &str, physical_id: &str) -> bool {
         let holder = self.state.physical_ids.holder(type_name, None, physical_id);
         holder.is_some()
     }
 
-    /// Returns the unscoped instances that are not host-bound and hold this id, either exactly or
-    /// as a display id in `realm`.
+    /// Returns the instances whose physical id is `physical_id`, and those in `realm` whose display
+    /// id matches it. Ignores instances that are bound to a host or whose ids have a scope.
     pub fn holders(&self, type_name: &str, realm: u32, physical_id: &str) -> Vec<InstanceId> {
         let state = &self.state;
         let exact = state.physical_ids.holder(type_name, None, physical_id);
@@ -144,8 +145,8 @@ impl StateMachine {
         names.map(|(_, id)| *id)
     }
 
-    /// Returns the deleted stacks in a namespace that were recreated without a name to clean up
-    /// orphaned objects.
+    /// Returns the namespace's unnamed stacks. These are deleted stacks that were recreated only to
+    /// clean up orphaned objects.
     pub fn nameless_stacks<'s>(&'s self, namespace: &'s str) -> impl Iterator<Item = StackId> + 's {
         let stacks = self.state.stacks.iter();
         stacks
@@ -203,7 +204,7 @@ impl StateMachine {
         self.state.catalogue.has_blob(digest)
     }
 
-    /// Returns the stored outcome of a request, if still retained.
+    /// Returns the stored outcome of a request, unless it has expired.
     pub fn request_outcome(&self, request: RequestId) -> Option<&Outcome> {
         self.state.requests.get(&request)
     }

@@ -20,7 +20,7 @@ pub enum Status {
 }
 
 impl Status {
-    /// Returns the phase's name as shown in listings.
+    /// Returns the status's name as shown in listings.
     pub fn as_str(self) -> &'static str {
         match self {
             Status::Converging => "converging",
@@ -55,7 +55,7 @@ pub(crate) fn status_of(state: &State, stack: &Stack) -> Status {
 /// limit.
 pub(crate) fn can_progress(state: &State, stack: &Stack) -> bool {
     use crate::outcome::StackBlocker;
-    // The leader finishes deleting a stack that only has history left to remove.
+    // Deleting a stack still makes progress while the leader removes its history.
     let expires_history = stack.row.deleting && !stack.expired_history.is_empty();
     if stack.running > 0 || expires_history {
         return true;

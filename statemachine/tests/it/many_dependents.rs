@@ -16,8 +16,8 @@ use crate::member::{Member, test_resource};
 /// Two and a half times the number of notifications that a log entry processes.
 const DEPENDENTS: usize = 6_250;
 
-/// Creates a stack with a hub and its dependents, and assigns the hub's create. Returns the report
-/// that completes the create.
+/// Creates a stack in which many resources depend on a single hub resource, and assigns the hub's
+/// create to an engine. Also returns the report that would complete the create.
 fn hub_in_flight() -> (Member, StackId, CommandKind) {
     let mut member = Member::new();
     let engine = EngineRef {

@@ -1,7 +1,7 @@
 //! Tests for large changes that are applied over several log entries.
 //!
-//! While such a change is pending, the desired state must be readable and changeable as if the
-//! change had been applied in full.
+//! While such a change is pending, reads and further changes must behave as if it had been applied
+//! in full.
 
 use anneal_statemachine::command::{
     Change, ChangeStack, CommandKind, CommitStaged, Difference, ExistingObject, Import,
@@ -102,7 +102,8 @@ fn protected(name: &str) -> SetResource {
     item
 }
 
-/// Returns the stack's desired state, and checks that listing and lookup by name agree.
+/// Returns the stack's desired state, after checking that listing the resources and looking them up
+/// by name give the same results.
 fn declared(member: &Member, stack: StackId) -> Vec<(Text, DesiredRow)> {
     let all = member.machine.declared_after(stack, None);
     let mut protected = 0;
@@ -442,7 +443,7 @@ fn staged_resource_count_is_recomputed_for_recreated_stack() {
     commit(&mut member, 1, setting(ten()), None);
     advance_until_idle(&mut member);
     let old = member.machine.stack_named("default", "large");
-    // All ten resources already exist in the current stack.
+    // Stage a part whose ten resources all exist in the current stack already.
     member.apply(part(request(102), 0, old, setting(ten())));
     let delete = Change::Delete { base: None };
     member.apply(CommandKind::ChangeStack(change(3, delete)));

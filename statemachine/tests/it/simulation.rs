@@ -1,6 +1,6 @@
-//! Runs thousands of random histories on a single thread, with multiple engines, lost, late and
-//! duplicate reports, and changes at random times. All invariants are checked after every entry,
-//! and the simulated world is checked at the end.
+//! Runs thousands of randomized simulations (histories) on a single thread. Each has multiple
+//! engines, reports that are lost, late or duplicated, and changes at random times. All invariants
+//! are checked after every log entry, and the simulated world is checked at the end.
 //!
 //! `ANNEAL_SIM_SEEDS=N` runs N seeds, starting at `ANNEAL_SIM_FIRST` (default 0).
 //! `ANNEAL_SIM_SEED=S` runs a single seed. A failing history is shrunk and printed. With
@@ -11,8 +11,8 @@ use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness};
 /// Default number of seeds, chosen to finish in well under two minutes on one core.
 const DEFAULT_SEEDS: u64 = 2_000;
 
-/// Events that must occur at least once in a run of [`DEFAULT_SEEDS`] histories. A passing run
-/// proves nothing about a fault that was never injected.
+/// Events that must occur at least once in a run of [`DEFAULT_SEEDS`] histories. This prevents the
+/// test from passing merely because a fault was never injected.
 const REQUIRED_EVENTS: &[&str] = &[
     "a call overruns its deadline",
     "a certificate is revoked",

@@ -1,5 +1,5 @@
-//! Tests for the access token limit and for the per-entry cleanup of expired tokens and certificate
-//! revocations.
+//! Tests for the limit on access tokens, and for the cleanup of expired tokens and certificate
+//! revocations that each log entry performs.
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::access::{Revocation, Token};

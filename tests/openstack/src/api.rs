@@ -115,7 +115,8 @@ pub(crate) struct ApiResponse {
     pub(crate) headers: Vec<(&'static str, String)>,
 }
 
-/// Result of a request handler. Errors are responses too, so handlers can return early with `?`.
+/// The result of a request handler. The error is also a response, so that handlers can return early
+/// with `?`.
 pub(crate) type ApiResult = Result<ApiResponse, Box<ApiResponse>>;
 
 impl ApiResponse {

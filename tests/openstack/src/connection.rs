@@ -60,7 +60,8 @@ impl Listener for FaultyListener {
                 let disconnect = DisconnectHandle::default();
                 return (FaultyStream { stream, disconnect }, address);
             }
-            // Probably out of file descriptors. Wait for another connection to close.
+            // The process has probably run out of file descriptors. Wait for another connection to
+            // close.
             sleep(Duration::from_millis(50)).await;
         }
     }

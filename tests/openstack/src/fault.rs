@@ -5,7 +5,7 @@ use std::time::Duration;
 use regex::Regex;
 use serde_json::Value;
 
-/// Failure mode of a matching request.
+/// How a request fails when it matches a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FailureMode {
     /// The request does not fail. Only the fault's delay and listing options apply.
@@ -45,7 +45,7 @@ pub struct Fault {
 pub(crate) struct FaultEffects {
     pub(crate) before: Option<u16>,
     pub(crate) after: Option<u16>,
-    /// Replaces the default body of a response with the status `before`.
+    /// A custom body for the error response that is sent when `before` is set.
     pub(crate) body: Option<Value>,
     pub(crate) ignores_filters: bool,
     pub(crate) page_size: Option<usize>,
@@ -103,7 +103,8 @@ impl Fault {
         }
     }
 
-    /// Drops every query parameter except `limit` and `marker`, like a backend without filters.
+    /// Ignores every query parameter except `limit` and `marker`, like a backend that does not
+    /// support filtering.
     #[must_use]
     pub fn ignores_filters(self) -> Self {
         Self {

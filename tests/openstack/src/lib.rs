@@ -70,8 +70,8 @@ impl Default for Options {
 pub struct FakeOpenStack {
     state: SharedState,
     url: String,
-    /// Dedicated runtime, so that dropping the cloud closes every connection. `None` only during
-    /// `drop`.
+    /// A dedicated runtime, so that dropping the cloud closes every connection. This is `None` only
+    /// during `drop`.
     runtime: Option<Runtime>,
 }
 
@@ -155,8 +155,8 @@ impl FakeOpenStack {
         lock(&self.state).faults.push(fault);
     }
 
-    /// Causes later builds to end in `ERROR` if the server's name matches the regular expression
-    /// `name`.
+    /// Makes future server builds end in `ERROR` if the server's name matches the regular
+    /// expression `name`.
     ///
     /// # Panics
     ///
@@ -178,7 +178,7 @@ impl FakeOpenStack {
     }
 
     /// Adds a region with its own objects. The catalog lists the new region first, so clients that
-    /// name no region use it from their next login on.
+    /// do not specify a region switch to it at their next login.
     pub fn add_region(&self, name: &str) {
         let mut state = lock(&self.state);
         let world = World::new(format!("{}/{name}", self.url), state.world.tick);

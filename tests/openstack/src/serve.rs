@@ -29,7 +29,8 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct CloudState {
     pub(crate) world: World,
-    /// Additional regions by name, each served below `/NAME`. They use the Keystone of `world`.
+    /// Additional regions by name, each served under the path `/NAME`. All regions share the
+    /// Keystone service in `world`.
     pub(crate) regions: BTreeMap<String, World>,
     pub(crate) faults: Vec<Fault>,
     pub(crate) journal: Vec<JournalEntry>,
@@ -232,7 +233,7 @@ impl CloudState {
         self.world.failing_servers.clear();
     }
 
-    /// Applies the body of `POST /faults`: a `Fault`, `{"servers_fail": REGEX}` or
+    /// Handles `POST /faults`. The body is a `Fault`, `{"servers_fail": REGEX}` or
     /// `{"expire_tokens": true}`.
     fn add_fault(&mut self, spec: &Value) -> Result<(), String> {
         if spec["expire_tokens"] == true {

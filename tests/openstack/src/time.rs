@@ -1,4 +1,4 @@
-//! Timestamps in each service's format, and ID generation.
+//! Helpers that generate IDs and format timestamps the way each service does.
 
 use std::time::SystemTime;
 

@@ -62,8 +62,8 @@ impl World {
         world
     }
 
-    /// Schedules `change` to run after `ticks` ticks. The closure must handle its target having
-    /// been deleted in the meantime.
+    /// Schedules `change` to run after `ticks` ticks. The object that it modifies may be deleted
+    /// before then, and the closure must handle that case.
     pub(crate) fn schedule(&mut self, ticks: u32, change: impl FnOnce(&mut Self) + Send + 'static) {
         self.sequence += 1;
         let at = Instant::now() + self.tick * ticks;

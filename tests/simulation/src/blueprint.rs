@@ -1,4 +1,5 @@
-//! Random stack declarations (blueprints): small resource graphs and random edits to them.
+//! Generates random stack declarations (blueprints), which are small resource graphs, and random
+//! edits to them.
 //!
 //! Definitions are encoded in a format that only this module and the simulated engines read. This
 //! module must not depend on the state machine's behaviour.
@@ -28,9 +29,9 @@ pub struct ResourceSpec {
     pub own: u64,
     /// A property that is fixed at creation. Changing this property forces a replacement.
     pub shape: u64,
-    /// References that feed into the updatable property.
+    /// References used to compute the updatable property, `own`.
     pub plain_refs: Vec<AttributeRef>,
-    /// References that feed into the immutable property, `shape`.
+    /// References used to compute the immutable property, `shape`.
     pub shape_refs: Vec<AttributeRef>,
     /// Dependencies that affect only the order of actions and pass no value.
     pub depends_on: BTreeSet<String>,
@@ -159,7 +160,7 @@ pub struct BlueprintGenerator<'a> {
     pub kinds: &'a [ProviderCapabilities],
     /// Maximum number of resources in a stack.
     pub max_stack_size: u64,
-    /// Size of the pool of object names, which all stacks share.
+    /// Number of distinct object names. All stacks draw from the same names.
     pub object_names: u64,
     /// Percentage of resource pairs that have a dependency edge.
     pub density: u64,
@@ -338,7 +339,7 @@ fn remove_dependency(declared: &mut ResourceSpec, name: &str) {
     declared.depends_on.remove(name);
 }
 
-/// Removes all references to a resource if its condition is false.
+/// If a resource's condition is false, removes all references to it.
 fn disable_references(blueprint: &mut Blueprint, name: &str, declared: &ResourceSpec) {
     if declared.disabled {
         for other in blueprint.values_mut() {

@@ -1,5 +1,5 @@
-//! The parameters of a history, derived from its seed: providers, hosts, stack sizes and fault
-//! rates.
+//! The parameters of a history (one simulation run), derived from its seed: providers, hosts, stack
+//! sizes and fault rates.
 //!
 //! This module must not depend on how the history is run.
 
@@ -22,7 +22,7 @@ pub struct Config {
     pub max_stack_size: u64,
     /// The cluster's limit on resources per stack.
     pub max_resources: u64,
-    /// Size of the pool of object names.
+    /// Number of distinct object names to choose from.
     pub object_names: u64,
     /// Percentage of resource pairs that have a dependency edge.
     pub density: u64,
@@ -46,7 +46,7 @@ pub struct Config {
     pub imports: bool,
     /// Whether revisions rename resources.
     pub renames: bool,
-    /// Whether the first provider kind waits for signals, and resources have hooks.
+    /// Whether resources have hooks and actions of the first provider kind wait for signals.
     pub signals: bool,
     /// Whether operators abandon stacks, check stacks and mark objects unhealthy.
     pub operations: bool,
@@ -54,7 +54,7 @@ pub struct Config {
     pub steps: u64,
 }
 
-/// Duration of an engine's lease, in milliseconds of state time.
+/// Duration of an engine's lease, in milliseconds on the state machine's clock.
 pub const LEASE_MS: u64 = 1_000;
 /// Extra time that the leader waits after a lease ends before expiring the engine.
 pub const MARGIN_MS: u64 = 200;
@@ -113,7 +113,7 @@ impl Config {
         .choose_feature_level(seed)
     }
 
-    /// Enables imports of existing objects. Starts at the newest feature level, which imports need.
+    /// Enables imports of existing objects. This requires starting at the newest feature level.
     pub fn with_imports(mut self) -> Self {
         self.imports = true;
         (self.level, self.upgrade_at_step) = (NEWEST, None);
@@ -128,8 +128,8 @@ impl Config {
         self
     }
 
-    /// Enables hooks and makes actions of the first provider kind wait for signals. Starts at the
-    /// newest feature level, which both features need.
+    /// Enables hooks and makes actions of the first provider kind wait for signals. This requires
+    /// starting at the newest feature level.
     pub fn with_signals(mut self) -> Self {
         self.signals = true;
         (self.level, self.upgrade_at_step) = (NEWEST, None);
@@ -151,8 +151,8 @@ impl Config {
         self
     }
 
-    /// Makes most provider kinds replace-only and the dependency graphs dense. Starts at the newest
-    /// feature level, which cascading replacement needs.
+    /// Makes the dependency graphs dense and disables in-place updates for most provider kinds.
+    /// Starts at the newest feature level, so that replacements cascade.
     pub fn with_replace_only_providers(mut self, seed: u64) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         let mut rng = SimRng::new(seed ^ 0xa9e3);
@@ -164,9 +164,9 @@ impl Config {
         self
     }
 
-    /// Makes calls of most provider kinds continue after their engine is lost, so that only the
-    /// calling host can determine the outcome. Starts at the newest feature level, which such calls
-    /// need.
+    /// Makes the calls of most provider kinds keep running after their engine is lost, so that only
+    /// the calling host can determine the outcome. This requires starting at the newest feature
+    /// level.
     pub fn with_calls_that_outlive_engines(mut self, seed: u64) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         let mut rng = SimRng::new(seed ^ 0x0417);
@@ -187,19 +187,19 @@ impl Config {
         self
     }
 
-    /// Makes unrelated objects report equal ids that differ only in their scope.
+    /// Makes unrelated objects report the same id in different scopes.
     pub fn with_scoped_ids(mut self) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
-            // An id supplied by an operator has no scope, so lost calls must be resolvable by a
-            // probe.
+            // Lost calls must be resolved by a probe rather than by an operator, because an id that
+            // an operator supplies has no scope.
             (kind.scoped_ids, kind.id_is_name, kind.can_probe) = (true, false, true);
         }
         self
     }
 
-    /// Enables abandoning stacks, checking stacks and marking objects unhealthy. Starts at the
-    /// newest feature level, which these operations need.
+    /// Lets operators abandon stacks, check stacks and mark objects unhealthy. This requires
+    /// starting at the newest feature level.
     pub fn with_operations(mut self) -> Self {
         self.operations = true;
         (self.level, self.upgrade_at_step) = (NEWEST, None);
@@ -232,7 +232,7 @@ impl Config {
     }
 
     /// Gives every sixth history dense dependency graphs and long queues, so that changes, engine
-    /// failures and restarts occur while dependents are only partly notified.
+    /// failures and restarts occur while notifications to dependents are still pending.
     fn maybe_deepen(mut self, seed: u64) -> Self {
         if seed % 6 != 5 {
             return self;

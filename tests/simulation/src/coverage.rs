@@ -1,7 +1,7 @@
 //! Named counters that record which situations a run has exercised.
 //!
-//! A passing run proves nothing about a fault that was never injected, so tests assert on these
-//! counters.
+//! Tests assert on these counters, so that they cannot pass merely because a fault was never
+//! injected.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The interface through which a test replaces the simulated leader with the real dispatcher.
+//! A trait that lets a test replace the simulated leader with the real dispatcher.
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::AssignItem;
@@ -6,8 +6,8 @@ use anneal_statemachine::outcome::{Applied, AssignRejection, Assigned};
 
 use crate::invariants::Violation;
 
-/// A dispatcher that the simulation can drive. Batches are committed in the order in which they
-/// were decided.
+/// A dispatcher that the simulation can drive. Batches are committed in the order in which `decide`
+/// returned them.
 pub trait SimDispatcher {
     /// Called after a leader change, when all of the previous leader's proposals are committed or
     /// lost.
@@ -23,9 +23,8 @@ pub trait SimDispatcher {
     );
     /// Called after each log entry is applied.
     fn applied(&mut self, machine: &StateMachine, applied: &Applied, now_ms: u64);
-    /// Returns how long the dispatcher waits before a timer can change its decision, if a timer is
-    /// set.
+    /// Returns the time until the dispatcher's next timer fires, or `None` if no timer is set.
     fn wait_ms(&mut self, now_ms: u64) -> Option<u64>;
-    /// Checks the dispatcher's invariants on the engines' assignments.
+    /// Checks that the engines' assignments satisfy the dispatcher's invariants.
     fn check(&self, machine: &StateMachine) -> Result<(), Violation>;
 }

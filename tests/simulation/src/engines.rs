@@ -65,14 +65,14 @@ pub struct RunningAssignment {
     pub action: Action,
     /// The chunk number and the position within the chunk, if the assignment is part of a chunk.
     pub chunk: Option<(u32, u32)>,
-    /// The call's deadline, in state time.
+    /// The call's deadline, on the state machine's clock.
     pub not_after_ms: u64,
     pub stage: AssignmentStage,
     /// The provider call, once it has been prepared.
     pub call: Option<Call>,
     /// Digests of the attribute values used to evaluate the definition.
     pub inputs: Vec<Input>,
-    /// The target properties, with which a probe compares the object.
+    /// The desired properties, which a probe compares with the actual object.
     pub target: Option<ObjectProperties>,
 }
 
@@ -217,8 +217,8 @@ impl Engine {
         }
     }
 
-    /// Checks the dependencies of a chunk step, both earlier steps and instances outside the chunk.
-    /// Returns `None` if the step may start.
+    /// Checks the dependencies of an action in a chunk, whether they are earlier in the chunk or
+    /// outside it. Returns `None` if the action may start.
     fn check_chunk_dependencies(
         &self,
         instance: InstanceId,
@@ -462,7 +462,7 @@ impl Engine {
 
 /// The environment in which an engine takes a step.
 pub struct EngineEnv<'a> {
-    /// The current state time.
+    /// The current time on the state machine's clock.
     pub now_ms: u64,
     pub world: &'a mut World,
     /// Calls that their engine has abandoned but that may still take effect.
@@ -474,11 +474,11 @@ pub struct EngineEnv<'a> {
 }
 
 impl EngineEnv<'_> {
-    /// Completes lost calls for the same instance before `next` runs, if the provider's calls
-    /// outlive their engine.
+    /// Completes any lost calls for the same instance before `next` runs. Applies only to providers
+    /// whose calls keep running after their engine is lost.
     ///
-    /// Only the host that made a lost call can wait for that call. Acting on the same effect from
-    /// another host is a violation.
+    /// Only the host that made a lost call can wait for it to finish. Attempting the same change
+    /// from another host is recorded as a violation.
     pub fn complete_lost_calls(&mut self, next: &Call) {
         if !self.world.kinds[next.kind].outlives_engine {
             return;
@@ -505,7 +505,8 @@ impl EngineEnv<'_> {
     }
 }
 
-/// Returns the last segment of the call's idempotency key, which identifies the intended effect.
+/// Returns the last segment of the call's idempotency key, which is the same for all attempts at
+/// one change.
 fn effect_of(call: &Call) -> Option<&str> {
     call.key.rsplit('/').next()
 }

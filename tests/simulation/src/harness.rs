@@ -1,4 +1,4 @@
-//! Runs many histories and shrinks any history that fails.
+//! Runs many simulations (histories), and shrinks a failing history to as few steps as possible.
 //!
 //! This module must not depend on the meaning of the simulated steps.
 
@@ -30,8 +30,8 @@ pub struct RunResult {
 /// Creates the dispatcher for a history, or returns `None` to use the simulation's random leader.
 pub type DispatcherFactory = fn(&Config) -> Option<Box<dyn SimDispatcher>>;
 
-/// Catches a panic without printing it: shrinking repeats the same panic hundreds of times. Panics
-/// on other threads, which belong to other tests, are printed as usual.
+/// Catches a panic without printing it, because shrinking repeats the same panic hundreds of times.
+/// Panics on other threads belong to other tests and are printed as usual.
 fn catch_quietly<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {
     thread_local!(static QUIET: Cell<bool> = const { Cell::new(false) });
     static HOOK: Once = Once::new();

@@ -15,7 +15,7 @@ use crate::reference::{Obstacle, ReferenceModel, Rows, has_pending_changes};
 /// An invariant violation.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    /// The name of the invariant. Shrinking accepts only histories that violate the same invariant.
+    /// The name of the invariant. A shrunk history must violate the same invariant as the original.
     pub invariant: &'static str,
     /// Details of the violation.
     pub message: String,
@@ -40,7 +40,7 @@ pub struct InvariantHistory {
     pub removed_resources: BTreeSet<ResourceId>,
 }
 
-/// Checks the invariants that apply to a single state.
+/// Checks the invariants that can be verified from the current state alone.
 pub fn check_state(rows: &Rows, model: &ReferenceModel) -> Result<(), Violation> {
     check_single_current(rows)?;
     check_references(rows, model)?;
@@ -201,8 +201,8 @@ fn check_unique_physical_ids(model: &ReferenceModel) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that only desired resources have a predecessor. A predecessor is recreated only as the
-/// fallback for a desired definition.
+/// Checks that only desired resources have a predecessor, since its sole purpose is to serve as a
+/// fallback if the desired definition fails.
 fn check_predecessors(model: &ReferenceModel) -> Result<(), Violation> {
     for (id, row) in &model.resources {
         if row.predecessor.is_some() && !model.is_desired(*id) {
@@ -245,8 +245,7 @@ fn check_acyclic(model: &ReferenceModel) -> Result<(), Violation> {
     }
 }
 
-/// Checks that every referenced definition and blob exists, and that no unreferenced definition or
-/// blob is stored.
+/// Checks that the stored definitions and blobs are exactly those that are referenced.
 fn check_content_references(rows: &Rows) -> Result<(), Violation> {
     let mut definitions = BTreeSet::new();
     let mut blobs = BTreeSet::new();
@@ -324,8 +323,8 @@ fn check_content_references(rows: &Rows) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that a resource whose current instance is healthy and has the desired fingerprint is
-/// settled immediately, since no action is needed.
+/// Checks that a resource settles immediately when it needs no action, that is, when its current
+/// instance is healthy and has the desired fingerprint.
 fn check_settles_immediately(model: &ReferenceModel) -> Result<(), Violation> {
     for (id, row) in &model.resources {
         let free = model
@@ -357,8 +356,7 @@ fn check_settles_immediately(model: &ReferenceModel) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that no action started on an instance while an action was running on a dependent of that
-/// instance.
+/// Checks that no action started on an instance while one of its dependents had an action running.
 pub fn check_running_actions(model: &ReferenceModel) -> Result<(), Violation> {
     let flight = |id: &InstanceId| {
         let assignment = model.instances.get(id)?.assignment.as_ref()?;

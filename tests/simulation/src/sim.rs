@@ -1,5 +1,5 @@
-//! The state of a simulated history: the state machine with its log and rows, the engines, the
-//! users, the leader and the external world.
+//! The state of one simulation run (a history): the state machine with its log and rows, the
+//! engines, the users, the leader and the external world.
 //!
 //! Every log entry passes through [`Sim::propose`], which checks all invariants. This module must
 //! not make any decision that belongs to the state machine.
@@ -57,9 +57,9 @@ pub struct Sim {
     pub log: Vec<(u64, Command)>,
     /// The last log index.
     pub index: u64,
-    /// The current state time.
+    /// The current time on the state machine's clock.
     pub now_ms: u64,
-    /// The wall-clock time that corresponds to state time 0.
+    /// The wall-clock time at which the state machine's clock reads zero.
     wall_base_ms: u64,
     pub world: World,
     /// The engines, one per member.
@@ -232,8 +232,8 @@ impl Sim {
         check_state(&self.rows, &after)?;
         check_running_actions(&after)?;
         compare(&self.machine, &after)?;
-        // Settling can change an instance's dependencies without a call. Copy them to the world,
-        // which uses them to check the order of calls.
+        // An instance's dependencies can change without a provider call when its resource settles.
+        // Copy them to the simulated world, which uses them to check the order of calls.
         let dependency_updates: Vec<_> = after
             .settled
             .iter()
@@ -245,8 +245,8 @@ impl Sim {
                 ))
             })
             .collect();
-        // An instance may have settled during this entry and been unsettled again by a queued
-        // change in the same entry.
+        // Within a single entry, an instance may settle and then be unsettled again by a queued
+        // change.
         let briefly_settled: Vec<_> = match &command.kind {
             CommandKind::Advance => after
                 .instances
@@ -350,8 +350,8 @@ impl Sim {
         }
     }
 
-    /// Informs the world of legitimate exceptions to its checks: retained objects, and deletions
-    /// that may precede the deletion of their dependents.
+    /// Tells the simulated world which cases to exempt from its checks: retained objects, and
+    /// objects that may be deleted before their dependents.
     fn record_exceptions(&mut self, old: &Rows) {
         let after = ReferenceModel::new(&self.rows, self.now_ms);
         for (id, row) in &after.instances {
@@ -376,8 +376,8 @@ impl Sim {
                     ..
                 }
             );
-            // Dependents were detached when the deletion began, so the exception remains even if
-            // the desired state has changed since.
+            // The dependents were detached when the deletion began, so keep the exemption even if
+            // the desired state has since changed.
             if first || after.deletes_before_create(*id) {
                 self.world.early_delete_allowed.insert(id.0);
             } else if row.assignment.is_none() && !row.delete_begun {
@@ -548,8 +548,8 @@ impl Sim {
             call.not_after_ms = call.not_after_ms.max(self.now_ms);
         }
         if self.now_ms > call.not_after_ms {
-            // Only creates may overrun, because a late report can still identify the object that
-            // they leave.
+            // Only a create may run past its deadline, because a late report can still identify the
+            // object that it leaves behind.
             let capabilities = &self.world.kinds[call.kind];
             let possible =
                 call.verb == CallKind::Create && !capabilities.fences && !capabilities.id_is_name;

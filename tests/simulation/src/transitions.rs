@@ -126,8 +126,8 @@ fn check_stack_change(
     Ok(())
 }
 
-/// Returns whether the instance moved because of a rename: the new resource's `moved_from` names
-/// the old resource, which is no longer desired.
+/// Returns whether the instance moved because its resource was renamed. In that case, the new
+/// resource's `moved_from` names the old resource, and the old resource is no longer desired.
 fn is_renamed(
     before: &ReferenceModel,
     after: &ReferenceModel,
@@ -245,9 +245,8 @@ fn check_token_increases(
     Ok(())
 }
 
-/// Checks that an `Unknown` instance is removed or becomes absent only with evidence: a provider
-/// result for that instance, or an operator's decision. Inline types are exempt because they have
-/// no external object.
+/// Checks that an `Unknown` instance is removed or marked absent only after a provider result or an
+/// operator's decision. Types that have no external object are exempt.
 fn check_absence_has_evidence(
     before: &ReferenceModel,
     command: &Command,
@@ -264,8 +263,8 @@ fn check_absence_has_evidence(
     }
     let seen = match &command.kind {
         CommandKind::Report { items } => items.iter().any(|item| {
-            // The id reported for another instance can prove that this instance does not own its
-            // object.
+            // A physical id reported for another instance also counts, since it can prove that this
+            // instance does not own its object.
             item.instance == id && is_observation(&item.result)
                 || new.is_none() && old.physical_id.is_some() && may_carry_physical_id(&item.result)
         }),
@@ -290,8 +289,8 @@ fn check_absence_has_evidence(
     violated("unknown never becomes absent without evidence", text)
 }
 
-/// Returns whether the result shows the object's actual state. A failed attempt proves nothing
-/// about an earlier attempt.
+/// Returns whether the result reveals the object's actual state. A failure does not, because an
+/// earlier attempt may have succeeded.
 fn is_observation(result: &ActionResult) -> bool {
     matches!(
         result,
@@ -310,8 +309,8 @@ fn may_carry_physical_id(result: &ActionResult) -> bool {
     )
 }
 
-/// Checks that a declined update adds no dependencies to the instance, unless the resource has
-/// settled since. A declined action never started.
+/// Checks that a declined update, which never started, adds no dependencies to the instance. The
+/// check does not apply if the resource has since settled.
 fn check_declined_update(
     command: &Command,
     after: &ReferenceModel,
@@ -375,8 +374,8 @@ fn check_deletion_irreversible(
     )
 }
 
-/// Checks that an assignment made by this entry was admissible in the preceding state. Chunk
-/// members skip the readiness check, because they depend on earlier items of the same entry.
+/// Checks that an assignment made by this entry was valid in the preceding state. Actions in a
+/// chunk skip the readiness check, because they depend on earlier actions in the same entry.
 fn check_assignment_admissible(
     before: &ReferenceModel,
     id: InstanceId,

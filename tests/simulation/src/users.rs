@@ -211,7 +211,8 @@ impl Users {
     }
 }
 
-/// Returns the part count for the commit: the highest part number plus one, and at least two.
+/// Returns the number of parts to declare in the commit. This is the highest part number plus one,
+/// with a minimum of two.
 fn count_parts(entries: &[CommandKind]) -> u32 {
     let numbers = entries.iter().map(|entry| match entry {
         CommandKind::StagePart(part) => part.part + 1,

@@ -1,8 +1,9 @@
 //! The simulated external world: fake providers with varying capabilities, and the objects that
-//! their calls create.
+//! they manage.
 //!
-//! The world is an independent witness. It sees only calls (instance, key, token, deadline) and
-//! objects, and must not depend on the state machine or the desired state.
+//! This module provides an independent check on the state machine. It sees only provider calls
+//! (instance, idempotency key, fencing token, deadline) and objects, and must not depend on the
+//! state machine or the desired state.
 
 mod mutations;
 
@@ -17,14 +18,15 @@ pub struct ProviderCapabilities {
     pub host_bound: bool,
     /// Whether a repeated create with the same idempotency key returns the first object.
     pub honours_keys: bool,
-    /// Whether calls with a lower fencing token than an earlier call are rejected.
+    /// Whether the provider rejects a call whose fencing token is lower than a token it has already
+    /// seen.
     pub fences: bool,
-    /// Whether the physical id is a unique name given by the definition.
+    /// Whether the physical id is a unique name that the resource definition specifies.
     pub id_is_name: bool,
     /// Whether the provider can read an object's actual state.
     pub can_probe: bool,
-    /// Whether the type is inline. An inline type has no external object, and its id is derived
-    /// from the instance.
+    /// Whether this is an inline type, which has no external object and derives its physical id
+    /// from the instance id.
     pub derived: bool,
     /// How long a new object may be missing from listings, in milliseconds.
     pub lag_ms: u64,
@@ -32,10 +34,11 @@ pub struct ProviderCapabilities {
     pub signals: bool,
     /// Whether every change requires a replacement.
     pub replace_only: bool,
-    /// Whether calls run to completion even if their engine is lost. Only the calling host can
-    /// determine the outcome.
+    /// Whether a call runs to completion even if the calling engine dies. The outcome of such a
+    /// call can only be determined on the engine's host.
     pub outlives_engine: bool,
-    /// Whether each instance has its own service that numbers ids from 1, so that most ids collide.
+    /// Whether each instance talks to a separate service. Every service numbers its ids from 1, so
+    /// different instances usually get the same physical id.
     pub scoped_ids: bool,
 }
 
@@ -44,7 +47,8 @@ pub struct ProviderCapabilities {
 pub struct ObjectProperties {
     /// A property that can be updated in place.
     pub plain: u64,
-    /// The part of `plain` that does not depend on other resources.
+    /// The component of `plain` that comes from the resource's own definition rather than from its
+    /// dependencies.
     pub own: u64,
     /// A property that is fixed at creation.
     pub shape: u64,
@@ -64,7 +68,7 @@ pub struct FakeObject {
     /// The ownership tag: the id of the instance that owns the object.
     pub tag: u64,
     pub content: ObjectProperties,
-    /// State time at which the object was created.
+    /// Creation time, in milliseconds on the state machine's clock.
     pub created_at_ms: u64,
     /// The instances that the object depends on, as of its last create or update.
     pub dependencies: BTreeSet<u64>,
@@ -92,13 +96,14 @@ pub struct Call {
     pub verb: CallKind,
     /// The instance for which the call is made.
     pub instance: u64,
-    /// The service that issues the instance's ids. See [`World::location`].
+    /// Identifies the service that issues physical ids for this instance. See [`World::location`].
     pub location: u64,
     /// Idempotency key.
     pub key: String,
     /// Fencing token.
     pub token: u64,
-    /// The deadline after which the call is rejected, in state time.
+    /// Deadline in milliseconds on the state machine's clock. The provider rejects the call after
+    /// this time.
     pub not_after_ms: u64,
     /// The host of the calling engine.
     pub host: String,
@@ -110,8 +115,8 @@ pub struct Call {
     pub dependencies: BTreeSet<u64>,
     /// The calling engine, as `(member, incarnation)`.
     pub caller: (u64, u64),
-    /// Whether the caller still held the assignment when the call took effect. Late calls do not
-    /// update an object's `dependencies`.
+    /// Whether the calling engine was still assigned to the instance when the call took effect. If
+    /// not, the call leaves the object's `dependencies` unchanged.
     pub in_time: bool,
 }
 
@@ -124,13 +129,13 @@ pub enum CallResponse {
     Absent,
     /// The object cannot be updated in place and is unchanged.
     NeedsReplace,
-    /// The name belongs to another instance.
+    /// The requested name is already used by another instance's object.
     Conflict,
     /// The fencing token is stale or the deadline has passed.
     Rejected,
 }
 
-/// The tag of an object that no instance owns.
+/// Ownership tag for objects that have no owner.
 const UNOWNED: u64 = 0;
 
 /// A description of a violation that the world detected.
@@ -146,20 +151,22 @@ pub struct World {
     /// The highest fencing token seen per instance, for providers that fence.
     fences: BTreeMap<u64, u64>,
     next_serial: u64,
-    /// The first response to each create, by provider kind and idempotency key.
+    /// The first response to each create call, keyed by provider kind and idempotency key. Replayed
+    /// when the call is repeated.
     create_responses: BTreeMap<(usize, String), (String, ObjectProperties)>,
     /// Instances that may legitimately have no object: the object was deleted out of band, its host
     /// was lost, or the type is inline.
     missing_allowed: BTreeSet<u64>,
-    /// Instances with a call that took effect after its deadline. A duplicate object for such an
-    /// instance is not the state machine's fault.
+    /// Instances for which a call took effect after its deadline. Such a call can create a
+    /// duplicate object, which is not counted as a state machine bug.
     overrun: BTreeSet<u64>,
-    /// Physical ids that appeared in a report, each with the location of its scope.
+    /// The `(location, physical id)` pairs that have been reported to the cluster. See
+    /// [`World::location`].
     reported_ids: BTreeSet<(u64, String)>,
     /// Instances that may be deleted before their dependents, as with `delete_first`.
     pub early_delete_allowed: BTreeSet<u64>,
-    /// For each instance that may be deleted early, the dependents that must still be deleted
-    /// before that instance.
+    /// Maps an instance that may be deleted early to the dependents that must nevertheless be
+    /// deleted first.
     pub cascade_deletes: BTreeMap<u64, BTreeSet<u64>>,
     /// The violations detected so far.
     pub violations: Vec<WorldViolation>,
@@ -183,7 +190,7 @@ impl World {
         }
     }
 
-    /// Executes a provider call at state time `now_ms`.
+    /// Executes a provider call. `now_ms` is the current time on the state machine's clock.
     pub fn perform(&mut self, call: &Call, now_ms: u64) -> CallResponse {
         let capabilities = self.kinds[call.kind].clone();
         if capabilities.fences {
@@ -206,8 +213,8 @@ impl World {
         }
     }
 
-    /// Returns whether a duplicate object with this tag exists or may have existed. Dependents may
-    /// be using the duplicate, even if it has since been deleted out of band.
+    /// Returns whether more than one object has, or may once have had, this ownership tag. A
+    /// duplicate that was deleted out of band still counts, because dependents may reference it.
     fn may_have_duplicate(&self, tag: u64) -> bool {
         let created_late = self.overrun.contains(&tag) && self.missing_allowed.contains(&tag);
         created_late || self.objects.values().filter(|o| o.tag == tag).count() > 1
@@ -331,8 +338,8 @@ impl World {
             .map(|(serial, o)| (*serial, o))
     }
 
-    /// Finds the object that the call targets, if the provider allows the call to access that
-    /// object.
+    /// Returns the serial number of the call's target object, or `None` if the object does not
+    /// exist or is not accessible to the caller.
     fn find_own(&self, capabilities: &ProviderCapabilities, call: &Call) -> Option<u64> {
         let physical = call.physical.as_ref()?;
         if capabilities.scoped_ids {
@@ -351,7 +358,7 @@ impl World {
         }
     }
 
-    /// Changes an object out of band.
+    /// Sets an object's `plain` property out of band, to simulate drift.
     pub fn tamper(&mut self, serial: u64, plain: u64) {
         if let Some(object) = self.objects.get_mut(&serial) {
             object.content.plain = plain;
@@ -371,8 +378,8 @@ impl World {
         }
     }
 
-    /// Allows other objects to depend on an instance that has no object, such as an instance of an
-    /// inline type.
+    /// Exempts an instance from the check that every dependency has an object. Inline types need
+    /// this, for example.
     pub fn allow_missing_object(&mut self, instance: u64) {
         self.missing_allowed.insert(instance);
     }
@@ -389,13 +396,13 @@ impl World {
         self.overrun.insert(instance);
     }
 
-    /// Records that a report has named this physical id.
+    /// Records that this physical id has been reported to the cluster.
     pub fn record_reported_id(&mut self, location: u64, physical: &str) {
         self.reported_ids.insert((location, physical.to_owned()));
     }
 
-    /// Returns the service that issues the instance's ids, or 0 if the whole provider kind shares a
-    /// service.
+    /// Identifies the service that issues physical ids for `instance`. Returns 0 if all instances
+    /// of the provider kind share one service.
     pub fn location(&self, kind: usize, instance: u64) -> u64 {
         match self.kinds[kind].scoped_ids {
             true => instance,
@@ -403,11 +410,11 @@ impl World {
         }
     }
 
-    /// Returns whether the object is an unreported duplicate caused by a call that overran its
-    /// deadline.
+    /// Returns whether the object is a duplicate that a late call created and whose id was never
+    /// reported to the cluster.
     ///
-    /// Without fencing, effects are only guaranteed at least once, and the cluster cannot delete an
-    /// object whose id was never reported.
+    /// Without fencing, a call may take effect more than once, and the cluster cannot delete an
+    /// object that it does not know about.
     pub fn is_unreported_duplicate(&self, object: &FakeObject) -> bool {
         let id = (
             self.location(object.kind, object.tag),
@@ -416,8 +423,8 @@ impl World {
         self.overrun.contains(&object.tag) && !self.reported_ids.contains(&id)
     }
 
-    /// Clears the dependencies of the objects that a removed instance leaves behind, so that those
-    /// objects do not block deletions.
+    /// Clears the dependencies of any objects left behind by a removed instance, so that they do
+    /// not block later deletions.
     pub fn release(&mut self, tag: u64, instance: u64) {
         for object in self
             .objects

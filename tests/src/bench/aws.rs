@@ -1,8 +1,8 @@
-//! Compares Anneal with Terraform, both using the Terraform AWS provider against the same fake AWS
-//! server.
+//! Benchmarks Anneal against Terraform. Both tools use the Terraform AWS provider and the same fake
+//! AWS server.
 //!
-//! CPU time covers every process that either tool starts, including the provider plugin. The fake
-//! server is excluded.
+//! The measured CPU time includes every process that a tool starts, such as the provider plugin,
+//! but not the fake server.
 
 use std::{
     collections::BTreeMap,
@@ -38,13 +38,12 @@ const REGION: &str = "eu-west-1";
 const SOURCE: &str = "hashicorp/aws";
 const VERSIONS: &str = "~> 5.0";
 
-/// Resource type under test. The fake server handles this type immediately, so the benchmark
-/// measures the caller's overhead.
+/// Resource type under test. The fake server responds immediately for this type, so the benchmark
+/// measures the overhead of the tool itself.
 const TYPE: &str = "aws_security_group";
 
 const OPERATIONS: [&str; 4] = ["create", "update of 1", "unchanged update", "delete"];
 
-/// Wall time and CPU time of an operation.
 #[derive(Clone, Copy, Debug)]
 struct OperationCost {
     seconds: f64,

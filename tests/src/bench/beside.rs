@@ -54,8 +54,8 @@ pub struct Flags {
     objects: usize,
 }
 
-/// Duration in seconds of each completed operation, in order, and the error that prevented the
-/// remaining operations.
+/// The duration in seconds of each operation that completed, and the error, if any, that aborted
+/// the remaining operations.
 type PeerTimings = (Vec<f64>, Option<String>);
 
 const OPERATIONS: [&str; 4] = ["create", "update of 1", "unchanged update", "delete"];

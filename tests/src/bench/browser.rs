@@ -14,11 +14,12 @@ use super::{
 use crate::Browser;
 
 const SMALL_STACK_SIZE: usize = 20;
-/// Resource types of the stack. Each type forms one layer, and one box in the collapsed graph view.
+/// The resource types in the test stack. The resources of each type form one dependency layer,
+/// which the collapsed graph view draws as one box.
 const TYPES: [&str; 2] = ["OS::Heat::None", "OS::Heat::Value"];
 
-/// Script that measures the milliseconds until the stack's status and graph appear, then samples
-/// frames for five seconds.
+/// JavaScript that measures how many milliseconds the stack's status and graph take to appear, and
+/// then samples the frame rate for five seconds.
 const MEASURE_SCRIPT: &str = r"
     const frame = () => new Promise(requestAnimationFrame).then(() => performance.now());
     const there = async (selector) => {
@@ -109,8 +110,8 @@ fn wait<T>(future: impl Future<Output = T>) -> Result<T, String> {
     catch_panic(|| Handle::current().block_on(future))
 }
 
-/// Builds a template in which every resource is distinct, the worst case for the member. Each
-/// resource depends on a resource in the previous layer.
+/// Builds a layered template in which each resource depends on a resource in the previous layer. No
+/// two resources are identical, which is the worst case for the server.
 fn template(size: usize) -> String {
     let width = size.div_ceil(TYPES.len());
     let resource = |n: usize| {

@@ -21,7 +21,7 @@ use crate::{
 
 /// Number of dependency layers. Each object references an object in the previous layer.
 const LAYERS: usize = 5;
-/// The update changes every n-th object.
+/// The update step changes one in every `CHANGE_STRIDE` objects.
 const CHANGE_STRIDE: usize = 10;
 const STACK: &str = "calls";
 
@@ -145,8 +145,8 @@ fn content(objects: usize, version: u64) -> Content {
     (0..objects).map(|at| (name(at), item(at))).collect()
 }
 
-/// Returns the minimum time for `calls` calls, given that `capacity` calls run concurrently and
-/// layers run sequentially.
+/// Returns the theoretical minimum time for `calls` calls, assuming that up to `capacity` calls run
+/// concurrently and that layers run one after another.
 fn minimum_duration(calls: usize, capacity: u64, pace_ms: u64) -> Duration {
     let calls_per_layer = calls.div_ceil(LAYERS) as u64;
     let rounds = calls_per_layer.div_ceil(capacity.max(1)).max(1) * LAYERS as u64;

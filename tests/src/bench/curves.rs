@@ -18,8 +18,8 @@ use super::{
     testbed::{ClusterFlags, Testbed, at_least_one},
 };
 
-/// Size above which only the shapes in `--large` are measured, because each such stack takes
-/// minutes.
+/// Stacks larger than this take minutes each, so they are measured only for the shapes listed in
+/// `--large`.
 const LARGE_STACK_THRESHOLD: usize = 100_000;
 
 /// Options for `bench curves`.
@@ -52,8 +52,8 @@ pub struct Flags {
     /// Write an SVG plot of create time against stack size, with one line per shape, to this file
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
-    /// JSON reports of earlier runs to include in the plot, for shapes and sizes that this run does
-    /// not measure
+    /// JSON reports from earlier runs, used to fill in the plot for shapes and sizes that this run
+    /// does not measure
     #[arg(long, value_name = "FILE", value_delimiter = ',', requires = "svg")]
     along: Vec<PathBuf>,
 }
@@ -77,9 +77,10 @@ struct EarlierMeasurement {
 struct Slope {
     shape: Shape,
     operation: &'static str,
-    /// Exponent of the time to converge. `None` if fewer than two sizes were measured.
+    /// Growth exponent of the convergence time. `None` if fewer than two sizes were measured.
     time_exponent: Option<f64>,
-    /// Exponent of the total CPU time of all members. `None` if fewer than two sizes were measured.
+    /// Growth exponent of the members' total CPU time. `None` if fewer than two sizes were
+    /// measured.
     cpu_exponent: Option<f64>,
 }
 
@@ -290,8 +291,8 @@ fn to_plot(of: &Measurement) -> (&str, &str, usize, f64) {
     )
 }
 
-/// Collects the data points of create operations from `(shape, operation, resources, seconds)`
-/// tuples.
+/// Groups the create timings by shape. Each input tuple is `(shape, operation, resources,
+/// seconds)`.
 fn create_points<'a>(measured: impl Iterator<Item = (&'a str, &'a str, usize, f64)>) -> Points {
     let mut points = Points::new();
     for (shape, operation, resources, seconds) in measured {
@@ -303,7 +304,7 @@ fn create_points<'a>(measured: impl Iterator<Item = (&'a str, &'a str, usize, f6
     points
 }
 
-/// Adds data points from another run for the shapes and sizes that `points` lacks.
+/// Copies data points from `earlier_points` for any shape and size that is missing from `points`.
 fn add_missing(points: &mut Points, earlier_points: Points) {
     for (shape, of_shape) in earlier_points {
         let present = points.entry(shape).or_default();

@@ -120,9 +120,9 @@ async fn measure(flags: &Flags, testbed: &Testbed) -> Result<(), String> {
 struct CreateTimings {
     /// Time from the first request until the last stack completed.
     seconds: f64,
-    /// Milliseconds until the create request returned, per stack.
+    /// Latency of each stack's create request, in milliseconds.
     response_ms: Vec<f64>,
-    /// Milliseconds until creation completed, per stack.
+    /// Time that each stack took to finish creating, in milliseconds.
     complete_ms: Vec<f64>,
 }
 

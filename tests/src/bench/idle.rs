@@ -1,5 +1,5 @@
-//! Measures the overhead of settled resources: log entries and CPU time while idle, and the
-//! slowdown of small stacks.
+//! Measures the cost of resources that have already converged: the log entries and CPU time that
+//! they consume while idle, and how much they slow down small stacks.
 
 use std::{
     fs, io,
@@ -45,8 +45,8 @@ pub struct Flags {
     members: ClusterFlags,
 }
 
-/// Prints measurements for an empty cluster and for a cluster with settled resources. Both clusters
-/// run and are measured at the same time, so background load on the machine affects them equally.
+/// Compares an empty cluster with a cluster that holds converged resources, and prints the results.
+/// Both are measured at the same time, so background load affects them equally.
 ///
 /// # Errors
 ///

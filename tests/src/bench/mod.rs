@@ -1,8 +1,8 @@
 //! Benchmarks that measure the cost of convergence from an operator's point of view.
 //!
-//! All measurements are external: the CLI's wall time, the log indexes and phases that the CLI
-//! prints, and the `/proc` entries of the member processes. This module does not depend on member
-//! internals, so it could measure any implementation with the same CLI.
+//! The benchmarks treat Anneal as a black box. They time CLI commands, parse CLI output for log
+//! indexes and phases, and read the members' `/proc` entries. Because they do not depend on member
+//! internals, they would work with any implementation of the same CLI.
 
 mod aws;
 pub mod beside;

@@ -26,8 +26,8 @@ pub(super) enum Operation {
 }
 
 impl Operation {
-    /// All operations in execution order. Each starts from the stack that the previous operation
-    /// left, and the order minimizes the changes to revert in between.
+    /// All operations, in execution order. They share one stack, which is reset before each update,
+    /// so they are ordered to keep those resets small.
     pub(super) const ALL: [Self; 6] = [
         Self::Create,
         Self::UpdateOne,
@@ -48,8 +48,7 @@ impl Operation {
         }
     }
 
-    /// Returns the operation's change relative to the base template, to which the stack is reset
-    /// before each update.
+    /// Returns which resources this operation changes, compared with the base template.
     pub(super) fn change(self) -> Change {
         match self {
             Self::UpdateOne => Change::One,
@@ -93,15 +92,15 @@ pub(super) struct Measurement {
     pub bytes_written: u64,
     /// Peak resident memory (`VmHWM`) of each member since startup, in KiB.
     pub peak_kib: Vec<u64>,
-    /// Largest growth in any member's peak resident memory since before the stack existed, in bytes
-    /// per resource.
+    /// Increase in peak resident memory since before the stack was created, in bytes per resource.
+    /// This is the maximum over all members.
     pub growth_bytes_per_resource: f64,
     /// Largest number of bytes that any member appended to its Raft log.
     pub log_bytes: u64,
-    /// Largest growth in any member's allocated memory since before the stack existed, in bytes per
-    /// resource.
+    /// Increase in allocated memory since before the stack was created, in bytes per resource. This
+    /// is the maximum over all members.
     pub held_bytes_per_resource: f64,
-    /// Largest number of memory allocations by any member, per resource.
+    /// Number of memory allocations per resource. This is the maximum over all members.
     pub allocations_per_resource: f64,
     /// Worst-case latencies since the members started.
     #[serde(flatten)]
@@ -131,7 +130,7 @@ impl UsageSnapshot {
     }
 }
 
-/// A stack of a given shape and size, and the testbed on which to measure the stack.
+/// Benchmarks a stack of a given shape and size on a testbed.
 pub(super) struct StackBenchmark<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) shape: Shape,

@@ -58,8 +58,8 @@ impl Axis {
     }
 }
 
-/// Renders the plot, including a dashed linear-growth reference line that starts at the first point
-/// of the fastest series. Returns `None` if no series has points.
+/// Renders the plot as SVG, or returns `None` if all series are empty. A dashed reference line
+/// shows linear growth from the first point of the fastest series.
 pub(super) fn plot(title: &str, x_label: &str, y_label: &str, lines: &[Line]) -> Option<String> {
     let points = || lines.iter().flat_map(|line| line.points.iter().copied());
     points().next()?;

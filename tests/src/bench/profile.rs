@@ -1,7 +1,7 @@
-//! Breaks down the CPU time of a stack create by stage.
+//! Profiles stack creation and breaks down its CPU time by processing stage.
 //!
-//! `perf` samples all members. Each sample is attributed to the innermost function that belongs to
-//! a known stage.
+//! `perf` samples the call stacks of all members. Each sample is attributed to the stage of its
+//! innermost recognized function.
 
 use std::{
     collections::BTreeMap,
@@ -37,7 +37,7 @@ pub struct Flags {
     members: ClusterFlags,
 }
 
-/// Name prefixes of single-purpose threads, mapped to their stages.
+/// Maps thread name prefixes to stages, for threads that serve only one stage.
 const THREADS: [(&str, &str); 4] = [
     ("log-writer", "sync: log writer thread"),
     ("row-writer", "memtable writes"),

@@ -13,8 +13,8 @@ use super::{
     testbed::{Testbed, at_least_one, catch_panic},
 };
 
-/// Number of slow actions in the engine failover test. Each takes `ACTION_SECONDS`, long enough to
-/// be in flight when the engine is killed.
+/// Number of slow actions in the engine failover test. Each takes `ACTION_SECONDS`, so that it is
+/// still running when the engine is killed.
 const ACTIONS: usize = 60;
 const ACTION_SECONDS: u32 = 4;
 
@@ -83,16 +83,15 @@ fn follower(testbed: &Testbed) -> Result<usize, String> {
 fn restart(testbed: &mut Testbed) -> Result<(Duration, Duration), String> {
     let position = follower(testbed)?;
     testbed.cluster.members[position].kill();
-    // Commit a change while the member is down. Otherwise its old replica would already be up to
-    // date.
+    // Commit a change while the member is down, so that it has to catch up after the restart.
     testbed.write_file("patch.json", &patch_document(0, 1))?;
     testbed.timed_with_wait(&["stack", "patch", STACK, "-f", "patch.json"])?;
     let now = testbed.json(&["stack", "show", STACK])?;
     let start = Instant::now();
     testbed.cluster.members[position].restart();
     let show = ["stack", "show", STACK];
-    // The CLI retries internally until its call deadline, so the time must include the successful
-    // call itself.
+    // The CLI retries internally, so the successful call may itself include waiting time. Stop the
+    // clock after that call returns.
     testbed.poll_until("the restarted member serves reads", start, || {
         Ok(testbed.json_from(position, &show).is_ok().then_some(()))
     })?;

@@ -1,5 +1,5 @@
-//! Measures the overhead of TLS and encryption by running the same stacks alternately on a secure
-//! and a plain cluster.
+//! Measures the overhead of TLS and encryption at rest by alternating the same workload between a
+//! cluster with these features and a cluster without them.
 
 use clap::Args;
 

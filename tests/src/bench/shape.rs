@@ -9,13 +9,12 @@ use crate::SeededRng;
 
 /// Number of layers in `Shape::Layers`.
 const LAYERS: usize = 10;
-/// Number of dependencies per resource in the random graph, limited by the number of earlier
-/// resources.
+/// Number of dependencies per resource in the random graph. The first few resources have fewer.
 const DAG_EDGES: usize = 3;
 /// Fixed seed, so that every run uses the same random graph.
 const DAG_SEED: u64 = 0x0061_6e6e_6561_6c21;
-/// Maximum size for chains and sinks. A chain is bound by latency, and a sink needs one very long
-/// definition.
+/// Maximum size for the `Chain` and `Sink` shapes. A chain runs sequentially, so latency dominates,
+/// and a sink lists every dependency in one very long definition.
 const MAX_CHAIN_OR_SINK_SIZE: usize = 100_000;
 
 /// Shape of a stack's dependency graph.
@@ -89,8 +88,8 @@ impl Shape {
 
     /// Renders the template as single-line JSON, which is also valid YAML.
     ///
-    /// Resources selected by `change` get a different property value than in the base template. For
-    /// a group, that many members are added instead, except with `Change::All`.
+    /// `change` selects the resources whose property value differs from the base template.
+    /// `Shape::Group` instead grows by that number of members, unless `change` is `Change::All`.
     pub(super) fn template(self, size: usize, change: Change) -> String {
         if self == Self::Group {
             return group_template(size, change);

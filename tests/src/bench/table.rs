@@ -1,5 +1,5 @@
-//! The default benchmark: four shapes on one and three members, timed from submission until
-//! `--wait` returns.
+//! The default benchmark. Times four graph shapes on clusters of one and three members, from
+//! submission until `--wait` returns.
 
 use clap::Args;
 
@@ -11,8 +11,8 @@ use super::{
     usage::ClusterUsage,
 };
 
-/// Maximum chain length. A chain is bound by latency, so a short chain is enough to measure its
-/// rate.
+/// Maximum chain length. A chain runs sequentially, so a short one is enough to measure the latency
+/// per resource.
 const MAX_CHAIN_LENGTH: usize = 1_000;
 
 /// Options for `bench table`.

@@ -1,4 +1,4 @@
-//! The benchmark environment: a fresh local cluster and a CLI connected to that cluster.
+//! The benchmark environment: a fresh local cluster and a CLI to drive it.
 
 use std::{
     fs, panic,
@@ -15,13 +15,13 @@ use crate::{Anneal, Cluster, CommandOutput, Variables};
 
 /// Minimum interval between polls. Each poll spawns a CLI process.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The poll interval grows to the elapsed time divided by this value. This keeps the polling
-/// overhead negligible and timings accurate to 1%.
+/// The poll interval is the elapsed time divided by this value, so long waits poll less often. This
+/// keeps the overhead negligible and the timings accurate to 1%.
 const POLL_INTERVAL_DIVISOR: u32 = 100;
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Aborts the benchmark at its next CLI call, which stops the members and removes their
+/// Makes the benchmark abort at its next CLI call. Aborting stops the members and removes their
 /// directories.
 pub fn interrupt() {
     INTERRUPTED.store(true, Ordering::Relaxed);

@@ -80,7 +80,7 @@ struct Flags {
     /// Save the cloud journal, the histories and the member logs in this directory.
     #[arg(long)]
     keep: Option<PathBuf>,
-    /// Recheck the files that an earlier run saved in this directory instead of starting a run.
+    /// Run the checkers on a directory saved with `--keep` instead of starting a run.
     #[arg(long, value_name = "DIR", exclusive = true)]
     judge: Option<PathBuf>,
 }

@@ -68,7 +68,8 @@ impl Shop {
         if invoice.customer == "nobody" {
             return Err(Failed::give_up("cannot invoice the customer `nobody`"));
         }
-        // Tests kill the worker as soon as the journal has the entry, so the entry comes last.
+        // Write the invoice before the journal entry, because tests kill the worker as soon as the
+        // entry appears.
         fs::write(self.path(&ctx), serde_json::to_vec(&invoice)?)?;
         self.record(effect, &ctx)?;
         while let Some(file) = &order.waits_for

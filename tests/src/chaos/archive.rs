@@ -1,8 +1,8 @@
-//! Records the complete event history of an era.
+//! Records the complete event history of a cluster during a chaos run.
 //!
-//! Watches alone cannot: a namespace watch does not replay the events of a deleted stack, so events
-//! are lost whenever a stack is deleted while every watcher is disconnected. The cluster still lists
-//! those events by stack id, for the last 1,000 deleted stacks.
+//! Watches alone can miss events. A namespace watch does not replay the events of deleted stacks,
+//! so those events are missed if a stack is deleted while every watcher is disconnected. This
+//! module lists events by stack id instead, which works for the last 1,000 deleted stacks.
 
 use std::{collections::BTreeMap, error::Error, time::Instant};
 
@@ -22,12 +22,14 @@ const NAMESPACE: &str = "default";
 
 type Fallible<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// The event listings of the current era.
+/// Collects each stack's events from the current cluster, so that the checkers can examine them
+/// afterwards.
 #[derive(Debug, Default)]
 pub(super) struct Archiver {
-    /// The log index at which the era's load began. Stacks with smaller ids belong to earlier eras.
+    /// The log index at which the client load on this cluster began. Stacks with smaller ids
+    /// predate the last re-bootstrap.
     first_index: u64,
-    /// The latest listing of each stack, by stack id.
+    /// The most recently fetched events of each stack, by stack id.
     listings: BTreeMap<u64, (ArchivedStack, Recording)>,
 }
 
@@ -47,7 +49,7 @@ impl Archiver {
 }
 
 impl Run {
-    /// Returns an index that covers every request acknowledged so far.
+    /// Returns a log index that is at least as high as that of every request acknowledged so far.
     pub(super) async fn committed_index(&self) -> Result<u64, String> {
         let status = self.client.cluster_status(false).await;
         let status =
@@ -55,7 +57,8 @@ impl Run {
         Ok(status.applied_index)
     }
 
-    /// Saves the events of deleted stacks before a long run exceeds the cluster's retention limit.
+    /// Saves the events of deleted stacks. The cluster retains them for a limited number of stacks,
+    /// which a long run can exceed.
     pub(super) async fn archive_deleted_stacks(&mut self) {
         if self.settings.released.is_none() {
             // A failure is harmless: the next call lists the same stacks again.
@@ -63,8 +66,8 @@ impl Run {
         }
     }
 
-    /// Adds all events up to the current index to the evidence. Does nothing in a run
-    /// with the released build, which drops the events of deleted stacks.
+    /// Adds all events up to the current log index to the evidence. Does nothing if the run uses
+    /// the released build, because that build discards the events of deleted stacks.
     pub(super) async fn archive_history(&mut self) {
         if self.settings.released.is_some() {
             return;
@@ -84,7 +87,8 @@ impl Run {
     async fn try_archive_history(&mut self) -> Fallible<()> {
         let started_ns = now_ns();
         let index = self.committed_index().await?;
-        // In this order, a stack that is deleted meanwhile is in at least one of the two lists.
+        // List live stacks before deleted stacks, so that a stack deleted between the two calls is
+        // not missed.
         self.list_stack_events(false).await?;
         self.list_stack_events(true).await?;
         let listings = std::mem::take(&mut self.archiver.listings).into_values();
@@ -109,7 +113,8 @@ impl Run {
         if stacks.is_empty() {
             return Ok(());
         }
-        // The client library lists events by name only, which does not find deleted stacks.
+        // Bypass the client library, which looks up stacks by name only and so cannot find deleted
+        // ones.
         let leader = self.leader().await.map_err(|error| error.to_string())?;
         let address = self.cluster.members[leader].address();
         let entrance = self.cluster.connector().at(address);

@@ -26,7 +26,8 @@ const READERS_PER_MEMBER: usize = 1;
 /// The tasks of the auxiliary clients, which run until the cluster has converged.
 pub(super) struct AuxiliaryClients {
     pub(super) records: SharedRecords,
-    /// Controls the readers, the sampler and the watchers. The writers share the pacer of the load.
+    /// Paces and stops the readers, the status sampler and the watchers. The writers use the main
+    /// load's pacer instead.
     pub(super) pacer: Pacer,
     writers: Vec<JoinHandle<Vec<String>>>,
     readers: Vec<JoinHandle<Result<(), String>>>,
@@ -106,8 +107,8 @@ impl AuxiliaryClients {
         })
     }
 
-    /// Waits for the writers, which must already have been asked to stop, and returns the
-    /// violations that they found.
+    /// Waits for the writers to finish and returns the violations that they found. The caller must
+    /// signal them to stop first.
     ///
     /// # Errors
     ///

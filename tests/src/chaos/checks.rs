@@ -1,5 +1,5 @@
-//! Runs all checkers on the recorded evidence. The checks are pure, so they work on a live run and
-//! on a saved run alike.
+//! Runs all checkers on the data recorded during a chaos run. The checkers are pure functions, so
+//! they work on both live and saved runs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,7 +29,7 @@ use crate::{
 /// Maximum number of findings reported per kind. Further findings are only counted.
 const MAX_FINDINGS: usize = 10;
 
-/// The amount of evidence that was checked, and the violations found.
+/// Counts of the records that were checked, and the violations found in them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckResults {
     /// Number of writes and linearizable reads, over all stacks.
@@ -46,7 +46,8 @@ pub struct CheckResults {
     pub events: usize,
     /// Number of watches that ended because the requested history was no longer retained.
     pub history_gone: usize,
-    /// Eras whose event history was not archived, and may therefore be incomplete.
+    /// Number of eras (cluster lifetimes between re-bootstraps) whose event history was not
+    /// archived and may be incomplete.
     #[serde(default)]
     pub unarchived_eras: usize,
     /// Number of member status samples.
@@ -67,7 +68,8 @@ impl CheckResults {
         }
     }
 
-    /// Returns whether a history is undecided, or some kind of evidence was not recorded at all.
+    /// Returns whether the results prove too little: a linearizability check exceeded its budget,
+    /// or one kind of record is missing entirely.
     pub fn is_inconclusive(&self) -> bool {
         let seen = [self.operations, self.local_reads, self.events, self.samples];
         seen.contains(&0) || !self.undecided.is_empty()
@@ -123,7 +125,7 @@ pub fn check_evidence(evidence: &Evidence) -> CheckResults {
     results
 }
 
-/// Checks the guarantees that hold within the lifetime of a single cluster.
+/// Runs the checks that apply to one era, which is the lifetime of a cluster between re-bootstraps.
 fn check_era(evidence: &Evidence, journal: &[Record], results: &mut CheckResults) {
     let events = all_events(&evidence.watches);
     let lost_history = |recording: &&crate::checker::Recording| recording.end == End::HistoryGone;
@@ -336,8 +338,11 @@ fn acknowledged_revisions(operations: &[ClientOperation]) -> Vec<AcknowledgedRev
     made.collect()
 }
 
-/// Returns revisions that a local read saw just before a disaster, and that a write with an unknown
-/// outcome could have created. The cluster may have been lost before it sent a response or an event.
+/// Returns the revisions that lack an event only because the cluster was destroyed before it could
+/// send one.
+///
+/// A revision qualifies if a local read saw it just before the disaster and a write with an unknown
+/// outcome could have created it.
 fn revisions_lost_in_disaster(
     evidence: &Evidence,
     committed: &BTreeSet<(u64, u64)>,
@@ -363,7 +368,8 @@ fn revisions_lost_in_disaster(
         .iter()
         .partition(|read| read.returned_ns < archived_ns);
     let mut lost: Vec<_> = after.into_iter().filter_map(explained).collect();
-    // If a read saw an unrecorded revision before archiving began, the disaster cannot explain it.
+    // Exclude stacks for which a read saw an unrecorded revision before archiving began. The
+    // disaster cannot explain that missing event.
     for seen in before.into_iter().filter_map(|read| read.seen.as_ref()) {
         let later = (seen.id, seen.revision)..=(seen.id, u64::MAX);
         if committed.range(later).next().is_none() {
@@ -373,10 +379,12 @@ fn revisions_lost_in_disaster(
     lost
 }
 
-/// Whether the recordings cover every log index at which `write` may have been committed.
+/// Returns whether the watch recordings cover every log index at which `write` may have been
+/// committed, in which case they must contain its event.
 ///
-/// The response to a repeated request carries the current index, so `index` is only an upper bound.
-/// The lower bound is the largest index that any client knew when `write` was called.
+/// `index` is only an upper bound, because the response to a retried request carries the index at
+/// the time of the retry. The lower bound is the largest index that any client had seen when
+/// `write` was sent.
 fn must_have_event(
     evidence: &Evidence,
     write: &ClientOperation,
@@ -402,8 +410,8 @@ fn must_have_event(
     (first..=index).all(|index| is_covered(&evidence.watches, index))
 }
 
-/// Reports acknowledged revisions that have no event in the recorded history, or whose event is
-/// later than the acknowledged index.
+/// Reports acknowledged revisions whose event is missing from the recordings, or has a higher log
+/// index than the acknowledgement.
 fn acknowledged_without_event(
     evidence: &Evidence,
     committed: &BTreeMap<(u64, u64), u64>,
@@ -441,8 +449,8 @@ fn acknowledged_without_event(
     violations
 }
 
-/// Extracts the object values that each request declares, as far as they are independent of the
-/// stack's previous content.
+/// Extracts the object values that each request declares. Values that depend on the stack's
+/// previous content are left out.
 fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>) -> Vec<Change> {
     let mut changes = Vec::new();
     for operation in operations {
@@ -450,7 +458,8 @@ fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>
             continue;
         };
         let index = match outcome {
-            // The event has the exact index. A write that was settled late reports a much larger one.
+            // Prefer the event's index, which is exact. If the client learned the outcome late, the
+            // response has a much larger index.
             Outcome::Ok {
                 stack_id,
                 revision,
@@ -494,8 +503,8 @@ fn wanted(content: &super::content::Content) -> BTreeMap<String, Option<u64>> {
     values.collect()
 }
 
-/// Expands rollbacks whose target content the client does not know. Such a rollback may restore any
-/// value ever declared for the stack.
+/// Returns the possible changes for each rollback whose target content is unknown to the client.
+/// Such a rollback may restore any value that was ever declared for the stack.
 fn rollbacks(operations: &[ClientOperation], changes: &[Change]) -> Vec<Change> {
     let mut back = Vec::new();
     for operation in operations {

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{SeededRng, checker::is_by_provider, cloud::Object};
 
-/// Share of objects that are managed through the Terraform provider, if it is available, in
+/// Fraction of objects to manage through the Terraform provider when it is available, in
 /// thousandths.
 const HOSTED_PER_MILLE: u64 = 250;
 
@@ -18,7 +18,7 @@ const MAX_OBJECTS: u64 = 8;
 /// Timeout of a resource's HTTP request, in seconds. After a timeout, the outcome is unknown.
 const REQUEST_SECONDS: u64 = 2;
 
-/// The guarantees that the cloud API gives against duplicate effects.
+/// The protection that the cloud API offers against duplicate effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloudProtocol {
@@ -26,11 +26,11 @@ pub enum CloudProtocol {
     Fenced,
     /// Idempotency keys only: each effect happens once.
     Keyed,
-    /// Only an ownership tag to search by: each effect happens at least once, with a probe between
-    /// attempts.
+    /// Neither idempotency keys nor fencing. An effect may happen more than once, so Anneal
+    /// searches for the object by its ownership tag before retrying.
     Plain,
-    /// Managed through a Terraform provider, which has no fencing token and retries unanswered
-    /// requests under its own idempotency key.
+    /// The object is managed through a Terraform provider. The provider has no fencing token, and
+    /// retries unanswered requests with an idempotency key of its own.
     Hosted,
 }
 
@@ -219,8 +219,8 @@ fn hosted(name: &str, item: &Item, stack: &str) -> Value {
     json!({ "type": "rehearsal_thing", "properties": properties })
 }
 
-/// Returns whether an object is looked up by name. Only such objects can be adopted by a new
-/// cluster, which does not know their ownership tags.
+/// Returns whether the object is looked up by name rather than by ownership tag. A re-bootstrapped
+/// cluster does not know the old tags, so it can adopt only objects that are looked up by name.
 fn is_found_by_name(name: &str) -> bool {
     name.ends_with(['1', '3', '5', '7', '9'])
 }
@@ -231,8 +231,8 @@ pub(super) fn is_adoptable(object: &Object) -> bool {
 }
 
 fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
-    // Half of the objects are looked up by an ownership tag that only their instance knows, and the
-    // other half by name.
+    // Half of the objects are looked up by their instance's ownership tag, and the other half by
+    // name.
     let action = |path: &str| json!({ "path": path, "headers": { "X-Instance": "{instance}" } });
     let mut find = action("/objects");
     find["items"] = "/items".into();
@@ -267,12 +267,13 @@ fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
     if item.dialect == CloudProtocol::Fenced {
         properties["fencing_header"] = "Fencing-Token".into();
     }
-    // Without fencing, an object is known to be absent only after the lost call has timed out.
+    // Without fencing, a lost call can still create the object, so its absence is certain only
+    // after that call has timed out.
     json!({
         "type": "Anneal::Http",
         "timeout": 10,
-        // The cloud gives each object a unique id, and the checkers report the deletion of a
-        // referenced object as an ordering violation.
+        // Create the replacement first. Ids are unique, so both objects can coexist, whereas
+        // deleting a referenced object would be reported as an ordering violation.
         "replacement_policy": "create_first",
         "properties": properties,
     })

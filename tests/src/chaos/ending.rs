@@ -28,8 +28,8 @@ use crate::{
 /// The client name under which the harness records its own operations.
 const HARNESS_CLIENT: &str = "run";
 
-/// Margin around a restart, in nanoseconds. A process may exit this long before the harness records
-/// the fault.
+/// Margin added around each restart interval, in nanoseconds, because a process may exit shortly
+/// before the harness records the fault.
 const SLACK_NS: u64 = 100_000_000;
 
 impl Run {
@@ -51,13 +51,14 @@ impl Run {
             for client in clients {
                 client.await.map_err(|e| format!("a client failed: {e}"))?;
             }
-            // Dropping the pacer any earlier would abort the writers.
+            // Wait for the writers before dropping the pacer, because dropping it aborts them.
             self.await_writers().await?;
         }
         Ok(())
     }
 
-    /// Cancels all writes in flight, because the cluster is gone. Their outcomes stay unknown.
+    /// Cancels all in-flight writes after the cluster has been destroyed. Their outcomes remain
+    /// unknown.
     pub(super) fn abort_load(&self) {
         if let Some((pacer, _)) = &self.load {
             pacer.abort();
@@ -81,7 +82,7 @@ impl Run {
         Ok(())
     }
 
-    /// Waits for the writers of shared stacks, which must already have been asked to stop.
+    /// Waits for the writers of shared stacks to finish. The caller must signal them to stop first.
     async fn await_writers(&mut self) -> Result<(), String> {
         if let Some(witnesses) = &mut self.auxiliary_clients {
             let violations = witnesses.join_writers().await?;
@@ -161,8 +162,8 @@ impl Run {
 
     /// Checks that the objects of each shared stack match its stored template.
     ///
-    /// The template read is added to the history, so the linearizability check verifies that the
-    /// template is the result of the writers' operations.
+    /// Reading the template is recorded as an operation in the history, so that the linearizability
+    /// check also verifies the template against the writers' operations.
     pub(super) async fn check_shared_stacks(&mut self, inventory: &[Object]) -> Result<(), String> {
         for stack in STACKS {
             let called_ns = now_ns();
@@ -200,8 +201,8 @@ impl Run {
         Ok(())
     }
 
-    /// Lists the events of every stack, through the cluster and locally on each member, and adds
-    /// the listings to the evidence.
+    /// Fetches every stack's events, both from the cluster and from each member's local replica,
+    /// and adds them to the evidence.
     pub(super) async fn list_events(&mut self, stacks: &[v1::Stack]) {
         let local = Read {
             local: true,

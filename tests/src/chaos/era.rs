@@ -1,9 +1,10 @@
-//! Eras of a run. An era ends when the cluster is lost and re-bootstrapped.
+//! Splits a chaos run into *eras*. An era is the lifetime of one cluster, and ends when that
+//! cluster is destroyed and a new one is bootstrapped from the surviving data.
 //!
-//! A new cluster is not bound by entries that it never received, so responses and watches are
-//! checked separately for each era. At each boundary, the recovered state must equal the writes
-//! acknowledged up to the last index that the new cluster reports. The cloud outlives the cluster,
-//! so duplicate, out-of-order and leaked objects are checked across all eras.
+//! The new cluster may lack the last entries of the old log, so responses and watches are checked
+//! separately for each era. The recovered state must reflect exactly the writes acknowledged up to
+//! the last recovered index. Cloud objects survive a re-bootstrap, so the checks for duplicate,
+//! out-of-order and leaked objects span all eras.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,15 +19,15 @@ use crate::checker::{RecoveryPoint, StackSummary};
 pub struct Rebootstrap {
     /// The id of the new cluster.
     pub cluster_id: String,
-    /// When the last process of the previous cluster was gone, in microseconds since the Unix
-    /// epoch.
+    /// The time by which all processes of the previous cluster had exited, in microseconds since
+    /// the Unix epoch.
     pub at_us: u64,
     /// The last log index that was recovered from the previous cluster.
     pub index: u64,
-    /// Writes acknowledged up to this time must be in the recovered state. In monotonic
+    /// The recovered state must contain every write acknowledged up to this time, in monotonic
     /// nanoseconds.
     pub whole_until_ns: u64,
-    /// Writes sent after this time cannot be in the recovered state. In monotonic nanoseconds.
+    /// The recovered state cannot contain any write sent after this time, in monotonic nanoseconds.
     pub known_until_ns: u64,
     /// The state of each stack as read from the new cluster, before any change.
     pub found: Vec<ClientOperation>,
@@ -40,7 +41,7 @@ impl Rebootstrap {
         }
     }
 
-    /// Reports acknowledged writes that the recovered state must contain, but lacks because its
+    /// Reports acknowledged writes that should have been recovered but were lost because the
     /// snapshot is too old.
     pub(super) fn lost_writes(&self, operations: &[ClientOperation]) -> Vec<String> {
         let lacks = |operation: &&ClientOperation| match &operation.did {
@@ -66,11 +67,12 @@ impl Rebootstrap {
         findings.collect()
     }
 
-    /// Returns the previous era's writes as the new cluster must see them, followed by the reads of
-    /// the recovered state.
+    /// Builds the history for checking the recovered state: the previous cluster's writes that may
+    /// have survived, followed by the first reads from the new cluster.
     ///
-    /// A write acknowledged at a later index can be included only if the request was sent twice and
-    /// the response carried the index of the retry.
+    /// A write that was acknowledged beyond the last recovered index is treated as having an
+    /// unknown outcome. It may still have survived if the request was sent twice and the response
+    /// carried the index of the retry.
     pub(super) fn history(&self, operations: &[ClientOperation]) -> Vec<ClientOperation> {
         let known = |operation: &ClientOperation| {
             let ClientAction::Changed { outcome, .. } = &operation.did else {
@@ -97,8 +99,8 @@ impl Rebootstrap {
     }
 }
 
-/// Normalizes the status of a stack read from a paused cluster, where the cluster-wide pause hides
-/// whether the stack itself is paused.
+/// Replaces any status other than `deleting` with `converged`. While the whole cluster is paused, a
+/// stack's status does not show whether the stack itself is paused.
 pub(super) fn without_pause_status(seen: StackSummary) -> StackSummary {
     let status = match seen.status.as_str() {
         "deleting" => "deleting",

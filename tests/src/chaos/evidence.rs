@@ -1,5 +1,5 @@
-//! The recordings of a run. They are checked at the end of the run, and can be saved and checked
-//! again later without a cluster.
+//! The data recorded during a chaos run. The checkers examine it at the end of the run, and it can
+//! be saved and checked again later without a cluster.
 
 use std::{
     fs::{self, File},
@@ -40,15 +40,15 @@ pub struct Evidence {
     pub samples: Vec<Sample>,
     /// Events received by watchers, and the event listings taken at the end.
     pub watches: Vec<Recording>,
-    /// The log index and stacks for which `watches` has every event.
-    /// `None` in runs with the released build.
+    /// Specifies the stacks and the log index up to which `watches` is complete. `None` in runs
+    /// that use the released build.
     pub archive: Option<Archive>,
     /// Intervals in which members may have restarted.
     pub restarts: Vec<Restart>,
     /// The journal of the simulated cloud.
     pub journal: Vec<Record>,
-    /// The evidence of each earlier era, paired with the re-bootstrap that ended the era. `journal`
-    /// spans all eras.
+    /// The evidence from each earlier cluster of this run, paired with the re-bootstrap that
+    /// replaced that cluster. `journal` is not split and covers the whole run.
     pub ended: Vec<(Evidence, Rebootstrap)>,
 }
 
@@ -114,7 +114,7 @@ impl Evidence {
     fn read_era(dir: &Path) -> Result<Self, String> {
         let archive = dir.join(ARCHIVE);
         Ok(Self {
-            // Runs that an older harness saved have no archive.
+            // Runs saved by older versions of the harness have no archive file.
             archive: if archive.exists() {
                 read(&archive)?.pop()
             } else {
@@ -130,7 +130,7 @@ impl Evidence {
     }
 }
 
-/// Returns the directory that holds the records of a finished era.
+/// Returns the directory for the records of era `number`, one of the run's earlier clusters.
 fn era_dir(dir: &Path, number: usize) -> PathBuf {
     dir.join(format!("era-{}", number + 1))
 }

@@ -1,4 +1,4 @@
-//! Distinguishes product failures, which fail a run, from harness failures, which make a run
+//! Distinguishes bugs in Anneal, which fail a run, from harness failures, which make the run
 //! inconclusive.
 
 use std::fmt;

@@ -21,23 +21,23 @@ use super::{
 };
 use crate::cloud::Record;
 
-/// Time to create or delete a small stack when no faults are injected.
+/// Time limit for creating or deleting a small stack while no faults are injected.
 const NEW_STACK_LIMIT: Duration = Duration::from_secs(60);
 
-/// Time for the replicas of an idle cluster to agree.
+/// Time limit for the replicas of an idle cluster to agree.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
 
-/// Maximum attempts of a drift check whose reads time out.
+/// Maximum number of attempts at a drift check if its reads keep timing out.
 const CHECK_ATTEMPTS: u32 = 3;
 
 /// How to treat resources that are on hold for an operator.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum HoldPolicy {
-    /// A hold is a violation. No host or cluster was lost, so Anneal can determine the state
-    /// without help.
+    /// Report a hold as a violation. No host or cluster was lost, so Anneal should be able to
+    /// determine the resource's state without an operator.
     Forbid,
-    /// The harness resolves holds. After a disaster, the outcome of a provider's create may be
-    /// unknowable.
+    /// Resolve holds as an operator would. After a disaster, Anneal may be unable to tell whether a
+    /// provider created an object.
     Resolve,
 }
 
@@ -87,14 +87,14 @@ impl Run {
         self.converge(holds).await
     }
 
-    /// Checks a stack for drift. With bounded load, the check is repeated if its only findings are
-    /// timeouts: on an overloaded machine, a read can exceed the request timeout of its resource.
+    /// Checks a stack for drift. In runs with bounded load, repeats the check if it reports only
+    /// timeouts, because reads can exceed the resource's request timeout on an overloaded machine.
     pub(super) async fn check(&self, stack: &StackName) -> Result<v1::CheckReply, Error> {
         let mut attempts = 1;
         loop {
             let reply = self.client.check(&RequestId::fresh(), stack).await?;
             let timed_out = |failure: &v1::CheckFailure| match failure.code.as_str() {
-                // Members before 0.2.0 send no codes.
+                // Members before 0.2.0 send no error codes, so match on the message.
                 "" => failure.message.contains("timed out"),
                 code => code == anneal_client::codes::READ_TIMED_OUT,
             };
@@ -128,7 +128,7 @@ impl Run {
                     for stack in &unconverged {
                         self.unblock(stack).await;
                         if holds == HoldPolicy::Resolve {
-                            // A failure is retried on the next poll.
+                            // Ignore errors, because the next poll retries.
                             let _ = self.resolve_holds(stack).await;
                         }
                     }
@@ -153,7 +153,7 @@ impl Run {
         let name = StackName::within(&stack.namespace, &stack.name);
         // A paused deletion has the status "deleting", and is reported as stuck.
         if stack.status == "paused" || (stack.status == "deleting" && stack.stuck) {
-            // A failure is retried on the next poll.
+            // If this fails, the next poll retries.
             self.resume(&name).await;
         }
         if stack.status == "failed" || (stack.stuck && stack.status != "paused") {

@@ -1,5 +1,5 @@
-//! Tracks the requests sent for a stack and their outcomes, and derives the contents that the stack
-//! may have.
+//! Tracks the requests sent for a stack and their outcomes, to work out which contents the stack
+//! could now have.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::content::{Content, Patch};
 
-/// Maximum number of possible contents that unknown outcomes may produce. Beyond this limit, the
-/// history is too ambiguous to check and the harness gives up.
+/// Maximum number of candidate contents to track. Requests with unknown outcomes add candidates,
+/// and beyond this limit the harness gives up because the history is too ambiguous to check.
 const MAX_POSSIBILITIES: usize = 20_000;
 
 /// A write request for a stack.
@@ -83,7 +83,7 @@ pub enum Outcome {
         revision: u64,
         /// Whether the request created a new revision.
         changed: bool,
-        /// The log index of the change. A repeated request reports a later index.
+        /// The log index of the change. The response to a retried request carries a later index.
         index: u64,
     },
     /// The request was rejected for the given reason.
@@ -109,13 +109,15 @@ pub struct WriteRecord {
     pub asked: StackRequest,
     /// The outcome of the request.
     pub outcome: Outcome,
-    /// Whether the client gave up and learned the outcome later, through the request id. If set,
-    /// `answered_us` and `returned_ns` record when the outcome became known.
+    /// Whether the client stopped waiting and later looked up the outcome by request id. If so,
+    /// `answered_us` and `returned_ns` are the time of that lookup's response.
     pub is_settled_late: bool,
 }
 
-/// Orders a client's operations for [`ExpectedContent::record`]: in call order, except that a write
-/// that was settled late is placed by its revision, since later calls may have overtaken the write.
+/// Sorts a client's writes into commit order for [`ExpectedContent::record`].
+///
+/// Writes keep their call order, unless the client learned the outcome late. Later calls may have
+/// overtaken such a write, so it is placed by its revision.
 pub(super) fn in_commit_order(operations: &[WriteRecord]) -> Vec<&WriteRecord> {
     let position = |done: &WriteRecord| match done.outcome {
         Outcome::Ok {
@@ -142,7 +144,7 @@ pub(super) fn in_commit_order(operations: &[WriteRecord]) -> Vec<&WriteRecord> {
     ordered
 }
 
-/// The contents that a stack may have, given the responses so far.
+/// The set of contents that a stack could have, given the responses received so far.
 #[derive(Clone, Debug)]
 pub struct ExpectedContent {
     /// The possible contents immediately after the last acknowledged change.
@@ -165,8 +167,8 @@ impl Default for ExpectedContent {
 }
 
 impl ExpectedContent {
-    /// Returns the content after the last acknowledged change, if only a single content is
-    /// possible.
+    /// Returns the stack's content after the last acknowledged change, or `None` if that content is
+    /// ambiguous.
     pub fn certain(&self) -> Option<&Option<Content>> {
         match self.possible.as_slice() {
             [one] => Some(one),
@@ -174,7 +176,7 @@ impl ExpectedContent {
         }
     }
 
-    /// Returns a possible content after the last acknowledged change.
+    /// Returns one of the candidates for the stack's content after the last acknowledged change.
     pub fn likely(&self) -> Option<&Option<Content>> {
         self.possible.last()
     }
@@ -228,8 +230,9 @@ impl ExpectedContent {
         }
     }
 
-    /// Returns the possible contents just before `revision`, or at `revision` if `changed` is
-    /// false. Unacknowledged revisions must come from changes with an unknown outcome.
+    /// Returns the contents that the stack could have had just before `revision`, or at `revision`
+    /// if `changed` is false. Any gap since the last acknowledged revision must be explained by
+    /// requests with unknown outcomes.
     fn contents_before(
         &self,
         stack_id: u64,
@@ -252,7 +255,8 @@ impl ExpectedContent {
         self.possible.contains(&None) || self.unknown.contains(&StackRequest::Delete)
     }
 
-    /// Returns the contents reachable by applying up to `steps` unknown changes, in any order.
+    /// Returns every content that results from applying up to `steps` of the requests with unknown
+    /// outcomes, in any order.
     fn reachable(&self, from: &[Option<Content>], steps: u64) -> Vec<Option<Content>> {
         let mut seen: BTreeSet<Option<Content>> = from.iter().cloned().collect();
         let mut frontier = from.to_vec();
@@ -276,13 +280,13 @@ impl ExpectedContent {
         seen.into_iter().collect()
     }
 
-    /// Returns the possible final contents, given the stack's final id and revision. `at` is `None`
-    /// if the stack does not exist.
+    /// Returns the contents that the stack could have at the end of the run. `at` is its final id
+    /// and revision, or `None` if the stack does not exist.
     ///
     /// # Errors
     ///
-    /// Returns an error if the stack is older than an acknowledged change, or is missing although
-    /// no delete can have been applied.
+    /// Returns an error if the stack is older than an acknowledged change, or if it is missing
+    /// although no request could have deleted it.
     pub fn final_contents(&self, at: Option<(u64, u64)>) -> Result<Vec<Option<Content>>, String> {
         let Some((stack_id, revision)) = at else {
             return if self.may_be_gone() {

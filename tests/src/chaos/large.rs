@@ -1,5 +1,5 @@
-//! A stack so large that its changes are staged over several log entries. Builds may stage changes
-//! differently, so upgrade faults switch builds while such a change is in progress.
+//! A stack so large that each change to it is staged across several log entries. The staging may
+//! differ between builds, so upgrade faults switch builds in the middle of such a change.
 
 use std::{
     collections::BTreeSet,

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-/// Returns the command lines of this process's children that name a path below `dir`. This
+/// Returns the command lines of child processes whose arguments include a path under `dir`. This
 /// matches every member and the simulated cloud.
 pub(super) fn children_using(dir: &Path) -> Vec<String> {
     let own_pid = std::process::id().to_string();

@@ -22,14 +22,14 @@ use crate::{ClusterConnector, SeededRng, cloud::now_us};
 /// Request timeout, after which the outcome is unknown. Longer than any period without a leader.
 pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Request timeout for impatient clients, which therefore see more unknown outcomes.
+/// Short request timeout that some clients use in order to produce more unknown outcomes.
 pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Maximum number of retries of a request whose outcome is unknown.
 const MAX_RETRIES: u32 = 3;
 
-/// Interval of background drift detection, in milliseconds. Its cost grows with a run's duration, so a
-/// much shorter interval overloads a slow machine further.
+/// Interval between background drift checks, in milliseconds. Their total cost grows with the run's
+/// duration, so a much shorter interval would add to the overload of a slow machine.
 pub(super) const OBSERVE_MS: u64 = 10_000;
 
 /// Range of the pause between two operations on a stack, in milliseconds.
@@ -43,7 +43,7 @@ pub(super) struct StackHistory {
     pub(super) writes: Vec<WriteRecord>,
     /// The contents that the stack may have after these writes.
     pub(super) expected: ExpectedContent,
-    /// Inconsistent responses. Each is a product failure.
+    /// Responses that contradict the history. Each indicates a bug in Anneal.
     pub(super) violations: Vec<String>,
 }
 
@@ -89,7 +89,7 @@ impl StackHistory {
 /// The stack histories, shared between the clients and the run.
 pub(super) type StackHistories = Vec<Arc<Mutex<StackHistory>>>;
 
-/// The only writer of a stack.
+/// A client that generates load for one stack, and is that stack's only writer.
 #[derive(Debug)]
 pub(super) struct Load {
     client: Client,
@@ -98,7 +98,7 @@ pub(super) struct Load {
     outside: CloudConfig,
     name: StackName,
     history: Arc<Mutex<StackHistory>>,
-    /// Revisions of the current stack whose content is certain. Used as rollback targets.
+    /// Revisions of the current stack whose content is known exactly. Used as rollback targets.
     revisions: Vec<(u64, u64, Content)>,
     paused: bool,
     unsettled: Unsettled,
@@ -141,7 +141,8 @@ impl Load {
         Arc::clone(&self.history)
     }
 
-    /// Sends writes until the pacer stops, then settles the remaining unknown outcomes.
+    /// Sends writes until the pacer stops, then determines the outcome of any requests that got no
+    /// definite response.
     pub(super) async fn run(mut self, mut quota: Quota) {
         while quota.acquire(pause(&mut self.chance, PAUSE_MS)).await {
             let stack_request = self.draw();
@@ -151,7 +152,7 @@ impl Load {
         self.settle(0, &quota).await;
     }
 
-    /// Settles unknown outcomes until at most `keep` remain.
+    /// Determines the outcome of unresolved requests until at most `keep` remain unknown.
     async fn settle(&mut self, keep: usize, quota: &Quota) {
         while let Some((position, settled)) = self.unsettled.settle_oldest(keep, quota).await {
             match settled {
@@ -171,7 +172,7 @@ impl Load {
         }
         let (chance, has_provider) = (&mut self.chance, self.outside.has_provider);
         match certain {
-            // A delete or a full template makes the content certain again.
+            // The content is ambiguous, so send a delete or a full template to make it known again.
             None if chance.per_mille(200) => StackRequest::Delete,
             None => StackRequest::Up(draw_content(chance, has_provider)),
             Some(None) if chance.per_mille(500) => {
@@ -200,7 +201,8 @@ impl Load {
         let request = RequestId::fresh();
         let (asked_us, called_ns) = (now_us(), now_ns());
         let mut outcome = self.send_request(&stack_request, &request, quota).await;
-        // Retry half of the requests with an unknown outcome under the same id; settle the rest later.
+        // If the outcome is unknown, retry with the same request id half of the time. Otherwise
+        // look up the outcome later.
         let mut retries_left = if self.chance.per_mille(500) {
             MAX_RETRIES
         } else {
@@ -282,7 +284,7 @@ impl Load {
     }
 }
 
-/// Draws a pause from a range of milliseconds.
+/// Picks a random pause from a range given in milliseconds.
 pub(super) fn pause(chance: &mut SeededRng, (shortest, longest): (u64, u64)) -> Duration {
     Duration::from_millis(chance.between(shortest, longest))
 }
@@ -356,10 +358,11 @@ pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
     }
 }
 
-/// Combines an unknown outcome with the outcome of a retry.
+/// Returns a request's overall outcome after its first attempt had an unknown outcome and it was
+/// retried.
 ///
-/// Two results reveal nothing about the first attempt: an unavailable cluster, and a no-op
-/// rollback, which is answered without a log entry.
+/// The outcome stays unknown if the retry found the cluster unavailable, or was a no-op rollback
+/// (which is answered without a log entry). Neither reveals whether the first attempt was applied.
 pub(super) fn outcome_after_retry(
     first: Outcome,
     second: Outcome,
@@ -410,8 +413,8 @@ fn outcome(error: &Error) -> Outcome {
     }
 }
 
-/// Returns whether two responses to the same request id conflict. A retry must return the first
-/// response or no definite response.
+/// Returns whether two responses to the same request id conflict. A retry must either repeat the
+/// first response or be inconclusive.
 pub(super) fn contradicts(first: &Outcome, second: &Outcome) -> bool {
     match (first, second) {
         (_, Outcome::Unknown(_)) => false,
@@ -448,8 +451,8 @@ mod tests {
         }
     }
 
-    /// Three `up` requests with distinct contents. The second outcome is unknown, and the third
-    /// request is acknowledged as `last_revision`.
+    /// Builds a history of three `up` requests with distinct contents. The second has an unknown
+    /// outcome, and the third is acknowledged as `last_revision`.
     fn story(last_revision: u64) -> (StackHistory, Vec<Option<Content>>) {
         let (mut history, mut chance) = (StackHistory::new("s"), SeededRng::from_seed(1));
         let mut contents = Vec::new();

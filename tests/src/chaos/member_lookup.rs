@@ -1,4 +1,5 @@
-//! Selects members by role, and maps between process positions and member ids.
+//! Selects members by role, and maps between member ids and positions (indexes into the list of
+//! member processes).
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use super::{
     run::{CALL_TIMEOUT, POLL_INTERVAL, Run},
 };
 
-/// Time for the cluster to elect a leader.
+/// Time limit for the cluster to elect a leader.
 const ELECTION_LIMIT: Duration = Duration::from_secs(30);
 
 /// Timeout for a call to a single member.
@@ -33,7 +34,8 @@ impl Run {
         entrance.at(member).client(MEMBER_DEADLINE)
     }
 
-    /// Like [`Self::client_of`], for calls that must succeed however slowly the member responds.
+    /// Like [`Self::client_of`], but with a long timeout for calls that must succeed even if the
+    /// member is slow.
     pub(super) fn client_with_long_timeout(&self, member: usize) -> Result<Client, String> {
         let address = self.cluster.members[member].address();
         self.cluster.connector().at(address).client(CALL_TIMEOUT)

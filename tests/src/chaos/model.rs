@@ -123,8 +123,8 @@ impl LiveStack {
         })
     }
 
-    /// Creates a new revision unless `content` equals the current content. Returns the new state
-    /// and whether it changed.
+    /// Returns the state after `content` is submitted, and whether it changed. A new revision is
+    /// created only if the content differs.
     fn declared(&self, content: &Content) -> (Stack, bool) {
         match content == self.content() && !self.deleting {
             true => (Stack::Present(self.clone()), false),
@@ -151,7 +151,8 @@ impl LiveStack {
             StackRequest::Up(content) => self.declared(content),
             StackRequest::Patch(_) if self.deleting => return None,
             StackRequest::Patch(patch) => self.declared(&patch.apply_to(self.content())?),
-            // The content that the client expected for the target revision is irrelevant.
+            // Use the model's own record of the target revision, not the content that the client
+            // expected.
             StackRequest::Rollback { to, .. }
                 if *to == self.revisions.revision() && !self.deleting =>
             {
@@ -171,11 +172,12 @@ impl LiveStack {
         base.is_some_and(|base| base != self.revisions.revision())
     }
 
-    /// Returns whether `reason` is a valid rejection of the request in this state, even if other
-    /// reasons also apply. Returns `None` if the reason is unrelated to the stack's state.
+    /// Returns whether the request may be rejected with `reason` in this state. The reason need not
+    /// be the only one that applies. Returns `None` if the reason does not depend on the stack's
+    /// state.
     fn may_reject(&self, request: &StackRequest, base: Option<u64>, reason: &str) -> Option<bool> {
         Some(match reason {
-            // An `up` that loses a race with another request gets the same reason.
+            // An `up` also fails with `stack_exists` if it loses a race with another request.
             "stack_exists" => matches!(request, StackRequest::Create(_) | StackRequest::Up(_)),
             "stack_not_found" => false,
             "deleting" => self.deleting && matches!(request, StackRequest::Patch(_)),
@@ -190,7 +192,8 @@ impl LiveStack {
         })
     }
 
-    /// Binds the stack to the id from a response. Returns `None` if the id is impossible.
+    /// Records the stack id that a response reported. Returns `None` if the stack cannot have that
+    /// id.
     fn with_reported_id(mut self, id: u64) -> Option<Self> {
         if self.id == 0 && id > self.previous_id {
             self.id = id;
@@ -231,8 +234,8 @@ impl Stack {
         }
     }
 
-    /// Returns the states reachable without a request: a stack that is being deleted may have
-    /// disappeared.
+    /// Returns the states that the stack can reach without a request. For example, a deletion in
+    /// progress can finish at any time.
     fn spontaneous_states(&self) -> Vec<Self> {
         let mut by_now = vec![self.clone()];
         if let Self::Present(live) = self

@@ -31,8 +31,8 @@ const NETWORKS: u64 = 3;
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// Under bounded load, these clients use one grant in this many: a change of an OpenStack stack
-/// costs several times the CPU time of other writes.
+/// Under bounded load, an OpenStack client writes only once per this many grants from the pacer,
+/// because its writes cost several times more CPU than other writes.
 const GRANTS_PER_WRITE: u32 = 3;
 
 /// The image and flavor for new servers.
@@ -97,7 +97,7 @@ impl OpenStackTarget {
 }
 
 /// Generates a random template whose objects have unique names such as `STACK.port1.2`. The last
-/// number varies, which causes in-place updates.
+/// number varies between templates, to trigger in-place updates.
 fn draw(stack: &str, servers: &ServerSpec, chance: &mut SeededRng) -> String {
     let mut resources = Map::new();
     for n in 0..NETWORKS {
@@ -146,7 +146,7 @@ async fn change(
         if quota.is_bounded() && grants.next().is_none_or(|n| n % GRANTS_PER_WRITE != 0) {
             continue;
         }
-        // Outcomes are ignored: acknowledgements are checked on the simulated cloud's stacks.
+        // Ignore the outcomes. The stacks in the simulated cloud already test acknowledgements.
         if chance.per_mille(100) {
             let request = RequestId::fresh();
             let _ = quota
@@ -205,8 +205,9 @@ impl Run {
         Ok(())
     }
 
-    /// Deletes the OpenStack stacks after a disaster, and removes their objects directly. A network
-    /// cannot be deleted while it has ports that the new cluster does not know about.
+    /// Deletes the OpenStack stacks after a disaster and removes their objects directly from the
+    /// cloud. The new cluster cannot do this alone, because ports that it does not know about block
+    /// the deletion of their network.
     pub(super) async fn purge_openstack(&mut self) -> Result<(), String> {
         self.begin_deletion().await;
         let OpenStackTarget {

@@ -1,7 +1,8 @@
-//! Limits the operations per client, so that a history's length does not depend on machine speed.
+//! Limits how many operations each client runs, so that the length of a history does not depend on
+//! machine speed.
 //!
-//! The run grants every client a few operations at each step of a fault. A client that has used its
-//! grant waits for the next one, however long the step takes.
+//! At each step of a fault, the harness grants every client a quota of a few operations. A client
+//! that has used up its quota waits for the next grant, no matter how long the step takes.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use tokio::{sync::watch, time::sleep};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Running,
-    /// Clients start nothing new, but finish and settle their requests.
+    /// Clients send no new requests, but wait for the outcomes of those already sent.
     Stopping,
     /// The cluster is gone, so clients do not wait for responses.
     Aborted,
@@ -18,7 +19,7 @@ enum Stage {
 
 #[derive(Clone, Copy, Debug)]
 struct Grant {
-    /// Distinguishes a new grant from the previous one.
+    /// Sequence number that lets a client detect a new grant.
     serial: u64,
     operations: u32,
     stage: Stage,
@@ -32,7 +33,7 @@ pub(super) struct Pacer {
 }
 
 impl Pacer {
-    /// Clients of an unbounded pacer run continuously and ignore grants.
+    /// Creates a pacer. If `is_bounded` is false, clients run continuously and ignore grants.
     pub(super) fn new(is_bounded: bool) -> Self {
         let grants = watch::Sender::new(Grant {
             serial: 0,
@@ -55,7 +56,7 @@ impl Pacer {
         }
     }
 
-    /// Tops every client's quota up to `operations`. Unused grants do not accumulate.
+    /// Resets every client's quota to `operations`. Unused quota does not carry over.
     pub(super) fn grant(&self, operations: u32) {
         self.grants.send_modify(|grant| {
             grant.serial += 1;
@@ -77,12 +78,12 @@ impl Pacer {
     }
 }
 
-/// A client's side of a [`Pacer`].
+/// The handle through which a client gets permission from a [`Pacer`] to run operations.
 #[derive(Debug)]
 pub(super) struct Quota {
     grants: watch::Receiver<Grant>,
     is_bounded: bool,
-    /// The last grant that was added to `remaining`.
+    /// Sequence number of the last grant that was applied to `remaining`.
     serial: u64,
     remaining: u32,
 }
@@ -92,8 +93,8 @@ impl Quota {
         self.is_bounded
     }
 
-    /// Waits for permission to run one operation, and then for `pause`, which spreads the clients'
-    /// operations over the step. Returns `false` when the client must stop.
+    /// Waits for permission to run one operation, then sleeps for `pause` so that clients do not
+    /// all act at once. Returns `false` if the client must stop.
     pub(super) async fn acquire(&mut self, pause: Duration) -> bool {
         loop {
             let grant = *self.grants.borrow_and_update();

@@ -1,4 +1,5 @@
-//! Drives the load from the run's side: grants operations and waits for their results.
+//! Controls the client load during a run by granting operations to clients and waiting for the
+//! results.
 
 use std::time::{Duration, Instant};
 
@@ -12,14 +13,15 @@ use super::{
 };
 use crate::cloud::{Fault, JournalEvent};
 
-/// Reads granted to a reader per write granted to a writer. Readers pause about a fifth as long.
+/// Ratio of a reader's quota to a writer's quota. Readers pause about a fifth as long between
+/// operations.
 const READS_PER_WRITE: u32 = 5;
 
 /// Interval for polls that are expensive for the harness or the cluster.
 pub(super) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Shortest time between two grants while the run waits for progress. The interval then grows, so
-/// that an overloaded cluster gets less load instead of more.
+/// Initial interval between grants while the harness waits for progress. The interval grows over
+/// time, to back off when the cluster is overloaded.
 const FIRST_REGRANT: Duration = Duration::from_millis(400);
 
 impl Run {
@@ -36,8 +38,8 @@ impl Run {
         }
     }
 
-    /// Keeps the load running until the cluster has acknowledged as many further writes as there are
-    /// stacks, and until local reads and status samples have been recorded.
+    /// Keeps the load running until the cluster has acknowledged a number of new writes equal to
+    /// the number of stacks, and local reads and status samples have been recorded.
     pub(super) async fn await_progress(&mut self) {
         let target = self.acknowledged() + self.settings.stacks;
         let began = Instant::now();

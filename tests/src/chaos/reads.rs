@@ -23,7 +23,7 @@ const PAUSE_MS: (u64, u64) = (50, 400);
 /// Interval between two status samples of all members.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Timeout of a read. A read that times out is left out of the history.
+/// Timeout for a read. Reads that time out are omitted from the history.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates a client that connects only to the member at `address`.

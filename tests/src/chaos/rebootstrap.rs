@@ -66,8 +66,9 @@ impl Run {
         rebootstrap.found = self.read_recovered_stacks().await?;
         let desired = self.desired_stacks(&before);
         self.resubmit_and_adopt(&desired).await?;
-        // An object that cannot be read now may be gone, and its dependents would then reference a
-        // missing object. Like a careful operator, resume only once every object is readable.
+        // Disable cloud faults, so that every object can be read before the cluster resumes. An
+        // unreadable object may have been deleted, which would leave its dependents with dangling
+        // references.
         self.cloud.set_behaviour(&Behaviour::reliable()).await?;
         self.command(&["cluster", "resume", "--preview"]).await?;
         let journal = self.cloud.journal()?;
@@ -99,8 +100,8 @@ impl Run {
         Ok(())
     }
 
-    /// Resolves resources that are on hold, as `stack explain` instructs the operator to: checks
-    /// the cloud and reports whether the provider created the object.
+    /// Resolves resources that are on hold by following the advice of `stack explain`: looks in the
+    /// cloud, and reports to the cluster whether the object was created.
     pub(super) async fn resolve_holds(&mut self, stack: &v1::Stack) -> Result<(), Failure> {
         if stack.counts.is_none_or(|it| it.on_hold == 0) && !stack.stuck && stack.status != "failed"
         {
@@ -134,16 +135,16 @@ impl Run {
         Ok(())
     }
 
-    /// Approves the replacement of adopted objects, as their error message tells the operator to.
+    /// Approves the replacement of adopted objects, as their error message instructs.
     ///
-    /// An adopted object may need replacing before its first update, because a dependency that it
-    /// references was recreated. The engine never does that without approval.
+    /// If a dependency of an adopted object was recreated, the object may have to be replaced
+    /// before its first update. The engine never does that without the operator's approval.
     async fn replace_adopted(&self, stack: &StackName, resources: &[v1::Resource]) {
         for resource in resources {
             if resource.reason.contains("`anneal resource mark`") {
                 let name = ResourceName::new(stack.clone(), resource.name.clone());
                 let (request, reason) = (RequestId::fresh(), "replacement approved");
-                // A failed request is repeated by the caller's next poll.
+                // If this fails, the caller's next poll retries.
                 let marked = self.client.mark_resource(&request, &name, true, reason);
                 if marked.await.is_ok() {
                     self.log(&format!("resource mark {stack} {}", resource.name));
@@ -210,8 +211,7 @@ impl Run {
         stories.chain(STACKS.map(str::to_owned)).collect()
     }
 
-    /// Returns the content that clients most recently requested for each stack, to the best of
-    /// their knowledge.
+    /// Returns each stack's most recently requested content, as far as the clients know it.
     fn desired_stacks(&self, before: &Evidence) -> DesiredStacks {
         let last_requested =
             |history: &std::sync::Arc<std::sync::Mutex<super::load::StackHistory>>| {
@@ -272,8 +272,8 @@ impl Run {
         }
     }
 
-    /// Checks that each desired object exists exactly once. Objects that the previous cluster
-    /// created and the new cluster could not know about are removed directly from the cloud.
+    /// Checks that each desired object exists exactly once. Leftover objects that the new cluster
+    /// could not have known about are deleted directly from the cloud.
     async fn check_recovery(
         &mut self,
         desired: &DesiredStacks,
@@ -321,7 +321,7 @@ impl Run {
         Ok(())
     }
 
-    /// Deletes all stacks, so that the next era starts with an empty cloud.
+    /// Deletes all stacks, so that the load on the new cluster starts with an empty cloud.
     async fn delete_all(&mut self) -> Result<(), Failure> {
         for stack in self.all_stacks() {
             let deleted = self.delete(&StackName::new(&stack)).await;

@@ -55,7 +55,7 @@ pub struct ClientOperation {
     pub did: ClientAction,
 }
 
-/// The recordings to which concurrent clients append.
+/// Operations, reads and samples recorded by all clients, which append to them concurrently.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     pub(super) operations: Vec<ClientOperation>,

@@ -50,8 +50,8 @@ pub struct Report {
     pub load: String,
     /// Number of injected faults, by kind.
     pub faults: BTreeMap<String, u64>,
-    /// Planned faults and kinds of call faults that did not occur, with the reason. A run with any
-    /// such entry does not pass.
+    /// Faults that should have been injected but were not, each with the reason. Includes both
+    /// scheduled faults and cloud call faults. The run passes only if this is empty.
     pub missing: Vec<String>,
     /// Number of faults injected into cloud calls, by kind.
     pub call_faults: BTreeMap<String, u64>,
@@ -61,7 +61,8 @@ pub struct Report {
     pub effects: BTreeMap<String, u64>,
     /// Operations by kind and outcome.
     pub operations: BTreeMap<String, Outcomes>,
-    /// Operations whose client gave up and learned the outcome later, through the request id.
+    /// Number of operations whose client stopped waiting and later looked up the outcome by request
+    /// id.
     #[serde(default)]
     pub settled_late: usize,
     /// Number of rejections, by reason.
@@ -221,7 +222,8 @@ impl Run {
             let left = planned.iter().skip(attempted);
             missing.extend(left.map(|item| format!("{} was not reached", item.kind.name())));
         }
-        // A call fault that never occurred was not tested either.
+        // Also list the kinds of cloud call fault that were never injected, since they went
+        // untested.
         let absent = Fault::ALL.iter().map(serialized_name);
         let absent = absent.filter(|word| !call_faults.contains_key(word));
         missing.extend(absent.map(|word| format!("call fault {word} was never injected")));

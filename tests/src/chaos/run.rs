@@ -41,23 +41,26 @@ use crate::{
     failpoints,
 };
 
-/// Small enough that members write a checkpoint and purge the log every few seconds.
+/// Number of log entries between checkpoints. Kept small so that members write a checkpoint and
+/// purge the log every few seconds.
 const CHECKPOINT_ENTRIES: u64 = 300;
 pub(super) const KEEP_ENTRIES: u64 = 100;
 
 /// Allowance for recovery on top of the configured timeouts, in milliseconds.
 const SLACK_MS: u64 = 1_000;
 
-/// Limit for waits on a condition. Only a hang reaches the limit, even on an overloaded machine.
+/// Timeout for waiting on a condition. Long enough that only a hang exceeds it, even on an
+/// overloaded machine.
 pub(super) const HANG_GUARD: Duration = Duration::from_secs(180);
 
-/// Time for the cluster to become healthy after a fault.
+/// Time limit for the cluster to become healthy after a fault.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 
-/// Time for a member to exit after SIGTERM, including 10 s for its running actions.
+/// Time limit for a member to exit after SIGTERM. Includes 10 s for its running actions to finish.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(20);
 
-/// Maximum lag behind the leader at which a member counts as caught up under load.
+/// Maximum number of entries by which a member may trail the leader under load and still count as
+/// caught up.
 const MAX_LAG_ENTRIES: u64 = 50;
 
 /// Deadline for calls that must succeed. Covers several elections on an overloaded machine.
@@ -74,12 +77,12 @@ pub(super) struct Run {
     pub(super) cluster: Cluster,
     pub(super) cloud: CloudProcess,
     pub(super) outside: CloudConfig,
-    /// Dropped after the members.
+    /// Must be dropped after the members.
     pub(super) plugins: Plugins,
     pub(super) openstack: OpenStackTarget,
     pub(super) client: Client,
     pub(super) histories: StackHistories,
-    /// Stack histories from earlier eras.
+    /// Stack histories from before the last re-bootstrap.
     pub(super) past_histories: StackHistories,
     /// The writers' tasks, and the pacer that stops them.
     pub(super) load: Option<(Pacer, Vec<JoinHandle<()>>)>,
@@ -257,17 +260,16 @@ impl Run {
         self.violation.push(message.to_owned());
     }
 
-    /// Keeps the current fault in place for `duration`, or until the run is stopped. Grants load for
-    /// the fault and for the recovery that follows.
+    /// Keeps the current fault active for `duration`, or until the run is stopped. Grants the
+    /// clients operations for both the fault and the recovery that follows.
     pub(super) async fn hold(&self, duration: Duration) {
         self.grant_load();
         self.stop.hold(duration).await;
         self.grant_load();
     }
 
-    /// Records the loss of a member at `since`, and starts tracking its interrupted actions.
-    /// `same_side` lists the positions of members that are partitioned together with the lost
-    /// member.
+    /// Records that a member was lost at `since`, and starts tracking its interrupted actions.
+    /// `same_side` holds the positions of any members on the same side of the partition.
     pub(super) async fn track_loss(
         &mut self,
         how: LossKind,
@@ -434,8 +436,8 @@ impl Run {
     }
 }
 
-/// Classifies a startup panic. Members that fail to form a cluster in time are a product failure,
-/// and any other cause is a harness failure.
+/// Classifies a panic during cluster startup. A timeout while forming the cluster is a bug in
+/// Anneal, and anything else is a harness failure.
 fn startup_failure(reason: &(dyn Any + Send)) -> Failure {
     let reason = reason.downcast_ref::<String>().map_or("", String::as_str);
     let message = format!("the cluster did not start: {reason}");

@@ -1,12 +1,14 @@
-//! Settles requests whose outcome is unknown, by their request ids.
+//! Determines the final outcome of requests that got no definite response. This is called
+//! *settling* a request.
 //!
-//! Retrying is not enough. Two kinds of rejection are not stored under the request id: `base_moved`,
-//! and those that the leader returns without appending to the log. After either, a delayed copy of
-//! the request could still be applied.
+//! A plain retry is not enough, because some rejections are not stored under the request id:
+//! `base_moved`, and any rejection that the leader returns without appending to the log. After such
+//! a rejection, a delayed copy of the original request could still be applied.
 //!
-//! Instead the client sends a *fence* under the same id: a pause of a stack that never exists. The
-//! state machine stores one response per id. If the request was applied, the fence returns its
-//! response. Otherwise the fence's rejection is stored, and no copy of the request can be applied.
+//! Instead, the client reuses the request id to send a *fence*, which is a request to pause a
+//! nonexistent stack. The state machine stores one response per id. If the original request was
+//! applied, the fence receives its response. Otherwise the fence's rejection is stored, which
+//! prevents the original from ever being applied.
 
 use std::collections::VecDeque;
 
@@ -20,20 +22,22 @@ use super::{
     run::{HANG_GUARD, POLL_INTERVAL},
 };
 
-/// Unknown outcomes that one client may have at a time, including its request in flight. The
-/// linearizability search is exponential in their number, and a disaster leaves them unsettled.
+/// Maximum number of requests with an unknown outcome per client, including the one in flight. Kept
+/// small because the linearizability search is exponential in their number, and a disaster makes it
+/// impossible to settle them.
 pub(super) const MAX_UNSETTLED: usize = 2;
 
-/// The rejection reason recorded for a request that was never applied and no longer can be.
+/// The rejection reason recorded for a request that was not applied and can no longer be applied.
 pub(super) const NEVER_APPLIED: &str = "never_applied";
 
-/// No client creates a stack with this name.
+/// Name of the stack that a fence tries to pause. No client ever creates this stack.
 const FENCE_STACK: &str = "fence";
 
 /// Returns the final outcome of `request`.
 ///
 /// # Errors
-/// If the cluster gives no final response within [`HANG_GUARD`].
+///
+/// Returns an error if the cluster gives no final response within [`HANG_GUARD`].
 pub(super) async fn settle(client: &Client, request: &RequestId) -> Result<Outcome, String> {
     let stack = StackName::new(FENCE_STACK);
     let mut last_error = "no response".to_owned();
@@ -54,8 +58,8 @@ pub(super) async fn settle(client: &Client, request: &RequestId) -> Result<Outco
         .map_err(|_| format!("request {request} is unsettled after {HANG_GUARD:?}: {last_error}"))
 }
 
-/// Returns whether `error` is the rejection of the fence, or a rejection of the original request
-/// that the state machine stored.
+/// Returns whether `error` is final: either the fence was rejected, or the state machine returned
+/// its stored rejection of the original request.
 fn is_stored_rejection(error: &Error) -> bool {
     error.refusal().is_some_and(|refusal| {
         matches!(
@@ -72,9 +76,10 @@ fn is_stored_rejection(error: &Error) -> bool {
 /// A client's requests with an unknown outcome, oldest first.
 #[derive(Debug)]
 pub(super) struct Unsettled {
-    /// Sends the fences. Its deadline is long, even if the original requests had a short one.
+    /// The client that sends the fences. It has a long deadline even if the original requests had a
+    /// short one.
     client: Client,
-    /// Pairs of an index into the operation history and a request id.
+    /// Each request's index in the operation history, and its request id.
     requests: VecDeque<(usize, RequestId)>,
 }
 
@@ -88,8 +93,8 @@ impl Unsettled {
         self.requests.push_back((position, request));
     }
 
-    /// Settles the oldest request if more than `keep` are unsettled, and returns the position of its
-    /// record with the result. Returns `None` if at most `keep` remain or the cluster is gone.
+    /// Settles the oldest request and returns its index in the history together with its outcome.
+    /// Returns `None` if no more than `keep` requests are unsettled, or if the cluster is gone.
     pub(super) async fn settle_oldest(
         &mut self,
         keep: usize,

@@ -37,7 +37,8 @@ const NAMES: u64 = 5;
 /// Range of the pause between two operations of a writer, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_000);
 
-/// Source of unique values, so that a read identifies the write that it observed.
+/// Counter that gives each write a unique value, so that a read can be traced to the write that it
+/// observed.
 static NEXT_VALUE: AtomicU64 = AtomicU64::new(1);
 
 /// A client that writes to a shared stack.
@@ -108,7 +109,8 @@ impl Writer {
         violations
     }
 
-    /// Settles unknown outcomes until at most `keep` remain, and returns the failures.
+    /// Determines the outcome of unresolved requests until at most `keep` remain unknown, and
+    /// returns any errors.
     async fn settle(&mut self, keep: usize, quota: &Quota) -> Vec<String> {
         let mut failures = Vec::new();
         while let Some((position, settled)) = self.unsettled.settle_oldest(keep, quota).await {
@@ -206,8 +208,8 @@ impl Writer {
         shown.map(|seen| seen.revision)
     }
 
-    /// Sends a write and records its outcome. Retries half of the unknown outcomes, and
-    /// occasionally repeats an acknowledged request to check idempotency.
+    /// Sends a write and records its outcome. An unknown outcome is retried half of the time, and
+    /// an acknowledged request is occasionally resent to check idempotency.
     async fn execute(
         &mut self,
         stack_request: StackRequest,

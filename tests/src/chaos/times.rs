@@ -1,4 +1,4 @@
-//! Latency statistics for reports, and the bounds that they are compared with.
+//! Latency statistics for chaos reports, and their expected upper bounds.
 
 use std::{collections::BTreeMap, fmt};
 

@@ -56,12 +56,13 @@ pub(super) struct Watcher {
     pub(super) disconnects: bool,
     /// Whether the watcher regularly stops reading for a while.
     pub(super) is_slow: bool,
-    /// The connection to reuse while the watched stack does not exist, which saves TLS handshakes.
+    /// A connection that is reused while waiting for the watched stack to exist, to avoid repeated
+    /// TLS handshakes.
     pub(super) idle_connection: Option<Channel>,
 }
 
-/// Returns an event's code and text. Members before 0.2.0 send the stored text instead, which is
-/// decoded here so that an event compares equal whichever release reported it.
+/// Returns an event's code and text. Members before 0.2.0 send only the stored text, which is
+/// decoded here so that the same event compares equal across releases.
 fn coded(event: &v1::Event) -> (String, String) {
     let kind = EventKind::ALL.iter().find(|kind| kind.word() == event.kind);
     let message = match kind {
@@ -275,7 +276,8 @@ pub(super) fn listed(name: &str, stack: &str, events: &[v1::Event]) -> Recording
     Recording {
         watcher: name.to_owned(),
         scope: Scope::Named(stack.to_owned()),
-        // The listing is complete, because a stack has no events before the index that is its id.
+        // Treat the listing as complete. A stack's id is the log index of its creation, so no
+        // earlier events can exist.
         start: match first {
             Some((index, 0)) => Start::After((index - 1, u32::MAX)),
             _ => Start::Oldest,

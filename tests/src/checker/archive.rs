@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Recording, all_events, revisions};
 
-/// A claim that the recordings contain every event up to a log index.
+/// Describes the part of the event history that the recordings should cover completely.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Archive {
-    /// When the listing began, in nanoseconds on the monotonic clock. Everything that a client had
-    /// read by then is in the archive.
+    /// When archiving began, in nanoseconds on the monotonic clock. The archive includes everything
+    /// that clients had read by then.
     pub started_ns: u64,
     /// The history is complete up to and including this log index.
     pub index: u64,
@@ -18,12 +18,12 @@ pub struct Archive {
     pub stacks: Vec<ArchivedStack>,
 }
 
-/// A stack as the cluster listed it for an [`Archive`].
+/// A stack's identity and state at the time that an [`Archive`] was taken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchivedStack {
     /// The log index at which the stack was created.
     pub id: u64,
-    /// The name, which other stacks may have had before or after.
+    /// The stack's name. Names can be reused after deletion, so this is not unique.
     pub name: String,
     /// The latest revision.
     pub revision: u64,
@@ -31,8 +31,8 @@ pub struct ArchivedStack {
     pub is_deleted: bool,
 }
 
-/// Finds revisions and deletions of archived stacks that have no event, and stacks that have events
-/// but are missing from the archive.
+/// Compares the archive with the recorded events. Reports revisions and deletions that have no
+/// event, and stacks that have events but are not in the archive.
 pub fn missing_history(archive: &Archive, recordings: &[Recording]) -> Vec<String> {
     let (revised, _) = revisions(recordings);
     let events = all_events(recordings);

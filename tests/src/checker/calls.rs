@@ -1,4 +1,4 @@
-//! Groups journal records by call: arrival, effect and response.
+//! Combines the journal's arrival, effect and response records into one value per call.
 
 use std::collections::BTreeMap;
 

@@ -14,12 +14,12 @@ struct Instance<'a> {
     probed_since: bool,
 }
 
-/// Reports duplicate creates: an instance had two objects at once, or a second object was created
-/// under the same idempotency key or without a probe in between.
+/// Reports duplicate creates. A second object for an instance is a duplicate if the first still
+/// exists, if both creates used the same idempotency key, or if no probe ran between them.
 ///
-/// Objects of Terraform providers are identified by name only, so one cluster must never have two
-/// objects with the same name. A re-bootstrapped cluster (see `recovery_points`) may not know the
-/// earlier objects, and is tracked separately.
+/// Objects of Terraform providers are identified only by name, so a cluster must never have two of
+/// them with the same name. Each re-bootstrapped cluster (see `recovery_points`) is tracked
+/// separately, because it may not know about earlier objects.
 pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) -> Vec<String> {
     let calls = calls(journal);
     let cluster = |call: &Call| match is_by_provider(&call.instance) {
@@ -91,8 +91,8 @@ pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) 
         };
         if let Some(instance) = instances.get_mut(owner) {
             instance.live.remove(gone);
-            // A provider that deleted an object may create the next object with that name without a
-            // probe.
+            // After a Terraform provider has deleted an object, it needs no probe before reusing
+            // the name.
             instance.probed_since |= is_by_provider(owner.1) && record.call != 0;
         }
     }

@@ -17,8 +17,8 @@ pub struct ObjectSpec {
 /// The objects of one stack, by name.
 pub type StackObjects = BTreeMap<String, ObjectSpec>;
 
-/// Groups the inventory by stack. Also returns the violations that are independent of any
-/// declaration: duplicate names, dangling or cross-stack references, and stale copies of referenced
+/// Groups the cloud's objects by stack. Also returns the violations that can be detected without a
+/// template: duplicate names, dangling or cross-stack references, and stale copies of referenced
 /// values.
 pub fn group_inventory(inventory: &[Object]) -> (BTreeMap<String, StackObjects>, Vec<String>) {
     let by_id: BTreeMap<&str, &Object> = inventory

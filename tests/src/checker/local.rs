@@ -36,8 +36,8 @@ pub struct LocalRead {
 /// An interval in which member processes may have restarted, in monotonic nanoseconds.
 pub type Restart = (u64, u64);
 
-/// Returns the number of restarts before the interval, or `None` if the interval overlaps a
-/// restart.
+/// Returns the number of restarts that ended before `from_ns`, or `None` if a restart overlaps the
+/// interval from `from_ns` to `to_ns`.
 pub(super) fn restart_epoch(restarts: &[Restart], from_ns: u64, to_ns: u64) -> Option<usize> {
     if restarts
         .iter()
@@ -48,8 +48,8 @@ pub(super) fn restart_epoch(restarts: &[Restart], from_ns: u64, to_ns: u64) -> O
     Some(restarts.iter().filter(|(_, end)| *end < from_ns).count())
 }
 
-/// Reports local reads that moved backwards. Until its process restarts, a member must never show a
-/// client an older state than before.
+/// Reports local reads that returned an older state than the same client had already read from that
+/// member. This is allowed only after the member restarts.
 pub fn non_monotonic_reads(reads: &[LocalRead], restarts: &[Restart]) -> Vec<String> {
     let mut newest: BTreeMap<_, (u64, u64, bool)> = BTreeMap::new();
     let mut violations = Vec::new();

@@ -8,11 +8,11 @@ use anneal_client::codes::DELETED_BEFORE_REPLACEMENT;
 use super::{Event, RecoveryPoint, calls, is_by_provider};
 use crate::cloud::{Body, CallEffect, JournalEvent, Record};
 
-/// Reports effects that violate dependency order. The following cases are allowed:
+/// Reports effects that violate dependency order. A dangling reference is allowed in these cases:
 ///
 /// - The referenced object was deleted out of band.
-/// - The cluster announced a delete-before-create replacement after the object's creation and
-///   before its deletion.
+/// - Between the object's creation and deletion, the cluster announced a delete-before-create
+///   replacement.
 /// - The reference was written under an assignment that was lost in a disaster (see
 ///   `recovery_points`).
 pub fn out_of_order<'a>(

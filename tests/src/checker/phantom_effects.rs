@@ -7,13 +7,13 @@ use crate::cloud::{CallEffect, Record};
 
 /// Reports `created` and `updated` events that have no matching call in the journal.
 ///
-/// A matching call is for the same resource, applied or replayed the effect, and has a token
-/// between the resource's previous event and this event. For an update, a read that found the
-/// object also matches: after a rollback, for example, the object may already be correct. The final
-/// inventory check verifies that case.
+/// A call matches if it targets the same resource, applied or replayed the effect, and has a
+/// fencing token between the log indexes of the resource's previous event and this event. An
+/// `updated` event may also match a read that found the object, because the object may already be
+/// correct (after a rollback, for example). The final inventory check verifies that case.
 ///
-/// Calls from Terraform providers carry no token, so for them each `created` event only needs a
-/// create call of its own.
+/// Calls from Terraform providers carry no token, so the only requirement for them is one create
+/// call per `created` event.
 pub fn events_without_calls<'a>(
     events: impl IntoIterator<Item = &'a Event>,
     journal: &[Record],

@@ -1,13 +1,13 @@
-//! Checks for disaster recovery. A re-bootstrapped cluster is excused only for effects that it
-//! could not have known about.
+//! Checks for disaster recovery. A re-bootstrapped cluster must account for every cloud effect,
+//! except those that it could not have known about.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Call, calls, is_by_provider};
 use crate::cloud::{CallEffect, JournalEvent, Object, Record};
 
-/// Returns the records of the calls that arrived in `from_us..to_us`, and the out-of-band changes
-/// in that interval. A late effect belongs to the interval in which its call arrived.
+/// Returns the journal records for calls that arrived in `from_us..to_us`, and for out-of-band
+/// changes in that interval. A delayed effect is selected by the arrival time of its call.
 pub fn records_between(journal: &[Record], from_us: u64, to_us: u64) -> Vec<Record> {
     let is_in = |at_us| (from_us..to_us).contains(&at_us);
     let arrivals = journal.iter().filter(|record| match record.what {
@@ -39,7 +39,7 @@ pub fn effects_while_paused(journal: &[Record], from_us: u64, to_us: u64) -> Vec
     calls.into_iter().filter_map(acted).collect()
 }
 
-/// The point from which a new cluster recovered.
+/// The time and log index from which a re-bootstrapped cluster took over.
 #[derive(Clone, Copy, Debug)]
 pub struct RecoveryPoint {
     /// When the previous cluster was completely gone, in microseconds since the Unix epoch.
@@ -49,19 +49,20 @@ pub struct RecoveryPoint {
 }
 
 impl RecoveryPoint {
-    /// Returns whether the call preceded the recovery and its assignment was lost. Calls from
-    /// Terraform providers carry no token, so they always count as lost.
+    /// Returns whether the call was made before the recovery, under an assignment that is missing
+    /// from the recovered log. Calls from Terraform providers carry no token, so their assignments
+    /// always count as missing.
     pub(super) fn lost_assignment_of(&self, call: &Call) -> bool {
         call.in_us < self.at_us && (call.token > self.index || is_by_provider(&call.instance))
     }
 }
 
-/// Reports untracked objects that the new cluster should be tracking. That is the case if any of
-/// the following holds:
+/// Reports objects that the new cluster should track but does not. An object should be tracked if
+/// any of the following holds:
 ///
 /// - The new cluster created the object.
 /// - The recovered log contains the assignment that created the object.
-/// - The new cluster created a duplicate although the object was adoptable (`is_adoptable`). This
+/// - The new cluster created a duplicate instead of adopting the object (see `is_adoptable`). This
 ///   applies only to resources that had no object in the recovered state, because the cluster does
 ///   not search for later replacements.
 pub fn wrongly_untracked(

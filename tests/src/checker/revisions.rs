@@ -14,8 +14,8 @@ use crate::cloud::{CallEffect, JournalEvent, Record};
 pub struct Change {
     /// The name of the stack.
     pub stack: String,
-    /// An upper bound for the commit index, since a repeated request reports the index at the time
-    /// of the retry. `None` if the outcome is unknown.
+    /// An upper bound on the commit index, or `None` if the outcome is unknown. Not exact, because
+    /// a retried request reports the index at the time of the retry.
     pub index: Option<u64>,
     /// When the request was sent, in monotonic nanoseconds.
     pub called_ns: u64,
@@ -23,13 +23,13 @@ pub struct Change {
     pub returned_ns: u64,
     /// The declared value of each object, by name. `None` means that the object is removed.
     pub values: BTreeMap<String, Option<u64>>,
-    /// Whether objects missing from `values` are removed.
+    /// Whether `values` is the stack's complete content, so that any object not listed is removed.
     pub is_whole: bool,
 }
 
 impl Change {
-    /// Returns whether this change may have been committed after `other`, judging by their indexes
-    /// or because the requests overlapped.
+    /// Returns whether this change may have been committed after `other`, based on their log
+    /// indexes and on whether the requests overlapped.
     fn may_follow(&self, other: &Self) -> bool {
         self.index.is_none() || self.index >= other.index || self.returned_ns > other.called_ns
     }

@@ -1,4 +1,5 @@
-//! Checks the terms, leaders and applied indexes that members report: none may move backwards.
+//! Checks that the Raft terms, leaders and applied indexes reported by members never move
+//! backwards.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,7 @@ pub struct Sample {
     pub applied_index: u64,
 }
 
-/// Reports members that returned to a leader that had already been superseded within the same term.
+/// Reports members that switched back to a superseded leader within the same term.
 ///
 /// Anneal uses openraft's default leader ids, which are ordered by term and then by member id. A
 /// term can therefore have several leaders in sequence, but only in ascending order of their ids.
@@ -43,8 +44,8 @@ pub fn two_leaders(samples: &[Sample]) -> Vec<String> {
     violations
 }
 
-/// Reports members whose term decreased, even across a restart, or whose applied index decreased
-/// without a restart.
+/// Reports members whose term or applied index decreased. A restart may lower the applied index,
+/// but never the term.
 pub fn raft_state_regressions(samples: &[Sample], restarts: &[Restart]) -> Vec<String> {
     let mut terms: BTreeMap<u64, u64> = BTreeMap::new();
     let mut applied: BTreeMap<(u64, usize), u64> = BTreeMap::new();

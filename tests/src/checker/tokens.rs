@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::{Call, calls};
 use crate::cloud::{CallEffect, JournalEvent, Record};
 
-/// Reports fenced calls, including reads, that were accepted under a smaller token than an earlier
-/// call for the same instance.
+/// Reports calls that the cloud accepted although an earlier call for the same instance had a
+/// larger fencing token. Covers all calls that requested fencing, including reads.
 pub fn fencing_violations(journal: &[Record]) -> Vec<String> {
     let calls = calls(journal);
     let mut seen: BTreeMap<&str, u64> = BTreeMap::new();

@@ -46,7 +46,7 @@ pub struct Body {
     /// Ids of the objects that this object references.
     #[serde(default)]
     pub refs: Vec<String>,
-    /// The values of the referenced objects when this body was written.
+    /// The values that the referenced objects had when this body was written.
     #[serde(default)]
     pub saw: Vec<u64>,
     /// An optional location.

@@ -26,11 +26,11 @@ use super::{
 };
 use crate::SeededRng;
 
-/// How long a hung call stays silent: longer than any caller's timeout.
+/// How long a hung call withholds its response. Longer than any caller's timeout.
 const HANG_DURATION: Duration = Duration::from_secs(60);
 
-/// After this many calls, every enabled fault that was not drawn yet is injected at the next
-/// opportunity, so that short runs see the rare faults too.
+/// After this many calls, any enabled fault that has not occurred yet is forced at the next
+/// opportunity, so that short runs also cover rare faults.
 const CALLS_BEFORE_FORCING: u64 = 100;
 
 struct Cloud {
@@ -125,7 +125,8 @@ fn parse_call(
     let (stack, name) = (stack.unwrap_or_default(), name.unwrap_or_default());
     let call = Call {
         operation,
-        // A lookup by name may not know which instance owns the object.
+        // A lookup by name may omit the instance, because the caller may not know the object's
+        // owner.
         instance: instance.or_else(|| (operation == Operation::Find).then(String::new))?,
         resource: (stack.clone(), name.clone()),
         key: header(headers, "idempotency-key"),

@@ -1,4 +1,5 @@
-//! The cloud's object store. Uses neither the clock nor the network, and returns effects as values.
+//! The cloud's object store. It uses neither the clock nor the network, and returns each call's
+//! effect as a value.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -42,8 +43,8 @@ pub struct World {
     responses: HashMap<String, Object>,
     /// The largest fencing token seen, by tag.
     token_by_tag: HashMap<String, u64>,
-    /// The largest fencing token of any lookup by name. A create under that name with a smaller
-    /// token is rejected.
+    /// The largest fencing token seen in a lookup of each name. Creating an object with that name
+    /// and a smaller token is rejected.
     token_by_name: HashMap<(String, String), u64>,
 }
 

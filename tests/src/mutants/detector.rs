@@ -1,5 +1,5 @@
-//! Builds and runs the tests that must catch a mutant, within a budget of random histories or
-//! seconds.
+//! Builds and runs the tests that must catch a mutant. Each run is limited by a timeout or by a
+//! number of random simulation histories.
 
 use std::{
     fmt,
@@ -26,8 +26,8 @@ const FAST_BUILD_ENV: [(&str, &str); 3] = [
 ];
 /// Timeout for a simulation test, including the time to report a failing history.
 const SIMULATION_TIMEOUT: Duration = Duration::from_secs(900);
-/// Maximum test output to retain. The start is kept because a failing history names the violated
-/// invariant first.
+/// Maximum number of bytes of test output to keep. The end is truncated, because a failing
+/// simulation prints the violated invariant first.
 const MAX_OUTPUT_BYTES: usize = 4 << 20;
 
 /// The tests that must catch a mutant: all tests in a Cargo target whose names contain `filter`.
@@ -184,8 +184,8 @@ impl Detector {
     }
 }
 
-/// Returns the working directory for a package's tests: the package directory in the tree that
-/// `program` was built from.
+/// Returns the working directory for a package's tests, which is the package's directory in the
+/// source tree that `program` was built from.
 fn package_dir(program: &Path, package: &str) -> Option<PathBuf> {
     let directory = package.strip_prefix("anneal-").unwrap_or(package);
     let root = program

@@ -80,7 +80,8 @@ impl MutationSettings {
     }
 }
 
-/// Returns each distinct detector with the largest budget that any mutant gives it.
+/// Returns the distinct detectors. If several mutants share a detector, the largest of their
+/// budgets is used.
 fn detector_budgets(mutants: &[Mutant]) -> BTreeMap<Detector, DetectionBudget> {
     let mut budgets = BTreeMap::new();
     for mutant in mutants {

@@ -100,8 +100,11 @@ impl OpenStack {
         }
     }
 
-    /// Requests deletion of each object, and returns the last object's error or name. Objects that
-    /// are still in use are deleted in a later round.
+    /// Sends a delete request for each object. Objects that are still in use are left for a later
+    /// round.
+    ///
+    /// Returns the error from the last request, or the last object's name if that request
+    /// succeeded.
     async fn delete_all(&self, found: &[FoundObject]) -> String {
         let mut remaining = String::new();
         for FoundObject { kind, id, name } in found {

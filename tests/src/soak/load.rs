@@ -15,7 +15,7 @@ use anneal_client::{Client, Ended, Goal, RequestId, StackName, Submission};
 /// Maximum time for a change to converge.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Every n-th round deletes the stack. The following round recreates it.
+/// The stack is deleted once in this many rounds, and recreated in the next round.
 const DELETE_EVERY_ROUNDS: u64 = 10;
 
 /// A client that drives a single stack.
@@ -79,8 +79,8 @@ impl StackWorkload {
         }
     }
 
-    /// Returns a template of value pairs, in which the second value references the first. Every
-    /// value changes in each round.
+    /// Returns a template with pairs of value resources, where the second of each pair references
+    /// the first. Every value changes in each round.
     fn template(&self, round: u64) -> String {
         let mut text = String::from("{\"heat_template_version\": \"2021-04-16\", \"resources\": {");
         for n in 0..self.resources {

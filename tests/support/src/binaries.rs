@@ -1,4 +1,4 @@
-//! Locates, and if necessary builds, the programs that tests run.
+//! Locates the binaries that tests run, and builds them if necessary.
 
 use std::{
     io::Write as _,
@@ -7,14 +7,15 @@ use std::{
     sync::OnceLock,
 };
 
-/// Returns the `anneal` binary in the running program's target directory. In a test, the binary is
-/// rebuilt first if it is stale: cargo only builds the binaries of the package under test.
+/// Returns the path of the `anneal` binary in the running program's target directory. When called
+/// from a test, rebuilds the binary first if it is stale, because Cargo only builds the binaries of
+/// the package under test.
 pub fn binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
     BINARY.get_or_init(|| locate("anneal", "anneal"))
 }
 
-/// Returns the Terraform provider for tests, in the same way as [`binary`].
+/// Returns the path of the test Terraform provider, building it if necessary like [`binary`] does.
 pub fn provider() -> &'static Path {
     static PROVIDER: OnceLock<PathBuf> = OnceLock::new();
     PROVIDER.get_or_init(|| locate("anneal-test-provider", "terraform-provider-rehearsal"))
@@ -63,7 +64,8 @@ fn build(dir: &Path, package: &str, name: &str) {
 /// Lists the failpoints of [`binary`].
 ///
 /// # Errors
-/// Fails if the binary was built without the `failpoints` feature.
+///
+/// Returns an error if the binary was built without the `failpoints` feature.
 pub fn failpoints() -> Result<Vec<String>, String> {
     let output = Command::new(binary()).arg("failpoints").output();
     let output = output.map_err(|error| format!("{}: {error}", binary().display()))?;

@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::{Variables, binary};
 
-/// Settings in the caller's environment that would change the command's target or output.
+/// Environment variables that would change which cluster the command contacts or how it formats
+/// output.
 const USER_SETTINGS: [&str; 13] = [
     "ANNEAL_CONFIG",
     "ANNEAL_ENDPOINTS",
@@ -26,7 +27,8 @@ const USER_SETTINGS: [&str; 13] = [
     "RUST_BACKTRACE",
 ];
 
-/// Returns a command for `program` without standard input or the caller's Anneal settings.
+/// Returns a command for `program` that inherits neither standard input nor the user's Anneal
+/// environment variables.
 pub fn isolated_command(program: impl AsRef<Path>) -> Command {
     let mut command = Command::new(program.as_ref());
     command.stdin(Stdio::null());
@@ -36,7 +38,7 @@ pub fn isolated_command(program: impl AsRef<Path>) -> Command {
     command
 }
 
-/// Runs `anneal` in a fixed directory, against fixed endpoints.
+/// Runs `anneal` commands with a fixed working directory and fixed endpoints.
 #[derive(Clone, Debug)]
 pub struct Anneal {
     dir: PathBuf,

@@ -17,15 +17,16 @@ use crate::{TEST_TIMEOUT, eventually};
 pub struct Daemon {
     child: Child,
     log: PathBuf,
-    /// Length of the log in bytes when the process started.
+    /// Length of the log file in bytes when this process started. Anything before this offset is
+    /// from earlier processes.
     log_start: usize,
     /// Whether [`Daemon::signal`] sent a terminating signal.
     termination_requested: bool,
 }
 
 impl Daemon {
-    /// Starts the program of `command` with its arguments, environment and working directory.
-    /// Standard output and standard error are appended to `log`.
+    /// Spawns `command` with its arguments, environment and working directory, and appends its
+    /// standard output and standard error to `log`.
     pub fn spawn(command: &Command, log: &Path) -> Self {
         let file = OpenOptions::new().create(true).append(true).open(log);
         let file = file.unwrap_or_else(|error| panic!("{}: {error}", log.display()));

@@ -8,17 +8,17 @@ use std::{
     sync::Mutex,
 };
 
-/// Lower ports are left to system services.
+/// Lowest port to allocate. Lower ports are left to system services.
 const LOWEST_PORT: u16 = 12_000;
 
-/// A UDP socket on the same port number reserves each TCP port until this process exits. The
-/// reservation is visible to other test processes and does not prevent listening on TCP.
+/// UDP sockets that reserve the allocated ports until this process exits. Binding the same port
+/// number over UDP marks it as taken for other test processes, but leaves it available for TCP.
 static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
 /// Reserves a free TCP port on loopback.
 ///
-/// The port is outside the kernel's ephemeral range, so the port stays free while a member
-/// restarts.
+/// The port is outside the kernel's ephemeral range, so no outgoing connection can take it while a
+/// member restarts.
 pub fn free_port() -> u16 {
     let ports = below_ephemeral_range();
     let offset = RandomState::new().hash_one(()) as usize % ports.len();

@@ -10,7 +10,8 @@ use crate::{Daemon, binary, free_address};
 
 const LOG_VARIABLE: &str = "ANNEAL_LOG";
 
-/// Log filter to use if `ANNEAL_LOG` is not set. The benchmarks parse the two debug targets.
+/// Default log filter, used if `ANNEAL_LOG` is not set. It enables two debug targets whose output
+/// the benchmarks parse.
 const DEFAULT_LOG_FILTER: &str =
     "info,openraft=error,h2=warn,tower=warn,anneal_node::pace=debug,anneal::memory=debug";
 
@@ -30,8 +31,8 @@ pub struct Launch {
     pub flags: Vec<String>,
     /// A command that execs the member, such as `ip netns exec NAME` or `prlimit`.
     pub wrapper: Vec<String>,
-    /// Additional environment. The caller's `OS_*` variables are removed, since they may name a
-    /// real cloud.
+    /// Additional environment variables. The member does not inherit the caller's `OS_*` variables,
+    /// because they may point to a real cloud.
     pub variables: Variables,
 }
 
@@ -87,7 +88,7 @@ impl Launch {
 pub struct Build {
     /// Path of the binary.
     pub binary: PathBuf,
-    /// Flags of `anneal serve` that other versions may not accept.
+    /// Flags for `anneal serve` that are specific to this version.
     pub flags: Vec<String>,
 }
 
@@ -115,7 +116,8 @@ impl MemberProcess {
         Self::start_with_failpoints(launch, "")
     }
 
-    /// Starts a member of the current build with failpoints: `NAME=ACTION;…`.
+    /// Starts a member of the current build with failpoints enabled. `failpoints` has the form
+    /// `NAME=ACTION;…`.
     pub fn start_with_failpoints(launch: Launch, failpoints: &str) -> Self {
         Self::start_with_build(Build::current(), launch, failpoints)
     }
@@ -146,7 +148,7 @@ impl MemberProcess {
         &self.build
     }
 
-    /// Kills the member if necessary, and restarts the member with the same data directory.
+    /// Restarts the member with the same data directory, killing it first if it is still running.
     pub fn restart(&mut self) {
         self.restart_with_failpoints("");
     }

@@ -46,8 +46,8 @@ impl<T> Observation for Result<T, String> {
     }
 }
 
-/// Returns the pause before the next check. Many checks start a process, so long waits back off
-/// and leave the CPU to the code under test.
+/// Returns the delay before the next check. The delay grows during long waits, because many checks
+/// spawn a process and would otherwise take CPU time from the code under test.
 fn interval(started: Instant) -> Duration {
     (started.elapsed() / 10).clamp(MIN_INTERVAL, MAX_INTERVAL)
 }
@@ -55,7 +55,8 @@ fn interval(started: Instant) -> Duration {
 /// Calls `check` until it succeeds.
 ///
 /// # Errors
-/// Returns the last observation if `timeout` expires.
+///
+/// Returns an error with the last observed state if `timeout` expires.
 pub fn poll<O: Observation>(
     timeout: Duration,
     mut check: impl FnMut() -> O,
@@ -82,8 +83,8 @@ pub fn eventually<T>(
     }
 }
 
-/// Async version of [`eventually`]. The timeout is [`TEST_TIMEOUT`] and also covers a check that
-/// hangs.
+/// Async version of [`eventually`]. Always uses [`TEST_TIMEOUT`], which also applies if a single
+/// check hangs.
 pub async fn eventually_async<O: Observation>(
     condition: &str,
     mut check: impl AsyncFnMut() -> O,

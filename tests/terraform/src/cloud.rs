@@ -131,7 +131,7 @@ impl CloudClient {
     }
 }
 
-/// Returns the only key that the cloud currently accepts.
+/// Returns the current credential, which is the only one that the cloud accepts.
 fn current_key() -> Option<String> {
     std::fs::read_to_string(std::env::var_os("REHEARSAL_CREDENTIALS")?).ok()
 }

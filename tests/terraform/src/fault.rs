@@ -29,16 +29,17 @@ pub(crate) enum Fault {
     Hang,
     /// Returns a state that differs from the plan.
     Inconsistent,
-    /// An error before any effect, yet the planned state is returned, as the legacy SDK does.
+    /// Returns an error without applying the change, but includes the planned state, as the legacy
+    /// SDK does.
     FailWithPlan,
-    /// Success, with a value that is still unknown.
+    /// Reports success, but leaves a value unknown.
     LeaveUnknown,
-    /// Success, without a state.
+    /// Reports success, but returns no state.
     ReturnNull,
-    /// Success, with the prior state and without any effect.
+    /// Reports success and returns the prior state, without applying the change.
     Ignore,
-    /// An error before any effect, with a state that has lost `secret`. With this fault, a changed
-    /// `secret` requires a replacement.
+    /// Returns an error without applying the change, along with a state that lacks `secret`. With
+    /// this fault, changing `secret` requires a replacement.
     FailWithPartialState,
 }
 
@@ -50,8 +51,8 @@ pub(crate) enum Operation {
     Delete,
 }
 
-/// Returns the fault to inject into this operation, if any. The `wait` kind only blocks this
-/// function and yields `None`.
+/// Returns the fault to inject into this operation, if any. For `fault: wait`, this function blocks
+/// and then returns `None`.
 pub(crate) async fn active_fault(object: &Value, operation: Operation) -> Option<Fault> {
     let setting = text(object, "fault")?;
     let (kind, when) = setting.split_once('@').unwrap_or((setting, ""));
@@ -85,8 +86,8 @@ pub(crate) async fn active_fault(object: &Value, operation: Operation) -> Option
     }
 }
 
-/// Returns the contents of the file named by `REHEARSAL_MODE`, which selects faults that are
-/// independent of any object.
+/// Reads the file named by `REHEARSAL_MODE`. Its contents select faults that apply to the whole
+/// provider rather than to one object.
 pub(crate) fn mode() -> String {
     let file = std::env::var_os("REHEARSAL_MODE").unwrap_or_default();
     std::fs::read_to_string(file).unwrap_or_default()

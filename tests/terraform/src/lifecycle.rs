@@ -54,8 +54,8 @@ fn encode(value: &Value, ty: &Type) -> Option<DynamicValue> {
 
 type ProviderResult<T> = Result<T, Vec<Diagnostic>>;
 
-/// Decodes a value from a request. A missing value is an error, whereas legacy SDK providers would
-/// crash.
+/// Decodes a value from a request. Returns an error if the value is missing, which would crash a
+/// legacy SDK provider.
 fn decode(wire: Option<&DynamicValue>, ty: &Type) -> ProviderResult<Value> {
     let wire = Some(wire.ok_or_else(|| {
         error_diagnostic("missing value: expected at least an encoded null", None)
@@ -478,8 +478,8 @@ impl Provider {
     }
 }
 
-/// Plans the computed attributes. A new object's `id` and an unset disk `kind` are unknown until
-/// apply, whereas a port's `protocol` has a known default.
+/// Fills in the computed attributes of a plan. A new object's `id` and a disk's unset `kind` stay
+/// unknown until apply, while a port's `protocol` gets its default.
 fn plan_computed(planned: &mut Value, config: &Value, is_new: bool) {
     if is_new {
         set(planned, "id", Value::Unknown);

@@ -30,7 +30,8 @@ use std::process::ExitCode;
 
 use tokio::net::UnixListener;
 
-/// Handshake value with which a host confirms that this binary was launched as a plugin.
+/// Value that the host passes in the go-plugin handshake to show that it is launching this binary
+/// as a plugin.
 const MAGIC_COOKIE: &str = "d602bf8f470bc67ca7faa0386276bbdd4330efaf76d1a219cb4d6991ca9872b2";
 
 fn main() -> ExitCode {

@@ -29,7 +29,8 @@ fn up(cluster: &Cluster, stack: &str, names: &[&str], flags: &[&str]) {
         .ok(&[&["up", stack, "-f", template], flags].concat());
 }
 
-/// Returns a template whose command creates its file only after the test opens a gate file.
+/// Returns a template whose command blocks until the test creates a gate file, and then creates its
+/// own file.
 fn gated_template(objects_dir: &Path) -> String {
     let objects_dir = objects_dir.to_str().expect("a UTF-8 path");
     let create = format!(
@@ -62,8 +63,7 @@ fn is_paused(cluster: &Cluster) -> bool {
     })
 }
 
-/// Restarts a member from before the recovery, and waits until the member detects the recovery and
-/// exits.
+/// Restarts a member of the old cluster, and waits until it detects the recovery and exits.
 fn assert_stale_member_exits(cluster: &mut Cluster, member: usize) {
     cluster.members[member].restart();
     eventually(

@@ -1,4 +1,4 @@
-//! Tests that a missing build prerequisite produces a single sentence that names the package to
+//! Tests that a missing build prerequisite produces a one-sentence error that names the package to
 //! install.
 
 use std::process::Command;

@@ -10,15 +10,15 @@ use anneal_tests::{
 use rustix::process::geteuid;
 use tokio::sync::Semaphore;
 
-/// Limits the number of concurrent runs. An unoptimized cluster under load needs most of a core.
-/// With more runs than cores, leases expire continually and the runs take longer than they would in
-/// sequence.
+/// Limits the number of concurrent runs. A debug-build cluster under load uses most of a core. With
+/// more runs than cores, leases keep expiring and the runs take longer than they would in sequence.
 static CONCURRENT_RUNS: Semaphore = Semaphore::const_new(2);
 
 /// Number of writes per client in each step of a fault.
 const WRITES_PER_STEP: u32 = 1;
 
-/// Injects each of `faults` once, and each of `as_root` too if the test runs as root.
+/// Runs a chaos test that injects each of `faults` once. The faults in `as_root` are added if the
+/// test runs as root.
 async fn short_run(
     seed: u64,
     (members, learners): (usize, usize),
@@ -68,14 +68,16 @@ async fn short_run(
         );
     }
     let all = report.all_operations();
-    // Guaranteed on any machine: the run waits at least three times for 8 acknowledged writes.
+    // This holds on any machine, because the run waits for 8 acknowledged writes at least three
+    // times.
     assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     assert_eq!(
         report.leaked_processes, [""; 0],
         "processes are left behind"
     );
-    // Members are spawned from this thread. The kernel's list also includes zombies.
+    // This thread spawned the members, so its list of children shows any that remain, including
+    // zombies.
     let children = std::fs::read_to_string("/proc/thread-self/children").unwrap_or_default();
     assert_eq!(children, "", "child processes are left behind");
 }

@@ -119,7 +119,7 @@ fn converges_after_all_members_are_killed() {
     assert_deletion_leaves_nothing(&cluster, &objects);
 }
 
-/// Number of resources in a change that is staged in twenty parts.
+/// Number of resources in the large stack, chosen so that its change is staged in twenty parts.
 const LARGE_STACK_SIZE: usize = 10_000;
 
 /// Returns the last log index of whichever member responds.
@@ -165,8 +165,8 @@ fn staged_change_survives_leader_kill() {
     });
 }
 
-/// Template that converges only after the handle is signalled and the hook on the dependent
-/// resource is cleared.
+/// Template that converges only after its wait condition handle is signalled and the hook on the
+/// dependent resource is cleared.
 const WAITING: &str = "heat_template_version: 2021-04-16
 resources:
   handle: { type: OS::Heat::WaitConditionHandle }

@@ -19,10 +19,12 @@ const LOG_POINTS: [&str; 4] = [
     "log_before_answer",
 ];
 
-/// Number of write groups before the crash, enough for some changes to be acknowledged.
+/// Number of batched log writes to allow before the crash, enough for some changes to be
+/// acknowledged.
 const GROUPS: u32 = 40;
 
-/// Number of changes to submit, more than `GROUPS` write groups can hold.
+/// Number of changes to submit. This is more than fit in `GROUPS` batches, so the crash is always
+/// reached.
 const CHANGES: usize = 200;
 
 /// A single-member cluster and the names of the stacks whose creation was acknowledged.
@@ -113,8 +115,8 @@ impl CrashScenario {
         }
     }
 
-    /// Restarts the member and asserts that the member exits with instructions to remove it from
-    /// the cluster.
+    /// Restarts the member and asserts that it exits, telling the operator to remove it from the
+    /// cluster.
     fn assert_refuses_to_start(&mut self) {
         self.member.restart();
         let status = eventually("the member exits", TEST_TIMEOUT, || {

@@ -151,7 +151,7 @@ fn cloned_machine_cannot_join_without_distinct_host_id() {
     assert!(hosts(&anneal, 3).contains(&"clone".to_owned()));
     drop(named);
 
-    // A member that joined before its machine was cloned logs the conflict.
+    // If an existing member restarts on a cloned machine, it logs the host id conflict.
     let mut moved = second;
     moved.terminate(TEST_TIMEOUT);
     moved.restart_with_build(clone);

@@ -1,5 +1,5 @@
-//! Tests for equal physical ids: unrelated objects coexist, and no resource adopts or deletes the
-//! object of another resource.
+//! Tests for resources whose physical ids collide. Unrelated objects must coexist, and no resource
+//! may adopt or delete another resource's object.
 
 use std::{fs, os::unix::fs::symlink, path::Path};
 

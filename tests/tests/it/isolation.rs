@@ -22,9 +22,11 @@ resources:
   a: {type: cycle.yaml}
   b: {type: cycle.yaml}
 ";
-/// With this flag, only cancellation ends the compilation of `slow`.
+/// Effectively disables the step limit, so that compiling the `slow` submission ends only if it is
+/// cancelled.
 const NO_STEP_LIMIT: [&str; 2] = ["--max-template-steps", "1000000000000"];
-/// The observation window, and the clock ticks (10 ms each) in it that separate busy from idle.
+/// How long to observe a member's CPU usage, and the threshold in clock ticks (10 ms each) for
+/// considering it busy.
 const WINDOW: (Duration, u64) = (Duration::from_millis(500), 10);
 
 fn stack(namespace: &str, name: &str) -> StackName {
@@ -69,7 +71,8 @@ fn wait_until_idle(member: &MemberProcess) {
     });
 }
 
-/// Waits until the member has used a second of CPU time, which takes an idle member much longer.
+/// Waits until the member has used one more second of CPU time, which indicates that it is
+/// compiling. An idle member takes much longer to use that much.
 fn wait_until_compiling(member: &MemberProcess) {
     let before = member.cpu_ticks().unwrap();
     eventually("the member compiles", TEST_TIMEOUT, || {
@@ -237,7 +240,9 @@ fn stalled_uploads_block_no_other_namespace() {
     assert!(stalled.iter().all(|upload| !upload.is_finished()));
 }
 
-/// Starts a slow submission at the leader or at a follower, with all members as further endpoints.
+/// Starts a cluster, sends it a slow submission, and waits until the leader is compiling. The
+/// client connects first to the member `offset` places after the leader, and can fail over to any
+/// member.
 fn compiling_cluster(runtime: &Runtime, offset: usize) -> (Cluster, usize, Submitting) {
     let cluster = Cluster::start(3, &NO_STEP_LIMIT);
     let leader = cluster.leader();

@@ -9,7 +9,8 @@ use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-/// Name of the `clouds.yaml` entry for the service user, which is the trustee of the users' trusts.
+/// Name of the `clouds.yaml` entry for the service user, to whom users delegate access through
+/// Keystone trusts.
 const SERVICE: &str = "service";
 
 const NETWORK: &str = "heat_template_version: 2021-04-16

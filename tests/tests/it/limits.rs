@@ -53,7 +53,8 @@ fn leader_stays_responsive_with_a_thousand_idle_connections() {
     anneal.ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
     let open = open_files(&member);
     assert!(open < FILES / 2, "{open} files are open");
-    // Connections that were not evicted to admit new connections are closed for being idle.
+    // Some connections were evicted to make room for new ones. The rest are closed by the idle
+    // timeout.
     for connection in &mut idle {
         connection
             .set_read_timeout(Some(TEST_TIMEOUT))

@@ -122,8 +122,8 @@ fn logs_are_read_from_owning_host_with_secrets_redacted() {
         no_process.err
     );
 
-    // A background process left by a command is reported in the progress output, the events and the
-    // resource details.
+    // If a command leaves a background process running, this is reported in the progress output,
+    // the events and the resource details.
     assert!(logs(&["job"]).contains("works\n"));
     let expected =
         "(sleep) was started in the background by `create` and killed when the command exited";

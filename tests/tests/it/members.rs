@@ -103,8 +103,8 @@ fn removed_member_exits_with_explanation_even_after_restart() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
-    // The leader transfers leadership before its removal, while the follower is not notified at
-    // all.
+    // Cover both cases: a leader transfers leadership before it is removed, while a follower is
+    // removed without being notified.
     let removed = [follower, leader];
     for member in removed {
         let id = id_of(&cluster, member);

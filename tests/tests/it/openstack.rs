@@ -22,7 +22,7 @@ use serde_json::{Map, Value, json};
 
 /// Wait flag for every stack operation. A real cloud can take minutes.
 const WAIT: &str = "--wait=15m";
-/// Timeout for a cluster whose members are killed repeatedly on a shared machine.
+/// Timeout for tests that kill members repeatedly, long enough for a shared machine.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns the cloud's objects whose description contains any of `markers`, such as a cluster id or
@@ -200,8 +200,8 @@ fn one_of_everything() -> Map<String, Value> {
     all
 }
 
-/// Requests sent during stack creation, as service, HTTP method and path pattern. `DELETE_REQUESTS`
-/// is the equivalent for deletion.
+/// The requests sent during stack creation, as `(service, HTTP method, path pattern)`. See
+/// `DELETE_REQUESTS` for deletion.
 const CREATE_REQUESTS: [(&str, &str, &str); 15] = [
     ("network", "POST", "/networks$"),
     ("network", "POST", "/subnets$"),
@@ -263,8 +263,8 @@ impl FaultInjector {
         }
     }
 
-    /// Kills the leader, a follower and a randomly chosen role, in random order, while requests are
-    /// in flight.
+    /// Kills members in random order while requests are in flight: once the leader, once a
+    /// follower, and once either of the two.
     fn kill_members(&mut self, calls: &[(&str, &str, &str)]) {
         let before = self.mutation_count();
         let mut after: Vec<_> = (0..KILLS)

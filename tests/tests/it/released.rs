@@ -73,19 +73,21 @@ impl Drop for ObjectDirectory {
     }
 }
 
-/// A recorded data directory of an earlier release, and the current member that runs on it.
+/// A data directory recorded from an earlier release, and the member of the current build that runs
+/// on it.
 struct Recording {
     member: Option<MemberProcess>,
     listen: String,
-    /// Contains `data/` and `said.json`, the release's output for each stack just before shutdown.
-    /// Some recordings also have `world/` (the objects that existed at that time) and `host/` (the
-    /// providers' records of those objects).
+    /// The recording's directory. Contains `data/` and `said.json`, which holds the release's
+    /// output for each stack just before shutdown. Some recordings also have `world/` (the objects
+    /// that existed at that time) and `host/` (the providers' records of those objects).
     home: PathBuf,
     recorded_output: Map<String, Value>,
 }
 
-/// Runs `test` on the recordings of every release, each with an empty object directory. `with_busy`
-/// selects either the recordings that contain `BUSY` or the remaining recordings.
+/// Runs `test` on the recordings of every release, each with an empty object directory. Uses only
+/// recordings that contain the `BUSY` stack if `with_busy` is set, and only those without it
+/// otherwise.
 fn for_each_recording(with_busy: bool, test: impl Fn(&mut Recording, &ObjectDirectory)) {
     let objects = ObjectDirectory::lock();
     let mut count = 0;
@@ -213,7 +215,8 @@ fn assert_output_unchanged(recording: &mut Recording) {
     let anneal = recording.start(&["--capacity", "0"]);
     let mut mismatches = Vec::new();
     for (stack, old) in &recording.recorded_output {
-        // A converging stack continued to change after its output was recorded.
+        // Skip stacks that were still converging, because they kept changing after their output was
+        // recorded.
         if old["stack"]["status"] != "converging" {
             collect_differences(stack, old, &stack_snapshot(&anneal, stack), &mut mismatches);
         }
@@ -238,7 +241,8 @@ fn cleanly_stopped_directory_is_unchanged_and_still_works() {
             assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
         }
 
-        // Groups must keep the membership that resulted from a removal policy and a scaling signal.
+        // Resource groups must keep the members that they had after a removal policy and a scaling
+        // signal were applied.
         if let Some(old) = recording.recorded_output.get("default/pools") {
             let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
             let revision = &updated.expect("an update")["revision"];
@@ -313,8 +317,8 @@ fn killed_directory_finishes_work_without_loss_or_duplicates() {
     });
 }
 
-/// Reconstructs a possible state of the objects at the time of the kill. Objects recorded as
-/// present exist, and creates that were in flight have had no effect.
+/// Recreates the objects as they could have been when the member was killed. Assumes that objects
+/// recorded as present exist, and that in-flight creates had no effect.
 fn reconstruct_objects(recording: &mut Recording, objects: &ObjectDirectory) {
     let short = ["--engine-heartbeat", "300ms", "--engine-lease", "1s"];
     let anneal = recording.start(&[&["--capacity", "0"], &short[..]].concat());

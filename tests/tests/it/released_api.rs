@@ -1,5 +1,6 @@
 //! Backward compatibility tests for the Python package and the Heat REST API. Each script in
-//! `tests/released/` prints an API fact per line, and every recorded fact must still be printed.
+//! `tests/released/` describes an API, one fact per line. Every line recorded for an earlier
+//! release must still appear in the output.
 
 use std::{
     collections::HashSet,

@@ -110,7 +110,8 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
         let overrides = json!({"body": body, "find": {"path": "?tag={instance}"}});
         service.resource("tagged", name, overrides)
     };
-    // `twin` has the body of an object that a live resource owns, and must not adopt that object.
+    // Create an object that looks like `twin` but is owned by another resource. `twin` must not
+    // adopt it.
     let file = write_template(&cluster, "old", &json!({"first": tagged("twin")}));
     anneal.ok(&["up", "old", "-f", &file]);
     let resources = json!({
@@ -145,7 +146,7 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
         assert!(preview.err.contains(warning), "{preview:?}");
     }
 
-    // The operator follows the warning.
+    // Import the existing object, as the warning advises.
     anneal.ok(&["stack", "import", "shop", "keyed", "1"]);
     let file = write_template(&cluster, "new", &json!({"twin": tagged("twin")}));
     anneal.ok(&["stack", "create", "new", "-f", &file, "--adopt"]);

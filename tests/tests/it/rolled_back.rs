@@ -40,9 +40,9 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
     fs::remove_dir_all(&directory).expect("the data directory can be removed");
     fs::rename(&old, &directory).expect("the copy replaces the data directory");
     cluster.members[leader].restart();
-    // The member detects the rollback only if its last messages before the kill reached its peers.
-    // Otherwise the member is indistinguishable from a leader that crashed during a write, and
-    // recovers the missing entries from its peers.
+    // Either outcome is valid. The member detects the rollback and exits only if its last messages
+    // reached its peers before it was killed. Otherwise it looks like a leader that crashed during
+    // a write, and recovers the missing entries from its peers.
     let rejoined = eventually("the member exits or rejoins", TEST_TIMEOUT, || {
         let member = &mut cluster.members[leader];
         match member.exit_status() {

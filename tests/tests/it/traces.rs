@@ -53,8 +53,8 @@ impl Collector {
         self.0.lock().expect("no panic").extend(spans);
     }
 
-    /// Waits for the span `name` in `trace`. Returns the span and the span names from that span up
-    /// to, but excluding, the span with id `root`.
+    /// Waits for the span `name` in `trace`. Returns the span, and the names of the span and its
+    /// ancestors up to but excluding the span with id `root`.
     fn wait_for_ancestry(&self, name: &str, trace: &str, root: &str) -> (Span, Vec<String>) {
         eventually(&format!("a span `{name}` in {trace}"), TEST_TIMEOUT, || {
             let spans = self.0.lock().expect("no panic");

@@ -255,8 +255,8 @@ fn worker_finishes_running_calls_before_shutdown() {
     });
     fs::write(shop.path("go"), "").expect("a file");
     worker.shut_down();
-    // No other worker exists to probe the invoice, so convergence shows that the call's result was
-    // reported.
+    // No other worker is available to probe the invoice, so the stack can converge only if this
+    // worker reported its result.
     shop.wait_until_converged();
     assert_eq!(shop.journal(), ["made bill"]);
 }

@@ -1,18 +1,19 @@
 //! The stored form of each message.
 //!
-//! FROZEN: these strings are a storage format, not text for people. Every member must write the
-//! same bytes when it replays an old log. Never reword a row; the wording is in the catalog.
+//! FROZEN: these strings are a storage format, and every member must write the same bytes when it
+//! replays an old log. Never reword them. To change the text that users see, edit the catalog.
 
 use crate::event::EventKind::{self, *};
 
-/// One stored form of a message. A message with optional arguments has one for each combination.
+/// A format in which a message is stored. A message with optional arguments has a pattern for each
+/// combination of them.
 pub(super) struct Pattern {
     /// The kinds of events in which the form can occur.
     pub(super) kinds: &'static [EventKind],
     pub(super) code: &'static str,
     /// Literal text with placeholders: `{name}` for a string and `{#name}` for a number.
     pub(super) form: &'static str,
-    /// Whether engines and providers write this form into their reports on purpose.
+    /// Whether engines and providers deliberately use this format in their reports.
     pub(super) is_reported: bool,
 }
 
@@ -32,8 +33,9 @@ const fn reported(kinds: &'static [EventKind], code: &'static str, form: &'stati
     }
 }
 
-/// The decoder takes the first row that matches. The order therefore matters where an argument can
-/// imitate another row: a physical id must always be decoded as part of a `physical_id` argument.
+/// All patterns, in the order in which the decoder tries them. The order matters when an argument's
+/// value could match another pattern: a physical id must always be decoded as part of a
+/// `physical_id` argument.
 #[rustfmt::skip]
 pub(super) const PATTERNS: &[Pattern] = &[
     pattern(&[Revised], "revised", "revision {#revision}"),

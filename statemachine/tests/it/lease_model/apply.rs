@@ -137,8 +137,8 @@ impl State {
         });
     }
 
-    /// Applies a report, and checks that a report with a stale token at most contributes a physical
-    /// id.
+    /// Applies a report. If its fencing token is stale, checks that it changes nothing except
+    /// possibly the physical id.
     pub(crate) fn apply_report(&mut self, params: &Params, report: Report) {
         let before = self.rows;
         let current = before[report.instance]

@@ -1,4 +1,4 @@
-//! The model's invariants, and the reachability properties that a run must satisfy.
+//! The model's invariants, and the states that a run must be able to reach.
 
 use stateright::{Model, Property};
 
@@ -6,7 +6,8 @@ use super::params::Params;
 use super::state::{INSTANCES, Observed, State, Violation, Work};
 use super::step::Step;
 
-/// The property that every run must reach. The other reachability properties need a lease expiry.
+/// The name of the reachability property that applies to every run. The others apply only if a
+/// lease can expire.
 pub(crate) const CONVERGED: &str = "the model converges";
 
 impl Model for Params {
@@ -18,7 +19,7 @@ impl Model for Params {
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
-        // Stop exploring after a violation, and once the state can no longer change.
+        // Stop exploring if an invariant was violated or the state can no longer change.
         if state.violation.is_none() && !state.is_quiescent(self) {
             state.steps(self, steps);
         }
@@ -82,8 +83,8 @@ impl Model for Params {
     }
 }
 
-/// Checks mutual exclusion: an engine that runs a call holds the instance's assignment in the
-/// replicated state, with the same fencing token.
+/// Checks mutual exclusion: if an engine is running a call, the replicated state must assign the
+/// instance to that engine with the same fencing token.
 fn caller_holds_assignment(_: &Params, state: &State) -> bool {
     state.engines.iter().enumerate().all(|(engine, it)| {
         it.call.is_none_or(|call| {
@@ -96,8 +97,8 @@ fn caller_holds_assignment(_: &Params, state: &State) -> bool {
     })
 }
 
-/// Checks that an instance recorded as absent has no object and no outstanding call that could
-/// create an object.
+/// Checks that if an instance is recorded as absent, its object does not exist and no outstanding
+/// call could create it.
 fn absent_has_no_object(params: &Params, state: &State) -> bool {
     INSTANCES.iter().all(|instance| {
         let row = &state.rows[*instance];

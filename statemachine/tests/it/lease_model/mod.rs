@@ -211,7 +211,8 @@ fn safe_when_both_engines_are_unreliable() {
     explore("both engines unreliable", params);
 }
 
-/// A fencing provider rejects late calls, so calls may outlive their lease indefinitely.
+/// If the provider rejects stale fencing tokens, it is safe for calls to outlive their lease
+/// indefinitely.
 #[test]
 fn fencing_makes_late_effects_safe() {
     let faults = Faults {
@@ -245,12 +246,12 @@ fn late_effects_without_fencing_violate_invariants() {
     expect_violation("late effects without fencing", params);
 }
 
-/// An engine times out waiting for its registration, registers again and gets a lease. Then the
-/// first registration is committed.
+/// An engine's registration times out, so it registers again and gets a lease. Only then is the
+/// first registration committed.
 ///
-/// The first registration names an outdated predecessor incarnation and must be rejected. Otherwise
-/// it would end the second incarnation during a call, and two engines could run the same action
-/// until the engine's replica caught up.
+/// The first registration must be rejected, because the incarnation that it expects to replace is
+/// outdated. Otherwise it would end the new incarnation in the middle of a call, and two engines
+/// could run the same action until the engine's replica caught up.
 #[test]
 fn delayed_registration_does_not_end_newer_incarnation() {
     let faults = Faults {
@@ -261,7 +262,7 @@ fn delayed_registration_does_not_end_newer_incarnation() {
     explore("registrations", Params { faults, ..BASELINE });
 }
 
-/// Explores the model until an invariant is violated, and panics if no violation exists.
+/// Explores the model until it finds an invariant violation. Panics if it finds none.
 fn expect_violation(name: &str, params: Params) {
     let stop_condition = HasDiscoveries::AnyFailures;
     let explored = params

@@ -7,7 +7,7 @@ pub(crate) const LATE_EFFECT_TICKS: u8 = 1;
 /// A slow clock misses at most one tick in a window of this many ticks.
 pub(crate) const SLOW_WINDOW: u8 = 4;
 
-/// The maximum number of occurrences of each fault. The budgets keep the state space finite.
+/// How many times each fault may occur. These limits keep the state space finite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Faults {
     /// The leader proposes to expire an engine that has missed its heartbeats.
@@ -33,7 +33,8 @@ pub(crate) struct Faults {
 pub(crate) enum InjectedBug {
     /// The leader keeps renewing a lease after proposing its expiry.
     RenewAfterProposedExpiry,
-    /// The engine measures its lease from the heartbeat response instead of the request.
+    /// The engine starts its lease when the heartbeat response arrives, instead of when the request
+    /// was sent.
     LeaseFromReceipt,
     /// A new leader immediately expires engines that have not contacted it yet.
     NoFullPeriodForNewLeader,
@@ -43,14 +44,14 @@ pub(crate) enum InjectedBug {
     SkipOwnLeaseCheck,
     /// The calls of a lost engine are assumed to have had no effect.
     UnknownAsAbsent,
-    /// A single probe confirms absence, even while a lost call may still take effect.
+    /// A single probe that finds no object is treated as conclusive, even while a lost call may
+    /// still take effect.
     SingleProbeConfirmsAbsence,
-    /// A create may start while its dependency is unknown.
+    /// A create may start while the state of its dependency is unknown.
     RequiredMayBeUnknown,
     /// The leader adds no margin for clock drift before expiring a lease.
     NoMargin,
-    /// An expiry applies to the member's current incarnation instead of the incarnation that it
-    /// names.
+    /// An expiry ends the member's current incarnation, even if it was proposed for an earlier one.
     ExpiryOfAnyIncarnation,
     /// A new registration leaves the previous incarnation's assignments active.
     RegistrationKeepsAssignments,
@@ -58,7 +59,7 @@ pub(crate) enum InjectedBug {
     LateReportCounts,
     /// A lost report is not resent.
     ReportSentOnce,
-    /// A registration is accepted without checking which incarnation it succeeds.
+    /// A registration is accepted without checking which incarnation it expects to replace.
     RegistrationIgnoresPredecessor,
 }
 

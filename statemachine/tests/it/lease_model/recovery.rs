@@ -4,8 +4,8 @@
 use super::params::{InjectedBug, Params};
 use super::state::{ENGINES, Engine, Leadership, State, Work};
 
-/// Maximum number of rounds to converge. Leaves ample room for an expiry, two probes per instance
-/// and two creates.
+/// Maximum number of rounds before the model must converge. This is ample for one lease expiry, two
+/// probes per instance and two creates.
 const MAX_ROUNDS: usize = 40;
 
 impl State {

@@ -25,7 +25,8 @@ pub(crate) struct Assignment {
     pub(crate) incarnation: Index,
     pub(crate) token: Index,
     pub(crate) work: Work,
-    /// Whether the engine was lost. Its report is still accepted until the instance is reassigned.
+    /// Whether the assigned engine was lost. Its report is still accepted until the instance is
+    /// reassigned.
     pub(crate) lost: bool,
 }
 
@@ -98,8 +99,8 @@ pub(crate) struct Call {
 pub(crate) struct Engine {
     /// The engine's current incarnation, or 0 while unregistered.
     pub(crate) incarnation: Index,
-    /// Whether a registration request is pending. Only an incarnation above `floor` can be the
-    /// response.
+    /// Whether a registration request is pending. The engine treats only an incarnation above
+    /// `floor` as the result of that request.
     pub(crate) registering: bool,
     pub(crate) floor: Index,
     /// Remaining lease ticks, on the engine's clock.
@@ -128,8 +129,8 @@ pub(crate) enum Leadership {
     Second,
 }
 
-/// An uncommitted proposal. Assignments and reports are not listed: they are validated at apply
-/// time, so the model can propose and apply them in a single step.
+/// A proposal that has not been committed yet. Assignments and reports need no variant, because
+/// they are validated when applied, so the model can propose and apply them in a single step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Proposal {
     Expire {
@@ -139,7 +140,8 @@ pub(crate) enum Proposal {
     Register {
         engine: usize,
         awaited: bool,
-        /// The incarnation that this registration succeeds, according to the engine's replica.
+        /// The incarnation that this registration expects to replace, according to the engine's
+        /// replica.
         after: Index,
     },
 }
@@ -188,7 +190,8 @@ pub(crate) enum Violation {
     CreatedOverUnknown,
 }
 
-/// Flags for the situations that a run must reach to be meaningful.
+/// Records which situations the run has reached. A run that misses them has not exercised the
+/// protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Reached {
     pub(crate) late_effect: bool,
@@ -297,7 +300,7 @@ impl State {
             if !engine.registering {
                 engine.floor = 0;
             }
-            // A response that cannot extend the lease now will never extend it.
+            // Discard a heartbeat response that cannot extend the lease now, because it never will.
             let (lease, exact) = (engine.lease, params.computes_lease_correctly());
             engine.beat = engine.beat.filter(|beat| {
                 !exact || (beat.age + beat.quorum_age).saturating_add(lease) < LEASE_TICKS

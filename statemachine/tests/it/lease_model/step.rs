@@ -1,7 +1,7 @@
 //! The model's transitions, which may occur in any order.
 //!
-//! Pauses and message loss need no transitions of their own. A paused engine takes no step for
-//! several ticks, and a late or lost message is delivered later or never.
+//! Pauses and message loss need no transitions of their own. A paused engine simply takes no step
+//! for several ticks, and a lost message is simply never delivered.
 
 use super::params::{InjectedBug, LATE_EFFECT_TICKS, LEASE_TICKS, Params, SLOW_WINDOW};
 use super::state::{
@@ -465,8 +465,7 @@ impl State {
             local.registering = false;
             local.incarnation = registered.incarnation;
         } else if local.registering && !self.has_pending_registration(engine) {
-            // The request is no longer pending but did not produce the current registration, so the
-            // engine must retry.
+            // The request has finished without registering the engine, so the engine must retry.
             self.engines[engine].registering = false;
         }
     }

@@ -28,7 +28,7 @@ pub(crate) struct ScenarioRunner {
     index: u64,
     pub(crate) now_ms: u64,
     requests: u8,
-    /// The namespace whose `demo` stack the commands apply to.
+    /// The namespace of the `demo` stack that the commands operate on.
     namespace: String,
     stack: Option<StackId>,
     /// The latest assignment for each resource name and action, as an engine would remember it.
@@ -68,7 +68,8 @@ impl ScenarioRunner {
                     capacity: 8,
                     offers: offered.map(|name| (*name).into()).collect(),
                     labels: Vec::new(),
-                    // `after I` accepts the registration only if `I` is the current incarnation.
+                    // With `after I`, the registration is accepted only if `I` is the current
+                    // incarnation.
                     previous_incarnation: option("after")
                         .map(|i| i.parse().expect("the incarnation should be a number")),
                 };
@@ -262,7 +263,8 @@ impl ScenarioRunner {
         })
     }
 
-    /// Ends the most recent stack check with the given findings. An empty string means no findings.
+    /// Finishes the most recent drift check of the stack. `found` describes the drift, and is empty
+    /// if none was found.
     fn end_check(&mut self, found: &str) -> Vec<String> {
         let stack = self.machine.stack(
             self.stack
@@ -431,7 +433,7 @@ impl ScenarioRunner {
             })
         };
         match words[0] {
-            // `done ID`, or `done ID PATH` to set the `path` attribute.
+            // Syntax: `done ID`, or `done ID PATH` to also set the `path` attribute.
             "done" => {
                 let mut done = self.reported_object(view, id);
                 if let Some(path) = words.get(2) {
@@ -458,7 +460,7 @@ impl ScenarioRunner {
                 may_share_name: true,
                 cascade: Vec::new(),
             },
-            // `needs_replace_with INSTANCE…`
+            // Syntax: `needs_replace_with INSTANCE…`
             "needs_replace_with" => ActionResult::NeedsReplace {
                 reason: "shape".into(),
                 may_share_name: true,

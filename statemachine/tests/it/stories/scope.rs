@@ -1,7 +1,11 @@
 //! Scenario syntax for the scope of a physical id.
 //!
-//! A report may end with `in=LOCATION` or `in=LOCATION.ACCOUNT` (numbers), with `shared`, and with
-//! `holder=INSTANCE:LOCATION`, the scope that the engine computed for an unscoped holder.
+//! A report may end with any of these arguments:
+//!
+//! - `in=LOCATION` or `in=LOCATION.ACCOUNT`, where both values are numbers
+//! - `shared`
+//! - `holder=INSTANCE:LOCATION`, the scope that the engine computed for another instance that holds
+//!   the id without a scope
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{IdScope, ReportedScope};

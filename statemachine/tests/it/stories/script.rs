@@ -95,7 +95,7 @@ pub(crate) fn blob(text: &str) -> Blob {
     }
 }
 
-/// Hashes the `PLACE` of `=in_PLACE` to a realm number.
+/// Computes a realm number by hashing `PLACE` in a resource's `=in_PLACE` content.
 fn realm(spec: &str) -> u32 {
     let place = spec.split_once("=in_").map_or("", |(_, place)| place);
     place

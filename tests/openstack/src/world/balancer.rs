@@ -1,5 +1,5 @@
 //! Fake Octavia: load balancers and their child objects. Changes are asynchronous, and a load
-//! balancer accepts only a single change at a time.
+//! balancer accepts only one change at a time.
 
 use serde_json::{Value, json};
 
@@ -460,7 +460,7 @@ fn list(
         .objects
         .filter_by("kind", kind.plural)
         .filter(is_match);
-    // Nothing comes after the only page.
+    // All results fit on the first page, so any later page is empty.
     let found = found.filter(|_| marker.is_none());
     let found: Value = found.map(|object| balancers.render(kind, object)).collect();
     let mut body = json!({ kind.plural: found });

@@ -33,7 +33,7 @@ struct Session {
 #[derive(Debug, Default)]
 pub(crate) struct Identity {
     pub(crate) projects: Table,
-    /// Users, including the `password` and `granted` (roles) fields, which responses omit.
+    /// Users, including their `password` and their roles (`granted`). Responses omit both fields.
     pub(crate) users: Table,
     credentials: Table,
     trusts: Table,
@@ -44,9 +44,10 @@ pub(crate) struct Identity {
     /// Group memberships, as `(group ID, user ID)`.
     members: Vec<(String, String)>,
     sessions: BTreeMap<String, Session>,
-    /// IDs of catalog services and endpoints, cached to stay stable across logins.
+    /// IDs of the catalog's services and endpoints, cached so that they stay the same across
+    /// logins.
     catalog_ids: BTreeMap<String, String>,
-    /// Additional regions, which the catalog lists before the first region.
+    /// Additional regions, which the catalog lists before the default region.
     pub(crate) regions: Vec<String>,
 }
 
@@ -82,7 +83,7 @@ impl Identity {
         all["trusts"] = self.trusts.list();
     }
 
-    /// Adds a user who differs from `original` only in id and name.
+    /// Adds a copy of the user `original` with a new ID and name.
     pub(crate) fn copy_user(&mut self, original: &str, name: &str) {
         let user = self.users.filter_by("name", original).next().cloned();
         let mut user = user.unwrap_or_default();
@@ -323,8 +324,8 @@ fn list<'a>(
     )
 }
 
-/// Verifies login credentials. Returns the user, and the application credential if the login used
-/// that method.
+/// Verifies login credentials. Returns the user and, if one was used to log in, the application
+/// credential.
 fn verify_credentials(identity: &Identity, input: &Value) -> Option<(Value, Option<Value>)> {
     for method in items(&input["methods"]) {
         match text(method) {
@@ -396,7 +397,7 @@ fn log_in(world: &mut World, request: &ApiRequest) -> ApiResult {
     Ok(identity.issue_token(caller, token))
 }
 
-/// Issues a trust-scoped token, with which the trustee impersonates the trustor.
+/// Issues a trust-scoped token, which lets the trustee impersonate the trustor.
 fn log_in_by_trust(identity: &mut Identity, url: &str, trustee: &Value, id: &str) -> ApiResult {
     let trust = identity.trusts.get(id).cloned();
     let trust = trust.ok_or_else(|| not_found("trust", id))?;

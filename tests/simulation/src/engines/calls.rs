@@ -18,7 +18,7 @@ use crate::world::{Call, CallKind, CallResponse, ObjectProperties, attributes};
 
 use crate::engines::{AssignmentStage, Engine, EngineEnv, StepResult};
 
-/// The scope that an engine reports with the result of a call.
+/// Returns the id scope that an engine reports with the result of a call.
 pub(crate) fn scope_of(call: &Call) -> ReportedScope {
     let scope = IdScope {
         location: call.location,
@@ -339,8 +339,8 @@ pub fn random_failure(
     }
 }
 
-/// Selects instances to report as needing a cascading replacement, whether or not they depend on
-/// the replaced object.
+/// Selects the instances that the provider reports as needing replacement too. They need not
+/// actually depend on the replaced object.
 ///
 /// Protected instances are excluded, because they would block the replacement forever.
 fn cascade_candidates(rows: &Rows) -> Vec<InstanceId> {

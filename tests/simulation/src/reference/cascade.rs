@@ -15,16 +15,16 @@ impl ReferenceModel<'_> {
         assignment.is_some_and(|it| !it.lost && it.action == Action::Delete)
     }
 
-    /// Returns whether the running delete is a first attempt that the engine can still decline if
-    /// the resource is desired again.
+    /// Returns whether the running delete is a first attempt, which the engine can still decline if
+    /// the resource becomes desired again.
     pub fn is_delete_revocable(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_first = row.assignment.as_ref().is_some_and(|it| it.first_delete);
         self.is_deleting(instance) && is_first && !row.tainted
     }
 
-    /// Returns whether the instance must be deleted before any of its dependencies as part of a
-    /// cascade.
+    /// Returns whether a cascade requires the instance to be deleted before one of its
+    /// dependencies.
     pub fn is_cascade_deleted(&self, instance: InstanceId) -> bool {
         let upstream = &self.instances[&instance].requires;
         upstream
@@ -45,7 +45,7 @@ impl ReferenceModel<'_> {
         if self.is_never_deleted(instance) || self.is_never_deleted(upstream) {
             return false;
         }
-        // The instance is obsolete regardless of the dependency's replacement.
+        // An instance that is obsolete anyway is always deleted before the dependency.
         let can_be_declined =
             self.is_deleting(instance) && row.assignment.as_ref().is_some_and(|it| it.first_delete);
         if row.role != Role::Current

@@ -1,5 +1,5 @@
-//! A slow, simple reference model that recomputes from a full dump of the rows every value that the
-//! state machine maintains incrementally.
+//! A slow, simple reference model. Every value that the state machine maintains incrementally is
+//! recomputed here from a full dump of the rows.
 //!
 //! The model follows the design and shares no logic with the state machine. It must not call the
 //! state machine's queries, and uses only the row types and digest functions.
@@ -62,11 +62,11 @@ pub enum Obstacle {
     NotNeeded,
     /// An action is already running on the instance.
     InFlight,
-    /// This many dependencies are unsettled.
+    /// Some dependencies are unsettled. Holds their number.
     UnsettledDependencies(usize),
-    /// This many dependents have an action running.
+    /// Some dependents have an action running. Holds their number.
     DependentsInFlight(usize),
-    /// Another instance still requires this instance.
+    /// Another instance still depends on this one.
     StillRequired,
     /// The replacement instance has not settled yet.
     SuccessorNotSettled,
@@ -100,7 +100,7 @@ pub enum Obstacle {
 
 /// A view of the cluster state, computed from the rows alone.
 pub struct ReferenceModel<'a> {
-    /// State time of the last command.
+    /// The time of the last command, on the state machine's clock.
     pub now_ms: u64,
     rows: &'a Rows,
     pub stacks: BTreeMap<StackId, &'a StackRow>,
@@ -108,7 +108,7 @@ pub struct ReferenceModel<'a> {
     /// Resource ids by stack and name.
     pub names: BTreeMap<(StackId, Text), ResourceId>,
     pub instances: BTreeMap<InstanceId, &'a InstanceRow>,
-    /// Hosts that are being forgotten and still have instances to remove.
+    /// Lost hosts whose instances are still being removed from the state.
     pub forgetting: BTreeSet<Text>,
     /// The cluster's feature level.
     pub level: u32,
@@ -247,8 +247,8 @@ impl<'a> ReferenceModel<'a> {
             .is_none_or(|cursor| resource <= cursor.through)
     }
 
-    /// Returns the notification cursor of a resource that became unsettled, if some dependents have
-    /// not been notified yet.
+    /// If `upstream` has become unsettled and is still notifying its dependents, returns its
+    /// progress.
     pub fn unsettling(&self, upstream: ResourceId) -> Option<UnsettleCursor> {
         let mut all = self.stacks.values().flat_map(|stack| &stack.unsettling);
         all.find(|unsettling| unsettling.resource == upstream)
@@ -292,8 +292,8 @@ impl<'a> ReferenceModel<'a> {
         }
     }
 
-    /// Returns the previous definition if the resource has fallen back to that definition after a
-    /// failed replacement.
+    /// Returns the previous definition if the resource has fallen back to it after a failed
+    /// replacement.
     pub fn fallback(&self, resource: ResourceId) -> Option<&'a Predecessor> {
         let predecessor = self.resources.get(&resource)?.predecessor.as_deref();
         predecessor.filter(|earlier| earlier.fallback_after.is_some())
@@ -356,7 +356,7 @@ impl<'a> ReferenceModel<'a> {
         self.retry_state(subject).is_some_and(|retry| retry.failed)
     }
 
-    /// Returns whether the instance has an assignment whose engine has not been lost.
+    /// Returns whether the instance is assigned to an engine that has not been lost.
     pub fn in_flight(&self, instance: InstanceId) -> bool {
         self.instances[&instance]
             .assignment
@@ -399,8 +399,8 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
-    /// Returns `Some` if the resource is up to date except for an outstanding signal. The inner
-    /// value is the deadline in state time, if any.
+    /// Returns `Some` if the resource is only waiting for a signal. The inner value is the deadline
+    /// on the state machine's clock, if any.
     pub fn awaits_signal(&self, resource: ResourceId) -> Option<Option<u64>> {
         let awaits = self.signal_wait(resource)?;
         let same = Some(awaits.fingerprint) == self.desired_fingerprint(resource);

@@ -93,7 +93,7 @@ impl ReferenceModel<'_> {
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Returns the obsolete instance that holds the name that this resource needs.
+    /// Returns the obsolete instance that is still using the name this resource needs.
     pub fn obsolete_name_holder(&self, resource: ResourceId) -> Option<InstanceId> {
         let holder = self.retry_state(RetrySubject::Resource(resource))?.holder?;
         (self.instances.contains_key(&holder) && self.is_obsolete(holder)).then_some(holder)
@@ -111,7 +111,7 @@ impl ReferenceModel<'_> {
             .then_some(Obstacle::DeleteFirst(current))
     }
 
-    /// Returns whether the instance is unknown and only an operator can determine its state.
+    /// Returns whether the instance's state is unknown and only an operator can determine it.
     pub fn needs_operator(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         row.observed == ObservedState::Unknown && (row.on_hold || !row.traits.can_probe)
@@ -228,12 +228,13 @@ impl ReferenceModel<'_> {
         unknown && !self.needs_operator(upstream) && !failed
     }
 
-    /// Returns the time until which a lost call may still take effect, if a probe has found the
-    /// instance absent once.
+    /// Returns the time until which a lost call may still take effect, or `None` unless a probe has
+    /// already found no object.
     pub fn late_effect_until(&self, instance: InstanceId) -> Option<u64> {
         let row = self.instances[&instance];
         let effect = row.effect.as_ref().filter(|effect| effect.seen_absent)?;
-        // A call can take effect at any point during the last millisecond of its deadline.
+        // Add one millisecond, because a call can still take effect during the millisecond of its
+        // deadline.
         Some(effect.not_after_ms + 1 + u64::from(row.traits.lag_ms))
     }
 
@@ -269,8 +270,8 @@ impl ReferenceModel<'_> {
                 ..
             }
         );
-        // A tainted instance (partially created, or reported late) was not deposed by a successor,
-        // so it need not wait for a successor.
+        // A tainted instance (one that was partially created or reported late) was not replaced by
+        // another instance, so it has no replacement to wait for.
         if deposed
             && !first
             && !row.tainted
@@ -303,8 +304,8 @@ impl ReferenceModel<'_> {
         self.level > 0 && self.resources.iter().any(is_held)
     }
 
-    /// Returns whether the instance is deleted even though other instances still require it. The
-    /// replacement waits for this deletion, and the dependents wait for the replacement.
+    /// Returns whether the instance is deleted even though it still has dependents. Waiting for
+    /// them would deadlock, because they wait for the replacement, which waits for this deletion.
     pub fn deletes_before_create(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         if self.is_cascade_deleted(instance) {
@@ -321,16 +322,16 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether a dependent blocks the deletion of an instance that is deleted before its
+    /// Returns whether `downstream` delays the deletion of a dependency that is deleted before its
     /// replacement.
     pub fn blocks_early_delete(&self, downstream: InstanceId) -> bool {
         self.in_flight(downstream)
             || self.instances[&downstream].observed == ObservedState::Unknown
-            // A cascading delete blocks even if that delete has failed.
+            // A dependent in a cascading delete keeps blocking even if its delete has failed.
             || self.is_cascade_deleted(downstream)
             || (self.is_obsolete(downstream)
-                // A failed delete may never succeed despite retries, so that dependent does not
-                // block.
+                // Otherwise, do not wait for a dependent whose delete has failed, because its
+                // retries may never succeed.
                 && !self.has_failed(RetrySubject::Instance(downstream))
                 && matches!(
                     self.delete_obstacle(downstream),
@@ -340,8 +341,9 @@ impl ReferenceModel<'_> {
 
     /// Returns the resource's phase, or `None` if the resource is not counted.
     ///
-    /// Work that waits only for a timer counts as waiting, and blocking a whole stack changes no
-    /// phase. Tracking either case would cost the state machine more than O(1).
+    /// A resource that is only waiting for a timer counts as `Waiting`, and phases do not change
+    /// when the whole stack is blocked. The state machine could not track either case more
+    /// precisely in constant time.
     pub fn phase(&self, resource: ResourceId) -> Option<Phase> {
         let current = self.current.get(&resource).copied();
         if !self.is_desired(resource) {

@@ -52,7 +52,8 @@ impl ReferenceModel<'_> {
             .or_else(|| self.dependency_hosts(resource).into_iter().next())
     }
 
-    /// Returns the only host that can determine the outcome of a lost call for the instance.
+    /// Returns the host that must determine the outcome of the instance's lost call, if only one
+    /// host can.
     pub fn pinned_host(&self, instance: InstanceId) -> Option<Text> {
         let row = self.instances[&instance];
         let is_lost = row.observed == ObservedState::Unknown && !self.in_flight(instance);
@@ -60,8 +61,8 @@ impl ReferenceModel<'_> {
         effect.host.clone()
     }
 
-    /// Returns whether the resource can be created in a chunk: it has no instances, and its type is
-    /// inline or supports probes.
+    /// Returns whether the resource can be created in a chunk. It must have no instances, and its
+    /// type must either support probes or have no external object.
     pub fn is_chunkable(&self, resource: ResourceId) -> bool {
         !self.current.contains_key(&resource)
             && !self.deposed.contains_key(&resource)
@@ -176,8 +177,8 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether an instance of the stack is on a host without engines while other hosts have
-    /// engines.
+    /// Returns whether the stack has an instance on a host with no engine. Returns `false` if the
+    /// whole cluster has no engines.
     fn has_lost_host(&self, stack: StackId) -> bool {
         let live = |engine: &&&EngineRow| engine.lease != LeaseState::Expired;
         let hosts: BTreeSet<&Text> = self

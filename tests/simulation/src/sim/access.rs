@@ -40,8 +40,8 @@ impl AccessModel {
 
     /// Applies a request to this model and returns the expected outcome.
     ///
-    /// The model ignores the per-entry cleanup limit, because a history never has enough expired
-    /// tokens or revocations to reach it.
+    /// The state machine limits how many expired tokens and revocations one log entry removes. The
+    /// model ignores that limit, because a history never has enough of them to reach it.
     fn apply(&mut self, kind: &CommandKind, wall_ms: u64, index: u64) -> Outcome {
         match kind.clone() {
             CommandKind::CreateToken { token, .. } => {
@@ -84,8 +84,8 @@ impl AccessModel {
     }
 }
 
-/// Returns a random expiry time between 40 days ago and 20 days from now. A history lasts only
-/// minutes, so past expiry times have to be generated directly.
+/// Returns a random expiry time between 40 days ago and 20 days from now. The range includes the
+/// past because a history lasts only minutes, so tokens would otherwise never expire.
 fn random_expiry(wall_ms: u64, rng: &mut SimRng) -> u64 {
     wall_ms - 40 * DAY_MS + rng.below(60 * DAY_MS)
 }

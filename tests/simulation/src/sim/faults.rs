@@ -143,7 +143,7 @@ impl Sim {
         Ok(())
     }
 
-    /// Returns the current instances of resources whose dependents are only partly notified.
+    /// Returns the current instances of resources that have notified only some of their dependents.
     fn partly_propagated(&self) -> Vec<InstanceId> {
         let model = self.reference();
         let telling = model.stacks.values().flat_map(|row| &row.settling);
@@ -263,8 +263,8 @@ impl Sim {
         self.report_observation(item)
     }
 
-    /// Reports a drift observation and checks that an observation older than the instance's last
-    /// change is dropped.
+    /// Reports a drift observation, and checks that it is dropped if the instance has changed since
+    /// it was observed.
     pub fn report_observation(&mut self, item: ObserveItem) -> Result<(), Violation> {
         let model = self.reference();
         let fresh = model

@@ -23,14 +23,15 @@ use crate::users::ExpectedDeclaration;
 
 /// Maximum number of rounds before the cluster must be quiescent.
 ///
-/// In each round, every engine takes all available steps. A resource needs at most a probe, a
-/// delete and a create, multiplied by the length of the longest dependency chain.
+/// In each round, every engine takes all available steps. Each resource needs at most a probe, a
+/// delete and a create, so the number of rounds grows with the length of the longest dependency
+/// chain.
 const MAX_ROUNDS: usize = 400;
 /// Maximum number of times that failed stacks are resubmitted before the remaining failures are
 /// considered permanent.
 const MAX_RESUBMISSIONS: usize = 4;
-/// Maximum number of waits for an automatic retry, in histories where operators do not reset
-/// failures.
+/// Maximum number of times to wait for an automatic retry, in histories where operators do not
+/// reset failures.
 const MAX_RETRY_WAITS: usize = 12;
 /// A delay longer than the longest backoff of a failed resource.
 const NEXT_ATTEMPT_MS: u64 = 10 * 60 * 1000;
@@ -44,8 +45,8 @@ impl Sim {
         let mut rng = SimRng::new(seed ^ 0xf1a1);
         let mut rounds = 0;
         if rng.percent(50) {
-            // Reach quiescence first, so that any remaining late calls take effect after all
-            // results are applied.
+            // Run until quiescent first, so that the remaining late calls take effect only after
+            // all results have been applied.
             self.run_until_quiescent(&mut rng, &mut rounds)?;
         }
         self.faults.overrun = overrun;
@@ -239,8 +240,8 @@ impl Sim {
             return Ok(done);
         }
         *attempts += 1;
-        // Wait even after a resubmission, so that a stack that keeps failing cannot starve the
-        // retries of other stacks.
+        // Wait for retries even if a stack was resubmitted. Otherwise, a stack that keeps failing
+        // could prevent other stacks from being retried.
         let resubmitted = self.resubmit_failed_stacks(rely_on_retries)?;
         Ok((rely_on_retries && self.wait_for_retries()) || resubmitted)
     }
@@ -442,8 +443,8 @@ impl Sim {
         self.compare_with_world(&model, &exempt)
     }
 
-    /// Returns the resources that have a valid reason not to converge, and all resources that they
-    /// block.
+    /// Returns the resources that are exempt from converging: those with a valid reason not to, and
+    /// all resources that they block.
     fn exempt_resources(&self, model: &ReferenceModel) -> BTreeSet<ResourceId> {
         let mut exempt: BTreeSet<ResourceId> = BTreeSet::new();
         for (id, row) in &model.resources {
@@ -469,9 +470,9 @@ impl Sim {
         }
     }
 
-    /// Returns whether a resource is blocked by an exempt resource: through a dependency, through a
-    /// name that the exempt resource holds, or because an exempt instance still requires one of its
-    /// instances.
+    /// Returns whether a resource is blocked by an exempt resource. This happens if it depends on
+    /// the exempt resource, needs a name that the exempt resource holds, or has an instance that an
+    /// exempt instance still depends on.
     fn is_blocked_by(
         &self,
         model: &ReferenceModel,

@@ -103,9 +103,9 @@ impl Sim {
     }
 }
 
-/// Returns whether the resource has no object, or has an unknown instance that can be probed. Other
-/// unknown instances are excluded, because the state machine has to trust the operator's answer for
-/// them.
+/// Returns whether the resource has no object, or has an `Unknown` instance that can be probed.
+/// Instances that cannot be probed are excluded, because the state machine has to trust what the
+/// operator says about them.
 fn may_lack_object(model: &ReferenceModel<'_>, id: ResourceId) -> bool {
     let in_doubt = model.current.get(&id).is_some_and(|current| {
         model.instances[current].observed == ObservedState::Unknown

@@ -1,5 +1,5 @@
-//! The simulation's random leader, which selects work and engines, builds chunks, and checks that
-//! the state machine accepts exactly the admissible assignments.
+//! A simulated leader that picks work and engines at random, builds chunks, and checks that the
+//! state machine accepts all valid assignments and no others.
 //!
 //! Work is selected using the reference model, never the state machine's ready lists. Some
 //! proposals are deliberately invalid.

@@ -23,11 +23,11 @@ pub struct DispatcherState {
 
 /// Maximum number of uncommitted batches.
 const MAX_PENDING_BATCHES: usize = 3;
-/// Minimum clock advance per wait. The final phase has a bounded number of rounds, so each wait
-/// must make significant progress.
+/// Minimum amount by which each wait advances the clock. The final phase has a limited number of
+/// rounds, so each wait must make significant progress.
 const MIN_WAIT_MS: u64 = 200;
-/// Maximum number of consecutive batches with no other activity. No history has nearly this much
-/// work.
+/// Maximum number of consecutive batches with no other activity. This is far more than any history
+/// needs.
 const MAX_BATCHES: usize = 1_000;
 
 impl Sim {
@@ -46,8 +46,8 @@ impl Sim {
         self.commit_oldest()
     }
 
-    /// Assigns all available work. Returns whether any work was assigned or the clock advanced to a
-    /// dispatcher timer.
+    /// Assigns all available work. Returns `true` if any work was assigned or the clock was
+    /// advanced to the dispatcher's next timer.
     pub(super) fn dispatch_until_idle(&mut self) -> Result<bool, Violation> {
         let mut progressed = false;
         for _ in 0..MAX_BATCHES {
@@ -140,8 +140,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Elects a new leader. A random prefix of the pending batches is committed, and no dispatcher
-    /// receives the results.
+    /// Elects a new leader. A random prefix of the pending batches is committed, but neither the
+    /// old nor the new dispatcher sees the results.
     fn elect(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         self.coverage.record("another leader takes over");
         self.trace(|| "a new leader is elected".into());

@@ -21,7 +21,7 @@ struct ResourceLimitCheck {
 }
 
 impl ResourceLimitCheck {
-    /// Checks that a change is rejected as too large exactly when it grows the stack beyond the
+    /// Checks that a change is rejected as too large if and only if it grows the stack beyond the
     /// limit.
     fn check(&self, sent: &SentRequest) -> Result<(), Violation> {
         let outcome = &sent.outcome;
@@ -295,8 +295,8 @@ impl Sim {
         }
     }
 
-    /// Resolves an unknown instance with its true state, as an operator would. Does nothing while a
-    /// late call can still take effect.
+    /// Simulates an operator who supplies the true state of an `Unknown` instance. Does nothing
+    /// while a late call can still take effect.
     pub fn resolve(&mut self, instance: InstanceId) -> Result<(), Violation> {
         let model = self.reference();
         let row = model.instances[&instance];
@@ -310,7 +310,8 @@ impl Sim {
         {
             return Ok(());
         }
-        // Choose an object with this tag that no other instance of the same origin already tracks.
+        // Pick an object that has this instance's ownership tag, skipping objects that another
+        // instance with the same tag already tracks.
         let tracked_elsewhere = |physical: &anneal_statemachine::id::Text| {
             model.instances.iter().any(|(other, row)| {
                 *other != instance
@@ -323,8 +324,8 @@ impl Sim {
             .objects_of(origin)
             .map(|(_, o)| anneal_statemachine::id::Text::from(o.physical.as_str()))
             .find(|physical| !tracked_elsewhere(physical));
-        // The operator removes duplicate objects by hand, except objects that an instance tracks or
-        // a pending report names.
+        // The operator deletes duplicate objects by hand, but keeps any that are tracked by an
+        // instance or named in a pending report.
         let known: BTreeSet<String> = model
             .instances
             .values()

@@ -22,7 +22,7 @@ fn paused_at_hooks(model: &ReferenceModel<'_>) -> Vec<(StackId, Text, Hook)> {
 }
 
 impl Sim {
-    /// Clears a hook or signals a random instance, usually an instance that is waiting for a
+    /// Clears a hook or sends a signal to a random instance, usually one that is waiting for a
     /// signal.
     pub fn signal_or_clear_hook(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         let model = self.reference();

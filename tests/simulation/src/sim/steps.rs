@@ -1,7 +1,7 @@
 //! The random steps of a history, which run while fault injection is on.
 //!
-//! Each step consists of a kind and its own seed, so any step can be removed without invalidating
-//! the remaining steps. Shrinking relies on this property.
+//! Each step has its own seed, so any step can be removed without invalidating the others.
+//! Shrinking relies on this.
 
 use anneal_statemachine::command::{CommandKind, RegisterEngine, Settings};
 use anneal_statemachine::id::{EngineRef, InstanceId, StackId};
@@ -25,7 +25,7 @@ pub enum StepKind {
     Intervene,
     /// The leader assigns work.
     Dispatch,
-    /// The leader advances queues, fires deadlines and starts due rollbacks.
+    /// The leader processes queued work, handles expired deadlines and starts automatic rollbacks.
     LeaderMaintenance,
     /// An engine makes progress on its assignments.
     Engine,
@@ -45,7 +45,7 @@ pub enum StepKind {
     LateCall,
     /// A previous leader's proposal is committed.
     Delayed,
-    /// The twin state machine is reloaded from the rows.
+    /// The second state machine is reloaded from the rows.
     Reload,
     /// Old requests or revisions expire, a member id is allocated, or access control changes.
     Housekeeping,
@@ -221,8 +221,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Checks that a delayed expiry of a member's previous incarnation is rejected once a new
-    /// incarnation has registered.
+    /// Checks that once an engine has registered again, a delayed expiry of its previous
+    /// incarnation is rejected.
     fn check_late_expiry(&self, earlier: EngineRef) -> Result<(), Violation> {
         let expiry = self.command(CommandKind::ExpireEngine(earlier));
         let mut machine = self.machine.state().clone();

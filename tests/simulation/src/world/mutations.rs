@@ -94,8 +94,8 @@ impl World {
             tag: call.instance,
             content: content.clone(),
             created_at_ms: now_ms,
-            // The dependencies of a call that overran its deadline may have been deleted
-            // legitimately.
+            // Record no dependencies for a call that overran its deadline, because they may have
+            // been legitimately deleted by now.
             dependencies: match self.overrun.contains(&call.instance) {
                 true => BTreeSet::new(),
                 false => call.dependencies.clone(),

@@ -1,5 +1,5 @@
-//! Measures the *floor*: the time to manage the same objects through the same API calls, sent
-//! directly. This client persists no state and does no planning.
+//! Measures the baseline (the *floor*) for the OpenStack benchmark by sending the same API calls
+//! directly, with no planning and no persisted state.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -34,7 +34,7 @@ pub(super) struct FloorRun<'a> {
     pub(super) groups: usize,
     /// Number of groups processed concurrently. Calls within a group are sequential.
     pub(super) concurrency: usize,
-    /// Image ID. `flavor` is also an ID.
+    /// ID (not name) of the server image. Likewise, `flavor` is a flavor ID.
     pub(super) image: String,
     pub(super) flavor: String,
     pub(super) timeout: Duration,

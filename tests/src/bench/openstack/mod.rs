@@ -1,7 +1,7 @@
 //! Benchmarks creating OpenStack networks, subnets, ports, servers and volumes.
 //!
-//! Anneal is compared with the *floor*, the time that the same API calls take when sent directly.
-//! The two alternate so that they run under the same machine load.
+//! The baseline, called the *floor*, is the time that the same API calls take when sent directly.
+//! Anneal runs and baseline runs alternate, so that background load affects both equally.
 
 mod floor;
 mod timings;
@@ -27,7 +27,7 @@ use timings::{RunTimings, StepTiming};
 const CIDR: &str = "10.91.0.0/24";
 /// Number of objects per group.
 const OBJECTS_PER_GROUP: usize = 5;
-/// Target for the maximum ratio of Anneal's create time to the floor's.
+/// Performance target: Anneal's create time should be at most this multiple of the baseline.
 const TARGET_RATIO: f64 = 1.2;
 
 /// Options for `bench openstack`.
@@ -64,7 +64,7 @@ struct OpenStackReport {
     members: usize,
     /// Timings of the direct API calls, one entry per concurrency level, in order.
     floor: Vec<RunTimings>,
-    /// Timings of the Anneal run that followed each floor run.
+    /// Timings of the Anneal runs. One Anneal run follows each entry in `floor`.
     anneal: Vec<RunTimings>,
 }
 
@@ -216,8 +216,8 @@ impl AnnealRun<'_> {
         })
     }
 
-    /// Returns the number of API calls so far, from the fake's journal or else from the members'
-    /// logs. Returns `None` if the members do not log their calls.
+    /// Returns the number of API calls so far, counted from the fake cloud's journal if available
+    /// and from the members' logs otherwise. Returns `None` if the members do not log their calls.
     fn calls(&self) -> Option<usize> {
         if let Some(fake) = &self.cloud.fake {
             return Some(fake.journal().len());

@@ -26,7 +26,7 @@ impl StepTiming {
 pub(super) struct RunTimings {
     pub(super) create: StepTiming,
     pub(super) change: StepTiming,
-    /// Timing of the no-op update. `None` for the floor, which has no equivalent step.
+    /// Timing of the no-op update. `None` for the direct-API baseline, which has no such step.
     pub(super) unchanged: Option<StepTiming>,
     pub(super) delete: StepTiming,
 }

@@ -1,5 +1,5 @@
-//! Measures how quickly a converging stack responds to a pause, a cancel, or a patch of a resource
-//! that has not started.
+//! Measures how quickly a converging stack reacts when it is paused or cancelled, or when one of
+//! its pending resources is patched.
 
 use std::time::Instant;
 
@@ -16,19 +16,19 @@ use crate::bench::{
 pub(super) struct ChangeSample {
     /// Duration of the CLI command, in milliseconds.
     pub(super) committed_ms: f64,
-    /// Milliseconds until all in-flight actions finished (pause, cancel) or the patched resource
-    /// settled.
+    /// Time for the change to take effect, in milliseconds. A pause or cancel takes effect when all
+    /// in-flight actions have finished, and a patch when the patched resource has settled.
     pub(super) effective_ms: f64,
-    /// Number of resources reported as created after a pause or cancel. No event marks the start of
-    /// an action, so these creates may have started before the change.
+    /// Number of resources whose creation finished after a pause or cancel. These creates may have
+    /// started earlier; no event records when an action starts.
     pub(super) created_after: Option<u64>,
     /// Whether the patched resource was first created from its old definition. That create may have
     /// started before the patch.
     pub(super) created_outdated: Option<bool>,
 }
 
-/// Returns the samples for each kind of change. A change yields no sample if the stack had already
-/// converged or the resource had already been created.
+/// Measures each kind of change and returns the samples. A change is skipped if it came too late,
+/// after the stack had converged or the resource had been created.
 pub(super) fn measure(
     testbed: &Testbed,
     size: usize,
@@ -37,8 +37,8 @@ pub(super) fn measure(
     let [mut patches, mut pauses, mut cancels] = [Vec::new(), Vec::new(), Vec::new()];
     testbed.write_file("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
     for round in 0..rounds {
-        // Create a new stack for each change, because the previous change may have used up most of
-        // the convergence time.
+        // Use a new stack for each change, because the previous stack may have nearly converged by
+        // now.
         let converging = |change: &dyn Fn() -> Result<Option<ChangeSample>, String>| {
             testbed.timed(&["stack", "create", STACK, "-f", "bench.json"])?;
             let sample = change()?;

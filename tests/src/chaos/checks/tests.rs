@@ -164,8 +164,8 @@ fn write_rejected_as_unavailable_must_not_take_effect() {
     assert_eq!(failed_checks(&evidence), ["not linearizable"]);
 }
 
-/// Returns valid evidence followed by a re-bootstrap from the first `index` entries, after which
-/// the stack has the given revision and value.
+/// Returns valid evidence that ends with a re-bootstrap from the first `index` log entries. The
+/// recovered stack has the given `revision` and `value`.
 fn recovered_at(index: u64, revision: u64, value: u64) -> Evidence {
     let found = [
         ClientAction::Shown(seen(revision)),

@@ -1,6 +1,6 @@
 //! Upgrade and downgrade faults. Members can switch between the released build and the current
-//! build while the cluster stays at the released build's feature level. After the level is raised,
-//! a downgrade is impossible.
+//! build as long as the cluster stays at the released build's feature level. Once the level is
+//! raised, they can no longer be downgraded.
 
 use std::time::{Duration, Instant};
 
@@ -24,8 +24,8 @@ pub(super) const TOO_OLD: &str = "too_old";
 pub(super) fn kinds() -> Vec<FaultKind> {
     const BUILDS: &[Requirement] = &[Requirement::Released];
     vec![
-        // Stop a member on the released build during a large change, and restart it on the current
-        // build with the same data directory.
+        // During a large change, stop a member that runs the released build and restart it on the
+        // current build, keeping its data directory.
         FaultKind::new(UPGRADE, BUILDS, |run, hold| {
             Box::pin(async move {
                 let (released, current) = run.settings.builds()?;
@@ -52,8 +52,8 @@ pub(super) fn kinds() -> Vec<FaultKind> {
 }
 
 impl Run {
-    /// Stops or kills a random member that runs `from` while a large change is being staged, and
-    /// restarts the member on `to` with the same data directory.
+    /// Switches a random member from build `from` to build `to`, keeping its data directory. The
+    /// member is stopped or killed while a large change is being staged.
     async fn replace_build(
         &mut self,
         from: &Build,
@@ -125,7 +125,7 @@ impl Run {
                 _ => sleep(POLL_INTERVAL).await,
             }
             if response.is_err() {
-                // The cluster may have been briefly without a leader.
+                // Retry, because the cluster may have briefly had no leader.
                 response = self.command_json(&["cluster", "upgrade"]).await;
             }
         }

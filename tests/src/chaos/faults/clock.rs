@@ -1,4 +1,5 @@
-//! Wall clock faults. Wall time is for display, and does not drive leases or backoff.
+//! Wall clock faults. Anneal uses wall time for display, so a skewed clock must not affect leases
+//! or backoff.
 
 use std::time::Duration;
 
@@ -16,13 +17,14 @@ const SKEW_MS: (u64, u64) = (60 * 60 * 1000, 12 * 60 * 60 * 1000);
 /// Tolerance when measuring the skew, in milliseconds, to allow for slow requests.
 const SKEW_TOLERANCE_MS: u64 = 60 * 1000;
 
-/// Maximum number of leadership transfers, in case another member takes over in between.
+/// Maximum number of leadership transfer attempts. Another member may win an election between the
+/// transfer and the check.
 const ATTEMPTS: usize = 3;
 
 pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // Elect a leader whose wall clock is hours ahead or behind. Log timestamps jump, and jump
-        // back under the next leader.
+        // Elect a leader whose wall clock is hours ahead or behind. Log timestamps jump when it
+        // takes over, and jump back when the next leader does.
         FaultKind::new("wall_clock", &[Requirement::Failpoints], |run, hold| {
             Box::pin(run.wall_clock(hold))
         }),

@@ -1,5 +1,5 @@
-//! Rolls a member's data directory back to an earlier state, as a restored backup, a VM snapshot or
-//! a disk that lost writes would.
+//! Rolls a member's data directory back to an earlier state. This simulates restoring a backup or a
+//! VM snapshot, or a disk that loses writes.
 
 use std::{
     fs, io,

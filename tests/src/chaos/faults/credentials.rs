@@ -11,7 +11,7 @@ use super::{
 };
 use crate::Credentials;
 
-/// Time for every member to load new credentials.
+/// Time limit for all members to load new credentials.
 const RELOAD_LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) fn kinds() -> Vec<FaultKind> {

@@ -109,8 +109,8 @@ impl Run {
         ))
     }
 
-    /// Archives the event history, then grants more writes so that some are in flight when the
-    /// cluster is destroyed.
+    /// Archives the event history, then lets the clients send more writes, so that some are in
+    /// flight when the cluster is destroyed.
     async fn archive_before_disaster(&mut self) {
         self.archive_history().await;
         self.grant_load();
@@ -120,7 +120,8 @@ impl Run {
     /// Such calls outlive their engines, and would otherwise be attributed to the next cluster.
     async fn await_provider_calls(&self) -> u64 {
         let began = Instant::now();
-        // A call that is still in transit has no file yet, so require several idle polls.
+        // Require several idle polls in a row, because a call that is still in transit has no
+        // record file yet.
         let mut quiet = 0;
         while quiet < IDLE_POLLS && began.elapsed() < HANG_GUARD {
             sleep(POLL_INTERVAL).await;

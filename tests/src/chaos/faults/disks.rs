@@ -20,11 +20,12 @@ const SLOW_MS: (u64, u64) = (50, 501);
 /// Total time for which the disk is slow, in milliseconds.
 const SLOW_FOR_MS: u64 = 10_000;
 
-/// Range of the number of normal flushes before the fault starts. Leaves time for the member to be
-/// elected, if the fault targets the leader.
+/// Range for the number of flushes that succeed normally before the fault starts. If the fault
+/// targets the leader, this gives the member time to be elected.
 const FLUSHES_BEFORE: (u64, u64) = (120, 200);
 
-/// Maximum attempts to trigger the fault while the member has the required role.
+/// Maximum number of attempts to trigger the fault while the member has the required role (leader
+/// or follower).
 const ATTEMPTS: usize = 3;
 
 /// Time limit for a disk fault to trigger, or for a member to notice a full disk, under continuous
@@ -46,7 +47,8 @@ const EMPTY: &str = "heat_template_version: 2021-04-16\nresources: {}\n";
 /// Free space on the small disk: enough for the member to start.
 const SPARE_BYTES: u64 = 32 << 20;
 
-/// The messages that a member logs on a fatal error. Members before 0.2.0 log the last message.
+/// The messages that a member may log on a fatal error. The last entry is the wording used before
+/// 0.2.0.
 const FATAL_ERROR_MESSAGES: [&str; 3] = [
     "this member cannot continue",
     "the member stopped after a fatal error",
@@ -63,7 +65,7 @@ pub(super) fn kinds() -> Vec<FaultKind> {
         FaultKind::new("slow_disk_follower", POINTS, |run, _| {
             Box::pin(run.slow_disk(false))
         }),
-        // A single flush takes longer than the lease and any election.
+        // Block one flush for longer than both the engine lease and a leader election.
         FaultKind::new("hanging_disk_leader", POINTS, |run, hold| {
             Box::pin(run.hanging_disk(true, hold))
         }),
@@ -102,14 +104,16 @@ impl Run {
 
     /// Counts the failpoint sleeps in a member's log.
     fn count_flush_delays(&self, chosen: usize) -> usize {
-        // Matches both "sleeping" and the "sleeps" of members before 0.2.0.
+        // The pattern matches both "sleeping" and "sleeps", which members logged before 0.2.0.
         let pattern = format!("failpoint {FLUSH}: sleep");
         self.cluster.members[chosen].log().matches(&pattern).count()
     }
 
-    /// Restarts a member with a failpoint that delays `times` flushes by `ms` each, after a number
-    /// of normal flushes. `leads` selects whether the member must be the leader by then. Returns
-    /// the member's position once the first delay starts.
+    /// Restarts a member with a failpoint that lets some flushes through and then delays `times`
+    /// flushes by `ms` milliseconds each. Waits for the first delay and returns the member's
+    /// position.
+    ///
+    /// At that point, the member is the leader if `leads` is set, and a follower otherwise.
     async fn arm_flush_delay(
         &mut self,
         leads: bool,

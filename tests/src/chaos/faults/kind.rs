@@ -10,7 +10,7 @@ use super::{
     network, openstack, operator, points, processes,
 };
 
-/// A description of the observation that proves that the fault took effect.
+/// Describes what the harness observed to confirm that a fault took effect.
 pub(in crate::chaos) type FaultEvidence = String;
 
 /// The future of a fault injection in progress.
@@ -97,8 +97,8 @@ impl fmt::Debug for FaultKind {
     }
 }
 
-/// Returns every kind of fault. The order is the input to the seeded shuffle, so reordering changes
-/// the schedule of every seed.
+/// Returns every kind of fault. Reordering this list changes the fault schedule that each seed
+/// produces.
 pub fn all() -> Vec<FaultKind> {
     [
         processes::kinds(),

@@ -10,7 +10,7 @@ use super::{
     Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// Time for a membership change, including an election.
+/// Time limit for a membership change, including a leader election.
 const MEMBERSHIP_CHANGE_LIMIT: Duration = Duration::from_secs(30);
 
 pub(super) fn kinds() -> Vec<FaultKind> {
@@ -79,7 +79,7 @@ impl Run {
         self.remove(member_info.id).await?;
         let next = self.await_new_leader(&member_info, &[]).await?;
         self.hold(hold).await;
-        // The process may already have exited, since it is no longer a member.
+        // The removed member's process may already have exited on its own.
         self.cluster.restart_as_new_member(chosen);
         Ok(format!(
             "member {} was removed, and {next} became leader",

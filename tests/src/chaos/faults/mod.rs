@@ -37,7 +37,8 @@ pub(super) use points::check_failpoints;
 pub struct PlannedFault {
     /// The fault to inject.
     pub kind: FaultKind,
-    /// Delay after the cluster last became healthy, in milliseconds.
+    /// How long to wait after the cluster has become healthy before injecting this fault, in
+    /// milliseconds.
     pub after_ms: u64,
     /// How long the fault lasts beyond the minimum that its kind requires, in milliseconds.
     pub hold_ms: u64,
@@ -49,14 +50,14 @@ pub(crate) struct InjectedFault {
     pub(crate) kind: String,
     /// Injection time, in microseconds since the Unix epoch.
     pub(crate) at_us: u64,
-    /// When the cluster was healthy again, on the same clock.
+    /// When the cluster became healthy again, in microseconds since the Unix epoch.
     pub(crate) whole_us: u64,
     /// Evidence that the fault took effect, or the reason why the injection failed.
     pub(crate) seen: Result<FaultEvidence, String>,
 }
 
-/// Range of the time for which the load runs on a healthy cluster between two faults, in
-/// milliseconds.
+/// Range for the fault-free period between two faults, in milliseconds. The load keeps running
+/// during this period.
 const CALM_MS: (u64, u64) = (1_500, 5_000);
 
 /// Range of a fault's duration, in milliseconds.
@@ -142,12 +143,13 @@ pub fn rolling(
 }
 
 impl Run {
-    /// Injects a fault, holds and reverts it, and waits until the cluster is healthy again. A
-    /// failed injection is recorded for the report.
+    /// Injects a fault, keeps it active for the planned time, reverts it, and waits until the
+    /// cluster is healthy again. A failed injection is recorded in the report.
     ///
     /// # Errors
     ///
-    /// Returns an error if disaster recovery fails, because no cluster is left to continue with.
+    /// Returns an error if disaster recovery fails, because the run cannot continue without a
+    /// cluster.
     pub(super) async fn inject(&mut self, planned: &PlannedFault) -> Result<(), Failure> {
         if self.settings.writes_per_step.is_none() {
             self.hold(Duration::from_millis(planned.after_ms)).await;

@@ -7,7 +7,7 @@ use super::{
     Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// A directed link from one member to another, by position.
+/// A directed link between two members, as `(from, to)` indexes into the member list.
 type Link = (usize, usize);
 
 /// Range of the time for which a flapping link stays up or down, in milliseconds.

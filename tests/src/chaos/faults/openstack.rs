@@ -14,7 +14,7 @@ use super::{
 /// Time limit for some stack to send a mutating request to OpenStack.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Faults are never injected into a real cloud.
+/// Requires the fake OpenStack, because faults are never injected into a real cloud.
 const NEEDS: &[Requirement] = &[Requirement::CurrentLevel, Requirement::FakeOpenStack];
 
 pub(super) fn kinds() -> Vec<FaultKind> {

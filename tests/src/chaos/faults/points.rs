@@ -1,5 +1,5 @@
-//! Crashes a member at a failpoint between two steps, which an external kill would almost never
-//! hit. Requires a binary built with failpoints.
+//! Crashes a member at a failpoint, to hit narrow windows between two steps that an external kill
+//! would almost always miss. Requires a binary built with failpoints.
 
 use std::{
     os::unix::process::ExitStatusExt,
@@ -15,7 +15,7 @@ use super::{
     Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// The condition that drives a member through a failpoint.
+/// The activity that makes a member reach a failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trigger {
     /// Client load, regardless of the member's role.
@@ -24,14 +24,15 @@ enum Trigger {
     Lead,
     /// The member's election as leader.
     Elect,
-    /// The start of another member while this member is the leader.
+    /// Another member starts and registers while this member is the leader.
     Register,
-    /// Receiving a checkpoint, after being down until the missing log entries were purged.
+    /// The member receives a checkpoint, because the log entries that it missed while down have
+    /// been purged.
     Receive,
 }
 
-/// A failpoint, its trigger, and the range of how often the member passes the failpoint before
-/// crashing.
+/// A failpoint and the activity that triggers it. `passes` is the range for how many times the
+/// member passes the failpoint before crashing.
 #[derive(Clone, Copy, Debug)]
 struct Failpoint {
     name: &'static str,
@@ -77,7 +78,7 @@ const POINTS: [Failpoint; 27] = [
     point("call_ended", Trigger::Load, 10),
 ];
 
-/// Time limit for an armed member to crash at its failpoint.
+/// Time limit for a member to crash after its failpoint has been enabled.
 const CRASH_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Time limit for a leadership transfer.
@@ -87,7 +88,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 /// in progress.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time limit for the load to write enough entries that a stopped member needs a checkpoint.
+/// Time limit for a stopped member to fall so far behind that it needs a checkpoint.
 const LAG_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Time to wait for a log purge. The leader checks for purgeable entries once per second.
@@ -97,7 +98,7 @@ const PURGE_DELAY: Duration = Duration::from_millis(1_500);
 /// up from the log.
 const ATTEMPTS: usize = 3;
 
-/// Interval between the restarts that make another member register.
+/// Interval between restarts of another member. Each restart makes that member register again.
 const REGISTER_INTERVAL: Duration = Duration::from_secs(8);
 
 pub(super) fn kinds() -> Vec<FaultKind> {
@@ -166,7 +167,7 @@ impl Run {
         }
     }
 
-    /// Drives an armed member to its failpoint under load, and waits until the member crashes.
+    /// Runs `trigger` under load until the member reaches its enabled failpoint and crashes.
     async fn drive_to_crash(&mut self, chosen: usize, trigger: Trigger) -> Result<(), Failure> {
         let began = Instant::now();
         let (mut registered, mut requested_at): (Option<Instant>, _) = (None, None);
@@ -193,8 +194,8 @@ impl Run {
         }
     }
 
-    /// Returns whether an armed member has crashed at its failpoint. Any other exit is a product
-    /// failure.
+    /// Returns whether the member has crashed at its failpoint. An exit for any other reason is
+    /// reported as a bug in Anneal.
     pub(super) fn has_crashed(&mut self, chosen: usize) -> Result<bool, Failure> {
         match self.cluster.members[chosen].exit_status() {
             None => Ok(false),
@@ -245,8 +246,9 @@ impl Run {
         Ok(())
     }
 
-    /// Kills a member, restarts it with the failpoint armed once its missing log entries are
-    /// purged, and waits until it crashes while receiving a checkpoint.
+    /// Crashes a member while it receives a checkpoint. To force the transfer, the member is killed
+    /// first and restarted with the failpoint only after the entries that it missed have been
+    /// purged.
     async fn crash_during_checkpoint_transfer(
         &mut self,
         chosen: usize,

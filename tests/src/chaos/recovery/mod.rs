@@ -1,11 +1,11 @@
-//! Measures recovery times after a member is killed, frozen or cut off.
+//! Measures recovery times after a member is killed, frozen or partitioned.
 //!
-//! A fencing token is the log index of its assignment. If a call's token is beyond the end of every
-//! survivor's log at the time of the loss, the assignment was committed after the loss. The arrival
-//! of that call is an upper bound for the commit time.
+//! A provider call's fencing token is the log index of its assignment. If that index is higher than
+//! any surviving member had when the member was lost, the assignment was committed after the loss.
+//! The call's arrival time is then an upper bound on when the cluster resumed committing.
 //!
-//! The lost member's in-flight actions are tracked on a survivor's replica, to distinguish actions
-//! that wait for a valid reason from actions that should be reassigned immediately.
+//! The lost member's in-flight actions are tracked through a survivor's replica, to tell actions
+//! with a valid reason to wait from those that should be reassigned immediately.
 
 mod watch;
 
@@ -81,14 +81,14 @@ pub(crate) struct Observation {
 pub(crate) enum RecoveryState {
     /// Still assigned to the lost member, whose lease has not expired.
     Held,
-    /// The instance is unknown, and a probe is due.
+    /// The instance's state is unknown, and the cluster should now probe it.
     Owed,
     /// The action was reassigned to an engine.
     Acted {
         /// The member that runs the engine.
         member: u64,
     },
-    /// The lost member's result arrived in time, so the instance is not unknown.
+    /// The lost member reported its result in time, so the action needs no recovery.
     Reported,
     /// The action is waiting for a valid reason.
     Waits(WaitReason),
@@ -102,11 +102,11 @@ pub(crate) enum WaitReason {
     StackStopped,
     /// An earlier attempt failed, and the retry is not due yet.
     BackingOff,
-    /// A dependency is also unknown, and must be probed first.
+    /// A dependency's state is also unknown and must be probed first.
     LookOrder,
     /// The create will be resent under the same idempotency key once the dependencies are settled.
     Requires,
-    /// The instance was probed, but the lost call could still take effect.
+    /// The instance was probed, but the lost member's call could still take effect.
     LateEffect,
     /// The resource is on hold until an operator resolves it.
     OnHold,
@@ -143,7 +143,8 @@ pub(crate) enum RecoveryOutcome {
 /// Recovery measurements for all lost members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Recoveries {
-    /// Milliseconds from the loss of a leader to the first call under a newer assignment.
+    /// Time from the loss of a leader until the first call for an assignment committed after the
+    /// loss, in milliseconds.
     pub(crate) leaders: BTreeMap<LossKind, Vec<u64>>,
     /// Outcomes of interrupted actions, keyed by the kind of loss and whether the member was the
     /// leader.
@@ -168,7 +169,7 @@ pub(crate) fn wait_label(reason: WaitReason) -> String {
     reason.as_str().to_owned()
 }
 
-/// Computes recovery times from the cloud's calls and the tracked actions of each loss.
+/// Computes recovery times from the cloud's calls and the interrupted actions of each lost member.
 pub(crate) fn recoveries<'a>(
     losses: &[Loss],
     calls: impl Iterator<Item = &'a Call> + Clone,
@@ -195,8 +196,8 @@ pub(crate) fn recoveries<'a>(
 }
 
 impl InterruptedAction {
-    /// Classifies the action. `called` is the time in milliseconds from the loss to the first call
-    /// for the resource under a newer assignment.
+    /// Classifies how the action recovered. `called` is the number of milliseconds between the loss
+    /// and the resource's first call under a new assignment.
     fn outcome(&self, called: Option<u64>) -> RecoveryOutcome {
         let seen = |wanted: fn(&RecoveryState) -> bool| {
             let found = self.sights.iter().find(|sight| wanted(&sight.standing));

@@ -1,4 +1,4 @@
-//! Tracks a lost member's in-flight actions on a survivor's replica.
+//! Tracks a lost member's in-flight actions by polling a surviving member's replica.
 
 use std::{
     collections::BTreeMap,
@@ -13,8 +13,8 @@ use super::{InterruptedAction, Loss, Observation, RecoveryState, WaitReason};
 /// Shortest interval between two polls.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The poll interval is the time since the loss divided by this value. That bounds the relative
-/// measurement error, and the CPU time spent on slow recoveries.
+/// The poll interval is the time since the loss divided by this value. This bounds the relative
+/// measurement error while using little CPU during slow recoveries.
 const POLL_BACKOFF_DIVISOR: u32 = 10;
 
 /// Maximum tracking time. An action that is not reassigned by then counts as never recovered.
@@ -131,8 +131,8 @@ impl InterruptedAction {
     }
 }
 
-/// Derives the recovery state from a resource row. `left` is set once the action was seen to leave
-/// the lost member, so that an assignment to that member counts as new.
+/// Derives an action's recovery state from its resource's status. `left` means that the action has
+/// already been taken from the lost member, so an assignment to that member is a new one.
 fn recovery_state(
     instance: u64,
     row: Option<&v1::Resource>,
@@ -151,7 +151,7 @@ fn recovery_state(
     if row.observed != "unknown" {
         return RecoveryState::Reported;
     }
-    // Members before 0.2.0 send no codes, so their text is compared instead.
+    // Members before 0.2.0 send no reason codes, so compare the message text instead.
     let is = |codes: &[&str], old_text: &str| match row.reason_details.first() {
         Some(first) => codes.contains(&first.code.as_str()),
         None => row.reason.starts_with(old_text),

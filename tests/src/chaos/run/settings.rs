@@ -24,9 +24,11 @@ pub struct Settings {
     pub learners: usize,
     /// Number of stacks, each with its own client.
     pub stacks: usize,
-    /// Writes that each client may send per step of a fault (injection, hold, recovery). `None`: the
-    /// load is continuous, with a timed calm period before each fault. Faults that wait for the load to
-    /// reach a failpoint or a disk need continuous load.
+    /// Number of writes that each client may send in each step of a fault (injection, hold and
+    /// recovery).
+    ///
+    /// If `None`, clients write continuously and a fault-free period precedes each fault. Faults
+    /// that rely on the load to trigger a failpoint or a disk error require this mode.
     pub writes_per_step: Option<u32>,
     /// Engine lease in milliseconds. The members' other timeouts are derived from the lease.
     pub lease_ms: u64,
@@ -125,8 +127,8 @@ impl Settings {
         }
     }
 
-    /// Returns the released build, and the current build with automatic feature level raises
-    /// disabled.
+    /// Returns the released build and the current build. The current build is configured not to
+    /// raise the feature level automatically.
     pub(in crate::chaos) fn builds(&self) -> Result<(Build, Build), Failure> {
         let binary = self.released.clone();
         let released = Build {
@@ -156,8 +158,9 @@ impl Settings {
         })
     }
 
-    /// Returns the time allowed for a step that the product should finish within `limit`. Runs with
-    /// bounded load must pass on a machine of any speed, so they only guard against hangs.
+    /// Returns the timeout for a step that should finish within `limit`. Runs with bounded load get
+    /// a much longer timeout that only catches hangs, because they must pass on arbitrarily slow
+    /// machines.
     pub(in crate::chaos) fn time_limit(&self, limit: Duration) -> Duration {
         match self.writes_per_step {
             Some(_) => HANG_GUARD,
@@ -178,8 +181,8 @@ impl Settings {
         self.election_max_ms() + SLACK_MS
     }
 
-    /// Returns the time limit for probing and reassigning the actions of a lost engine. `led` is
-    /// whether the lost member was the leader.
+    /// Returns the time limit for probing and reassigning the actions of a lost engine. Set `led`
+    /// if the lost member was the leader.
     pub(in crate::chaos) fn engine_bound_ms(&self, led: bool) -> u64 {
         let election_ms = if led { self.election_max_ms() } else { 0 };
         self.lease_ms + self.margin_ms() + SLACK_MS + election_ms

@@ -2,8 +2,8 @@
 
 use super::{Budget, Entry, Linearizability, Model, check};
 
-/// Returns the history up to the first response that cannot be linearized, in call order and
-/// without irrelevant reads.
+/// Shrinks the history to a counterexample, in call order. The result ends at the first response
+/// that cannot be linearized and omits irrelevant reads.
 ///
 /// Operations that were still pending at that point have no return time. The result is empty if the
 /// history is linearizable, or if no violation was found within the budget.
@@ -46,7 +46,7 @@ where
     counterexample
 }
 
-/// Returns the history as it was known at `at_ns`.
+/// Truncates the history to what clients had observed at `at_ns`.
 fn until<O: Clone>(
     history: &[Entry<O>],
     at_ns: u64,
@@ -59,7 +59,7 @@ fn until<O: Clone>(
             .filter(|&returned_ns| returned_ns <= at_ns),
         ..entry.clone()
     });
-    // A read without a response constrains nothing.
+    // Drop reads that have not returned yet, because they do not constrain the order.
     known
         .filter(|entry| entry.returned_ns.is_some() || !is_read(&entry.operation))
         .collect()

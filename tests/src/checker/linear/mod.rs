@@ -21,8 +21,9 @@ pub trait Model {
     /// Returns the initial state.
     fn initial_state(&self) -> Self::State;
 
-    /// Returns all possible states after `operation`. The result is empty if the response is
-    /// impossible in `state`, and has several elements if the object can also change spontaneously.
+    /// Returns every state that can result from applying `operation` to `state`. The result is
+    /// empty if the recorded response is impossible, and has several states if the object can also
+    /// change on its own.
     fn step(&self, state: &Self::State, operation: &Self::Operation) -> Vec<Self::State>;
 }
 
@@ -63,7 +64,7 @@ pub(super) mod register {
         Added(u64),
     }
 
-    /// A register that may spontaneously reset to 0 while it holds 13.
+    /// A register that may reset itself to 0 whenever its value is 13.
     pub(crate) struct Register;
 
     impl Model for Register {

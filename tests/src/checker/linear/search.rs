@@ -1,9 +1,9 @@
 //! Searches for a linearization.
 //!
 //! The algorithm is from Wing and Gong ("Testing and verifying concurrent objects", 1993), with two
-//! improvements from Lowe ("Testing for linearizability", 2017). Visited pairs of linearized
-//! operations and resulting state are memoized. Operations that leave the state unchanged are
-//! linearized as soon as they are valid, since no later position could be better.
+//! improvements from Lowe ("Testing for linearizability", 2017). First, each visited combination of
+//! linearized operations and resulting state is memoized. Second, an operation that leaves the
+//! state unchanged is linearized as soon as it is valid, because deferring it can never help.
 
 use std::collections::HashSet;
 
@@ -12,14 +12,14 @@ use super::{Entry, Linearizability, Model};
 /// A limit on the size of the search.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// Maximum number of visited pairs of operation set and state. Each pair is memoized and takes
-    /// a few hundred bytes.
+    /// Maximum number of `(operation set, state)` pairs to visit. Each pair is memoized and takes a
+    /// few hundred bytes.
     pub steps: usize,
 }
 
 impl Budget {
-    /// Enough for a few hundred operations, of which a dozen have unknown outcomes. Takes at most
-    /// half a minute.
+    /// Budget for one stack's history: a few hundred operations, about a dozen of them with unknown
+    /// outcomes. The search takes at most half a minute.
     pub const ONE_STACK: Self = Self { steps: 1_000_000 };
 }
 
@@ -146,11 +146,11 @@ impl<M: Model> Search<'_, M> {
         self.first_missing(done, first) == self.by_call.len()
     }
 
-    /// Finds the operations that can be linearized next: those called before any pending operation
-    /// returned.
+    /// Finds the operations that can be linearized next. An operation qualifies if it was called
+    /// before any other remaining operation returned.
     ///
-    /// Returns the operations that leave the state unchanged, and then the remaining operations
-    /// with their resulting states, the most promising last.
+    /// Returns two lists: operations that leave the state unchanged, and all others paired with
+    /// their resulting states. The second list has the most promising candidate last.
     fn next_steps(
         &self,
         done: &PositionSet,
@@ -184,8 +184,8 @@ impl<M: Model> Search<'_, M> {
                 no_ops.push(*position);
                 continue;
             }
-            // An unknown operation that leaves the state unchanged is equivalent to an operation
-            // that never happened.
+            // If an operation has an unknown outcome and leaves the state unchanged, treat it as if
+            // it never happened.
             after.retain(|after| is_known || after != state);
             let candidates = if is_known {
                 &mut candidates
@@ -330,7 +330,7 @@ mod tests {
             history.push(known(at, at + 15, Wrote(n)));
             history.push(known(at + 16, at + 17, Read(n)));
         }
-        // An unknown write takes effect very late.
+        // A write with an unknown outcome takes effect long after it was sent.
         history.push(known(4_000, 4_001, Read(10_000)));
         assert!(is_legal(&history));
         history.push(known(4_002, 4_003, Read(10_001)));

@@ -1,9 +1,9 @@
 //! Checks that watch streams are ordered, free of duplicates and gaps, resumable, identical for all
 //! watchers, and limited to committed entries.
 //!
-//! Several watchers record their streams. An event in one recording must appear unchanged in every
-//! other recording that covers the same part of the log. An event from an uncommitted entry would
-//! appear in only one recording.
+//! The checks compare the recordings of several watchers. An event in one recording must appear
+//! unchanged in every other recording that covers the same part of the log. This also catches
+//! events from uncommitted entries, which would appear in only one recording.
 
 use std::collections::BTreeMap;
 
@@ -90,8 +90,8 @@ pub enum End {
     HistoryGone,
 }
 
-/// All messages of a watch: either a single stream from one member, or a client that fails over
-/// between members.
+/// All messages that a watcher received, either from a single stream or through a client that fails
+/// over between members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recording {
     /// The name of the watcher.
@@ -114,8 +114,8 @@ impl Recording {
         })
     }
 
-    /// Returns the range in which the stream claims to be complete. The start is exclusive and the
-    /// end is inclusive.
+    /// Returns the range of positions for which the stream should have delivered every event. The
+    /// start is exclusive and the end is inclusive.
     fn covered_range(&self) -> Option<(EventPosition, EventPosition)> {
         let mut begins = match self.start {
             Start::After(position) => Some(position),
@@ -176,8 +176,8 @@ pub fn watch_violations(recordings: &[Recording]) -> Vec<String> {
     violations
 }
 
-/// Checks that each event occurs once, after the start position, in log order, and not after a
-/// progress message that covers the event.
+/// Checks that events are unique, in log order and after the start position. An event must also
+/// arrive before any progress message that covers its index.
 fn out_of_order(recording: &Recording) -> Vec<String> {
     let mut violations = Vec::new();
     let mut last = match recording.start {
@@ -221,8 +221,8 @@ fn out_of_order(recording: &Recording) -> Vec<String> {
     violations
 }
 
-/// Reports events that other watchers received within the range that `recording` covers, but that
-/// are missing from `recording`.
+/// Reports events that are missing from `recording` although they fall within its range and another
+/// watcher received them.
 fn gaps(
     recording: &Recording,
     union: &BTreeMap<EventPosition, (&Event, &Recording)>,
@@ -234,7 +234,7 @@ fn gaps(
         Scope::All => None,
         Scope::Named(_) => match recording.events().next() {
             Some(event) => Some(event.stack_id),
-            // Without any event, the id of the watched stack is unknown.
+            // The recording has no events, so the id of the watched stack is unknown.
             None => return Vec::new(),
         },
     };
@@ -262,7 +262,7 @@ fn gaps(
     findings.collect()
 }
 
-/// Returns whether some watch of all stacks received every event at log index `index`.
+/// Returns whether a namespace-wide watch received every event at log index `index`.
 pub fn is_covered(recordings: &[Recording], index: u64) -> bool {
     let covers = |recording: &Recording| {
         let Some((begins, ends)) = recording.covered_range() else {
@@ -274,8 +274,8 @@ pub fn is_covered(recordings: &[Recording], index: u64) -> bool {
     all.into_iter().any(covers)
 }
 
-/// Returns the log index of each stack id and revision that has an event. Also returns a violation
-/// wherever a recording has non-consecutive revisions of a stack.
+/// Maps each `(stack id, revision)` to the log index of its `revised` event. Also returns a
+/// violation for each place where a recording's revisions of a stack are not consecutive.
 pub fn revisions(recordings: &[Recording]) -> (BTreeMap<(u64, u64), u64>, Vec<String>) {
     let mut revisions = BTreeMap::new();
     let mut violations = Vec::new();

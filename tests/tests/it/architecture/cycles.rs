@@ -30,7 +30,8 @@ fn shortest_cycle<'a>(graph: &'a ImportGraph, start: &'a str) -> Option<Vec<&'a 
     None
 }
 
-/// Describes enough cycles to mention every module that is part of a cycle.
+/// Reports the import cycles in a crate. Not every cycle is listed, but every module in a cycle
+/// appears at least once.
 fn violations(root: &Path, read_file: ReadFile<'_>) -> Vec<String> {
     let graph = import_graph(root, read_file);
     let mut reported = BTreeSet::new();
@@ -65,7 +66,7 @@ fn top_level_modules_have_no_import_cycles() {
     assert_no_violations(&violations);
 }
 
-/// Checks a crate whose files are given as paths and contents. The root is `src/lib.rs`.
+/// Checks an in-memory crate given as `(path, contents)` pairs. The root file is `src/lib.rs`.
 fn check(files: &[(&str, &str)]) -> Vec<String> {
     let read_file = |path: &Path| {
         let (_, source) = files.iter().find(|(name, _)| path == Path::new(name))?;
@@ -74,7 +75,8 @@ fn check(files: &[(&str, &str)]) -> Vec<String> {
     violations(Path::new("src/lib.rs"), &read_file)
 }
 
-/// Returns whether `source`, as module `b`, closes a cycle with a module `a` that imports `b`.
+/// Returns whether a cycle is detected in a crate where module `a` imports `b`, and `source` is the
+/// code of `b`.
 fn closes_cycle(source: &str) -> bool {
     let root = "mod a; mod b; mod c; pub struct Root;
                 pub use a::{Item, Item as Alias}; pub use self::a::inner::*; pub use c::*;";

@@ -6,7 +6,8 @@ use super::workspace::{self, Crate};
 /// The name of a crate, and the workspace crates that it may depend on.
 type Rule = (&'static str, &'static [&'static str]);
 
-/// Every crate needs a rule. Dev and build dependencies are not restricted.
+/// The allowed dependencies of each crate. Every crate must be listed. Dev and build dependencies
+/// are not restricted.
 const RULES: &[Rule] = &[
     ("anneal-proto", &[]),
     ("anneal-seal", &[]),

@@ -9,7 +9,8 @@ use super::workspace;
 const CODE_MAP: &str = "docs/contributing/code-map.md";
 const DEPENDENCIES: &str = "docs/contributing/dependencies.md";
 
-/// Fewer paths than this mean that the page's format changed and the check no longer sees them.
+/// Minimum number of paths to find in the code map. Finding fewer means that the page's format has
+/// changed and this check no longer parses it.
 const MIN_CODE_MAP_PATHS: usize = 20;
 
 /// Returns the code spans of a Markdown page that look like paths.

@@ -1,9 +1,10 @@
-//! Builds the import graph between the top-level modules of a crate, without test-only code.
+//! Builds the import graph between the top-level modules of a crate, ignoring test-only code.
 //!
-//! An edge is a path that passes through the crate root (`crate::…`, or enough `super::` segments),
-//! in a `use` item, in code, or in the arguments of a macro or attribute. A name that the root
-//! imports or re-exports counts as the module that the name comes from. Items defined in the root
-//! file belong to no module. Method calls are invisible without type information.
+//! Any path that goes through the crate root (`crate::…`, or enough `super::` segments) adds an
+//! edge, whether it appears in a `use` item, in code, or in the arguments of a macro or attribute.
+//! A name that the root imports or re-exports is attributed to the module that defines it. Items
+//! defined in the root file belong to no module. Method calls are not detected, because that would
+//! require type information.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,8 @@ use proc_macro2::{TokenStream, TokenTree};
 use syn::visit::{self, Visit};
 use syn::{Attribute, Expr, ExprLit, ImplItem, Item, ItemMod, Lit, Meta, UseTree};
 
-/// Maps each module to the modules that it imports, each with a file that contains such an import.
+/// Maps each module to the modules that it imports. Each edge stores the path of one file that
+/// contains the import.
 pub(super) type ImportGraph = BTreeMap<String, BTreeMap<String, PathBuf>>;
 
 /// Returns the contents of a source file, or `None` if the file does not exist.
@@ -45,7 +47,7 @@ pub(super) fn import_graph(root: &Path, read_file: ReadFile<'_>) -> ImportGraph 
     graph
 }
 
-/// A use of `name` from the crate root's namespace, inside the top-level module `from`.
+/// A reference from the top-level module `from` to the item `name` in the crate root.
 struct Reference {
     from: String,
     name: String,
@@ -58,7 +60,7 @@ struct Import {
     path: Vec<String>,
 }
 
-/// The position of the visitor.
+/// The visitor's current location in the module tree.
 struct Scope {
     module: Vec<String>,
     file: PathBuf,
@@ -69,7 +71,7 @@ struct Scope {
 struct Collector<'a> {
     read_file: ReadFile<'a>,
     scope: Scope,
-    /// Each top-level module with the names declared anywhere inside it, to resolve glob imports.
+    /// Maps each top-level module to all names declared inside it. Used to resolve glob imports.
     modules: BTreeMap<String, Vec<String>>,
     root_imports: Vec<Import>,
     references: Vec<Reference>,
@@ -131,7 +133,8 @@ impl Collector<'_> {
         }));
     }
 
-    /// Records the paths in tokens that `syn` leaves unparsed.
+    /// Scans a token stream that `syn` does not parse, such as macro arguments, and records the
+    /// paths in it.
     fn record_tokens(&mut self, tokens: TokenStream) {
         let mut path = Vec::new();
         let mut colons = 0;

@@ -5,7 +5,7 @@ use super::workspace::{self, without_test_module};
 
 const STATE_MACHINE: &str = "statemachine";
 
-/// Every crate in or under these directories is pure.
+/// Crates in or under these directories must be deterministic and free of I/O.
 const PURE_DIRECTORIES: [&str; 2] = [STATE_MACHINE, "languages"];
 
 /// Source fragments that indicate I/O, clocks, threads or randomness.
@@ -26,13 +26,15 @@ const EFFECTS: [&str; 14] = [
     "RandomState",
 ];
 
-/// The iteration order of these collections differs between processes.
+/// Collections that are forbidden because their iteration order differs between processes.
 const HASH_COLLECTIONS: [&str; 2] = ["HashMap", "HashSet"];
 
-/// A file with this comment may use a hash collection, inside a wrapper that offers no iteration.
+/// A comment that allows a file to use a hash collection, provided that its wrapper type does not
+/// expose iteration.
 const LOOKUP_ONLY_MARKER: &str = "lookup only: it has no iteration";
 
-/// Replicas must compute identical results on every platform.
+/// Types that are forbidden in the state machine, because replicas must compute identical results
+/// on every platform.
 const FLOATS: [&str; 2] = ["f32", "f64"];
 
 /// Returns the forbidden fragments in a source file, with their line numbers.

@@ -3,10 +3,12 @@
 use super::assert_no_violations;
 use super::workspace::{self, Crate, without_test_module};
 
-/// A longer file usually has more than a single job. The test module is not counted.
+/// Maximum lines per file, excluding its test module. A longer file usually has more than one
+/// responsibility.
 const MAX_FILE_LINES: usize = 600;
 
-/// A larger crate is slow to rebuild and hard to navigate. Unit tests are counted.
+/// Maximum lines per crate, including unit tests. A larger crate is slow to rebuild and hard to
+/// navigate.
 const MAX_CRATE_LINES: usize = 25_000;
 
 #[test]

@@ -1,8 +1,9 @@
-//! Measures three symptoms of unclear wording, for each crate and for all Markdown files together:
-//! doc comments that open with a pronoun, vague words, and house words that have a standard term.
+//! Measures three signs of unclear wording: doc comments that open with a pronoun, vague words, and
+//! project jargon that has a standard equivalent. Each crate is measured separately, and all
+//! Markdown files form one group.
 //!
-//! The word lists are in `wording.txt`. Fix a failure by naming the subject and using the standard
-//! term; a synonym that merely evades the list is no clearer.
+//! The word lists are in `wording.txt`. To fix a failure, name the subject and use the standard
+//! term. A synonym that merely evades the list is no clearer.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +15,8 @@ use super::workspace::{self, Crate};
 
 const WORD_LISTS: &str = include_str!("wording.txt");
 
-/// Files from earlier releases and the sentences that they stored, which must stay unchanged.
+/// Paths that are not checked, because they hold files and stored messages from earlier releases
+/// that must not change.
 const EXCLUDED_PATHS: [&str; 2] = ["tests/released", "statemachine/src/message/stored"];
 
 const PRONOUN_OPENERS: Limit = Limit {
@@ -36,13 +38,13 @@ const HOUSE_WORDS: Limit = Limit {
     unit: "lines",
 };
 
-/// Rates are not meaningful for a group with this many words of prose or fewer.
+/// A group needs more than this many words of prose for its rates to be meaningful.
 const MIN_SAMPLE_WORDS: usize = 500;
 
 /// The number of offending lines that a failure lists for each group and symptom.
 const MAX_LISTED_LINES: usize = 40;
 
-/// The rate of a symptom must stay under `below` occurrences in `per` units.
+/// A threshold for one symptom: fewer than `below` occurrences for every `per` units examined.
 struct Limit {
     symptom: &'static str,
     below: usize,
@@ -235,7 +237,8 @@ fn wording_is_standard_technical_english() {
     assert_no_violations(&violations);
 }
 
-/// Measures a file with placeholder word lists, so that the examples do not count as violations.
+/// Measures a file using placeholder word lists, so that the test inputs do not trigger the real
+/// check.
 fn measure(path: &str, lines: &[&str]) -> Measurements {
     let vocabulary = Vocabulary::parse(
         "[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n[released]\nold_baz_qux\n",

@@ -15,8 +15,8 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
     let browser = &fixture.browser;
     fixture.declare("stack create shop --namespace blue", BLOCKED);
     fixture.declare("stack create other", HEALTHY);
-    // The member identifies the local user from the connection unless the request has a token, so
-    // send an invalid token. A session takes precedence over this header.
+    // Send an invalid token, because without one the member would authenticate the browser as the
+    // local user. A session still takes precedence over this header.
     let invalid_token = json!({ "headers": { "authorization": "Bearer nobody" } });
     browser.devtools("Network.enable", json!({})).await;
     browser

@@ -12,8 +12,8 @@ const ESCAPE: char = '\u{e00c}';
 /// Upper bound on the number of tab stops on any page.
 const MAX_TAB_STOPS: usize = 60;
 
-/// Every page, with the text that loads last on that page. The list is longer than the browser's
-/// per-host connection limit.
+/// Every page of the web UI, paired with the text that loads last on it. The number of pages
+/// exceeds the browser's per-host connection limit.
 const PAGES: [(&str, &str); 10] = [
     ("stacks", "failed: net"),
     ("new", "No problems"),

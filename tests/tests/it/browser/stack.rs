@@ -48,7 +48,7 @@ async fn waiting_resource_links_to_blocker_and_resumes_after_fix() {
     browser
         .wait_for_text_in(".events", "was not found or is not executable")
         .await;
-    // Retry while the resource is still broken. After the fix, an automatic retry could run first.
+    // Click retry before fixing the resource. Otherwise an automatic retry could succeed first.
     browser.press("Retry now").await;
     browser.wait_for_text("Retrying net").await;
 
@@ -156,8 +156,8 @@ async fn collapsed_node_shows_drift_of_its_resources() {
 async fn collapsed_stack_lists_failed_running_and_waiting_resources() {
     let fixture = BrowserFixture::new(DESKTOP).await;
     let browser = &fixture.browser;
-    // The member explains only the first 1,000 resources by name, and none of these `disks` is
-    // blocked or failed.
+    // The member returns explanations only for the first 1,000 resources in name order. Here those
+    // are all `disks`, none of which is blocked or failed.
     let fleet = "resources:
   disks: { type: OS::Heat::ResourceGroup, properties: { count: 1100, resource_def: { type: OS::Heat::None } } }
   slow: { type: Anneal::Command, properties: { create: [sleep, '600'] } }

@@ -1,4 +1,5 @@
-//! Whole stacks whose objects must survive an import, a lost cluster, or a failed replacement.
+//! Tests that a stack's cloud objects survive an import, the loss of the cluster, and a failed
+//! replacement.
 
 use std::fs;
 
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{WAIT, objects_of};
 
-/// A stack in a cluster of its own.
+/// A stack together with its dedicated cluster.
 struct Stack {
     cluster: Cluster,
     anneal: Anneal,
@@ -97,7 +98,7 @@ async fn a_rollback_returns_the_port_to_the_old_server() {
     stack.converge(&resources, &[]);
     let (old, port) = (stack.id("vm"), stack.id("port"));
 
-    // Nova rejects the successor after the port was detached.
+    // Nova rejects the replacement server after the port has been detached from the old one.
     resources["vm"]["properties"]["user_data"] = json!("two");
     let mut rejected = resources.clone();
     rejected["vm"]["properties"]["availability_zone"] = json!("nowhere");
@@ -107,7 +108,7 @@ async fn a_rollback_returns_the_port_to_the_old_server() {
     stack.converge(&server_with_port(), &[]);
     assert_eq!(stack.id("vm"), old);
 
-    // The successor boots, and a resource that depends on the server fails.
+    // The replacement server boots, but a resource that depends on it fails.
     let watcher = |fail: bool| json!({ "type": "OS::Heat::TestResource", "properties": { "value": reference("vm"), "fail": fail } });
     let (mut working, mut failing) = (server_with_port(), resources.clone());
     (working["watcher"], failing["watcher"]) = (watcher(false), watcher(true));
@@ -167,7 +168,7 @@ async fn a_boot_volume_is_never_deleted_by_a_replacement() {
     assert_ne!(stack.id("vm"), old);
     assert_eq!(server_of_root().await, stack.id("vm"));
 
-    // The successor boots from an image, and the volume stays in the template.
+    // The replacement server boots from an image, while the volume stays in the template.
     let vm =
         json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "network": "private" }] });
     resources["vm"] = resource("Nova::Server", vm);

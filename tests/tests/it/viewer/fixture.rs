@@ -1,4 +1,4 @@
-//! A member whose stacks contain secrets of every kind.
+//! Test fixture with a member whose stacks contain every kind of secret.
 
 use std::fs;
 
@@ -7,8 +7,8 @@ use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// The stack with most of the secrets. The stack has two revisions and a snapshot of the first
-/// revision.
+/// The main stack, which holds most of the secrets. It has two revisions and a snapshot of the
+/// first.
 pub(super) const STACK: &str = "vault";
 /// A stack in CloudFormation's format.
 pub(super) const CFN_STACK: &str = "legacy";
@@ -185,10 +185,11 @@ pub(super) struct Fixture {
     member: MemberProcess,
     home: TempDir,
     http: reqwest::Client,
-    /// The token of a viewer who is also an operator, but in another namespace.
+    /// Access token for a user with the viewer role. The user is also an operator in a different
+    /// namespace.
     pub(super) viewer: String,
     pub(super) operator: String,
-    /// The kind and the text of every secret.
+    /// Every secret, as a `(kind, value)` pair.
     pub(super) secrets: Vec<(String, String)>,
     /// The resources of [`STACK`].
     pub(super) resources: Vec<String>,
@@ -270,7 +271,7 @@ impl Fixture {
         self.note_generated("rotated", "value");
         self.run("stack snapshot take vault");
         self.run("stack update vault -f vault.yaml -e new.yaml -p salt=PUBLIC-parameter-2");
-        // A server may repeat a secret in any part of its signal.
+        // A server may echo a secret in any field of the signal that it sends.
         let secret = "PLANTED-new-parameter";
         let reason = format!("{secret} {}", self.attribute("handle", "token"));
         let signal = json!({ "id": secret, "status": "FAILURE", "reason": reason }).to_string();
@@ -298,8 +299,8 @@ impl Fixture {
         }
     }
 
-    /// Deploys the stack's secret config through Heat's API, which copies it into a new stack, and
-    /// then updates that deployment without naming the config again.
+    /// Deploys the stack's secret software config through the Heat API, which copies the config
+    /// into a new stack. Then updates the deployment without specifying the config again.
     async fn deploy_secret_config(&self) {
         let call = async |method: &str, path: &str, body: Value| {
             let path = format!("/v1/default/{path}");
@@ -325,8 +326,8 @@ impl Fixture {
         .await;
     }
 
-    /// Waits until `expected` exists and every resource has settled, except for resources that are
-    /// designed to fail or wait. Returns the names of all resources.
+    /// Waits until the resource `expected` exists and all resources have settled, except those
+    /// designed to fail or block. Returns the names of all resources.
     fn wait_for_resources(&self, stack: &str, expected: &str) -> Vec<String> {
         eventually("the resources are at rest", TEST_TIMEOUT, || {
             let listing = self.cli().json(&["stack", "resources", stack])?;

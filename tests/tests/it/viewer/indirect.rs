@@ -1,4 +1,5 @@
-//! Tests for secrets that reach a response in encoded form, or whose schema is not built in.
+//! Tests redaction of secrets that appear in a response in encoded form, or that belong to a
+//! resource type without a built-in schema.
 
 use anneal_client::{
     Client,
@@ -51,8 +52,8 @@ async fn encoded_secrets_and_secret_keys_are_masked() {
         )
     };
     let password = json!({"get_param": "password"});
-    // A MIME message that contains the password but is not marked as sensitive, as earlier releases
-    // stored such messages.
+    // Earlier releases stored MIME messages without marking them as sensitive. Simulate such a
+    // message that contains the password.
     let unmarked =
         "Content-Transfer-Encoding: base64\n\nZWNobyBQTEFOVEVELSLDvCI=\n\n--boundary--\n";
     let resources = json!({

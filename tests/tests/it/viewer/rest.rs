@@ -11,8 +11,8 @@ const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 const PROJECT: &str = "/v1/{project}";
 const STACK_PATH: &str = "/v1/{project}/stacks/{stack}/{id}";
 
-/// The allowed and the forbidden methods for a viewer on each path. `P` and `S` abbreviate
-/// [`PROJECT`] and [`STACK_PATH`]. The router must reject every other method.
+/// A viewer's expected access, as `(path, allowed methods, forbidden methods)`. `P` and `S`
+/// abbreviate [`PROJECT`] and [`STACK_PATH`]. The router must reject every other method.
 const ROUTES: [(&str, &str, &str); 41] = [
     ("/", "GET", ""),
     ("/v1/signal", "", "POST"),
@@ -65,9 +65,11 @@ struct Api<'a> {
     transcript: &'a mut Transcript,
 }
 
-/// Calls every route and checks that it succeeds or is forbidden, as [`ROUTES`] lists.
+/// Calls every route as a viewer, and checks that it is allowed or forbidden as listed in
+/// [`ROUTES`].
 pub(super) async fn call_all_as_viewer(fixture: &Fixture, transcript: &mut Transcript) {
-    // The only config that could be deleted on its own, if a viewer were allowed to.
+    // Create a standalone config as a target for `DELETE`. No other config can be deleted by
+    // itself, regardless of permissions.
     let body = json!({ "name": "own", "config": "true" });
     let path = "/v1/default/software_configs";
     assert_eq!(
@@ -152,7 +154,7 @@ impl Api<'_> {
         );
     }
 
-    /// Returns a field of every item that `GET path` lists.
+    /// Sends `GET path` and returns `field` from each item in the response's `list` array.
     async fn listed(&mut self, path: &str, list: &str, field: &str) -> Vec<String> {
         let (_, response) = self.call("GET", path).await;
         let response: Value = serde_json::from_str(&response).expect("JSON");
@@ -162,7 +164,7 @@ impl Api<'_> {
             .collect()
     }
 
-    /// Replaces the placeholders of a path with every object that they can name.
+    /// Expands the placeholders in a path pattern, and returns one path per matching object.
     async fn expand(&mut self, pattern: &str) -> Vec<String> {
         let mut paths = vec![String::new()];
         for step in pattern.split('/').filter(|step| !step.is_empty()) {
@@ -176,7 +178,7 @@ impl Api<'_> {
         paths
     }
 
-    /// Returns the values of one step of a pattern, below the path `parent`.
+    /// Returns the possible values of the path segment `step` under the path `parent`.
     async fn values(&mut self, parent: &str, step: &str) -> Vec<String> {
         let list = parent.rsplit('/').next().unwrap_or_default();
         let fixed = match step {

@@ -54,7 +54,8 @@ const DENIED: [(&str, &str); 10] = [
     ("anneal.engine.v1.Engines", "Register Attach"),
 ];
 
-/// Returns the requests to send to a method that a viewer may call.
+/// Returns sample requests for `method`, or `None` if it is not listed as a method that viewers may
+/// call.
 fn reads(method: &str, fixture: &Fixture) -> Option<Vec<Value>> {
     let stack = json!({ "name": STACK });
     let stacks = vec![stack.clone(), json!({ "name": CFN_STACK })];
@@ -117,7 +118,8 @@ fn flags(message: &MessageDescriptor) -> Vec<String> {
     found
 }
 
-/// Returns `request` without flags, with each flag alone, and with all but `show_secrets`.
+/// Returns variants of `request`: with no boolean flags set, with each flag set on its own, and
+/// with all flags set except `show_secrets`.
 fn with_flags(method: &MethodDescriptor, request: &Value) -> Vec<Value> {
     let with = |flags: &[String]| {
         let mut request = request.clone();
@@ -139,7 +141,8 @@ fn asks_for_secrets(request: &Value) -> bool {
     request["show_secrets"] == true || request["stack"]["show_secrets"] == true
 }
 
-/// Returns a request that is empty except for the part that names its namespace.
+/// Returns a request for `method` that has only empty `header` and `stack` fields, which determine
+/// its namespace.
 fn minimal_request(method: &MethodDescriptor) -> Value {
     let is_message = |name: &&str| {
         let field = method.input().get_field_by_name(name);
@@ -161,7 +164,8 @@ fn method(name: &str) -> MethodDescriptor {
     found.expect("a method")
 }
 
-/// Calls every method and checks that it succeeds or is denied, as listed above.
+/// Calls every method as a viewer, and checks that it is denied if listed in `DENIED` and succeeds
+/// otherwise.
 pub(super) async fn call_all_as_viewer(
     transport: &Transport,
     fixture: &Fixture,
@@ -199,8 +203,8 @@ pub(super) async fn call_all_as_viewer(
                 .await;
         }
     }
-    // This log contains a random string that has since been replaced. The call may succeed or fail,
-    // but must not reveal the string.
+    // This log contains a generated secret that has since been rotated. The call may succeed or
+    // fail, but must not reveal the old secret.
     let request = json!({ "stack": { "name": STACK }, "name": "rotated_printer" });
     let response = transport
         .call(&method("anneal.v1.Resources.Logs"), &request)
@@ -208,7 +212,8 @@ pub(super) async fn call_all_as_viewer(
     transcript.record(format!("Resources.Logs {request}"), format!("{response:?}"));
 }
 
-/// Sends the viewer's requests as an operator with `show_secrets`, which must reveal every secret.
+/// Repeats the viewer's requests as an operator with `show_secrets` set. The responses must reveal
+/// every secret.
 pub(super) async fn read_all_as_operator(
     transport: &Transport,
     fixture: &Fixture,
@@ -231,11 +236,11 @@ pub(super) async fn read_all_as_operator(
         .await;
 }
 
-/// Reads a log with small limits and with cursors that point into its lines, and records the
-/// pieces joined together.
+/// Reads a log in small chunks, and from cursors that point into the middle of lines, and records
+/// the concatenated output.
 pub(super) async fn read_logs_in_pieces(transport: &Transport, transcript: &mut Transcript) {
-    /// Shorter than any secret, so that a server that redacts each piece separately cannot
-    /// recognize a secret.
+    /// Chunk size. Shorter than any secret, so that a server that redacts each chunk separately
+    /// would leak the secret.
     const PIECE_BYTES: usize = 3;
     let logs = method("anneal.v1.Resources.Logs");
     let read = async |after: &str, max_bytes: usize| {
@@ -267,7 +272,7 @@ pub(super) async fn read_logs_in_pieces(transport: &Transport, transcript: &mut 
     transcript.record("Resources.Logs in pieces".to_owned(), joined);
 }
 
-/// A way to call RPCs as one caller.
+/// An authenticated connection for calling RPCs, either over gRPC or through the web UI's endpoint.
 pub(super) enum Transport {
     Grpc {
         channel: Channel,
@@ -338,7 +343,8 @@ impl Transport {
     ) -> (Vec<DynamicMessage>, Status) {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let mut messages = Vec::new();
-        // Stores a message, and returns whether an infinite stream has caught up.
+        // Stores a message and returns whether to stop reading. A stream that never ends is read
+        // only until it has caught up.
         let mut receive = |message: DynamicMessage| {
             let has_caught_up = match method.name() {
                 "Watch" if request["with_stack"] == true && request["stack"] == STACK => {
@@ -419,7 +425,7 @@ async fn call_ui(
     }
 }
 
-/// Encodes any request, and decodes responses of the given type.
+/// A gRPC codec that encodes any request message and decodes responses using the given descriptor.
 #[derive(Clone)]
 struct DynamicCodec(MessageDescriptor);
 

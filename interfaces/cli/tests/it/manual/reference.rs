@@ -1,13 +1,14 @@
 //! Generates the reference pages for commands, exit codes, configuration, metrics and error codes.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use anneal_proto::codes::ALL_ERROR_REASONS;
 use anneal_statemachine::message::Message;
 use anneal_template::ProblemCode;
-use anneal_test_support::{Daemon, isolated_command};
+use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, isolated_command};
 
 use super::{BINARY, assert_reference_page, stdout_of, table};
 
@@ -34,7 +35,9 @@ fn help_entries(help: &str) -> Vec<String> {
 fn append_command(page: &mut String, path: &[&str], global_entries: &[String]) {
     let help = stdout_of(&[path, &["--help"]].concat());
     let mut entries = help_entries(&help);
-    let is_global = |entry: &String| global_entries.iter().any(|it| it.trim() == entry.trim());
+    // Global options are laid out differently in each help text, so only their start is compared.
+    let start = |entry: &str| entry.split_whitespace().take(5).collect::<String>();
+    let is_global = |entry: &String| global_entries.iter().any(|it| start(it) == start(entry));
     entries.retain(|entry| path.is_empty() || entry.trim() == "Options:" || !is_global(entry));
     let text = entries.concat();
     let text = text.trim_end().trim_end_matches("Options:").trim_end();
@@ -88,32 +91,55 @@ fn configuration_reference_is_current() {
     assert_reference_page("configuration.md", &page);
 }
 
-/// Starts a member, applies a stack so that every metric has a sample, and returns `/metrics`.
+/// Polls `/metrics` until the response contains `metric`.
+fn scrape_until(address: &str, metric: &str) -> String {
+    eventually(metric, TEST_TIMEOUT, || {
+        let mut connection = TcpStream::connect(address).unwrap();
+        write!(
+            connection,
+            "GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n"
+        )
+        .unwrap();
+        let mut response = String::new();
+        connection.read_to_string(&mut response).unwrap();
+        match response.contains(&format!("# HELP {metric} ")) {
+            true => Ok(response),
+            false => Err(response),
+        }
+    })
+}
+
+/// Returns the metrics of a member. A metric without samples is not exported, so the member runs an
+/// action, writes a backup, and raises an alarm.
 fn scrape_metrics() -> String {
     let directory = tempfile::tempdir().unwrap();
-    let anneal = |arguments: &[&str]| {
+    let anneal = |arguments: &str| {
         let mut command = isolated_command(BINARY);
-        command.current_dir(&directory).args(arguments);
+        command.current_dir(&directory).args(arguments.split(' '));
+        command.env("ANNEAL_HOST_DIR", directory.path().join("host"));
         command
     };
-    let serve = anneal(&["serve", "--data-dir", "data", "--listen", "127.0.0.1:0"]);
+    let serve =
+        anneal("serve --data-dir data --listen 127.0.0.1:0 --backup-dir link --backup-every 1s");
+    let (backups, link) = (
+        directory.path().join("backups"),
+        directory.path().join("link"),
+    );
+    fs::create_dir(&backups).unwrap();
+    std::os::unix::fs::symlink(&backups, &link).unwrap();
     let mut member = Daemon::spawn(&serve, &directory.path().join("log"));
     let address = member.wait_until_serving();
 
-    let template = "heat_template_version: 2021-04-16\nresources: { a: { type: OS::Heat::None } }";
-    std::fs::write(directory.path().join("stack.yaml"), template).unwrap();
-    let up = anneal(&["--endpoints", &address, "up", "stack.yaml"]).output();
+    let template = "heat_template_version: 2021-04-16\n\
+                    resources: { a: { type: Anneal::Command, properties: { create: 'true' } } }";
+    fs::write(directory.path().join("stack.yaml"), template).unwrap();
+    let up = anneal(&format!("--endpoints {address} up stack.yaml")).output();
     assert!(up.as_ref().unwrap().status.success(), "{up:?}");
 
-    let mut connection = TcpStream::connect(&address).unwrap();
-    write!(
-        connection,
-        "GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n"
-    )
-    .unwrap();
-    let mut response = String::new();
-    connection.read_to_string(&mut response).unwrap();
-    response
+    let healthy = scrape_until(&address, "anneal_backup_age_seconds");
+    // Backups fail once their directory is a dangling link.
+    fs::rename(&backups, directory.path().join("moved")).unwrap();
+    healthy + &scrape_until(&address, "anneal_alarms")
 }
 
 #[test]
@@ -124,7 +150,10 @@ fn metrics_reference_is_current() {
         lines.filter_map(|line| line.split_once(' ')).collect()
     };
     let descriptions = metadata("# HELP ");
-    assert!(descriptions.len() > 10, "{metrics}");
+    assert!(
+        descriptions.contains_key("anneal_action_seconds"),
+        "{metrics}"
+    );
     let rows = metadata("# TYPE ").into_iter().map(|(name, kind)| {
         let suffix = if kind == "counter" { "_total" } else { "" };
         [

@@ -58,12 +58,14 @@ fn execute(page: &str, directory: &Path) -> String {
     blocks.join("```")
 }
 
-/// Removes the parts that differ between runs: times, durations, plan ids and column widths.
+/// Removes the parts that depend on timing or on the machine: events and progress notes, plan ids,
+/// and column widths.
 fn normalize(page: &str) -> Vec<String> {
-    let pattern = r"\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d(\.\d+)?|\b[\d.]+ ?m?s\b|\b[0-9a-f]{12,}\b";
-    let page = Regex::new(pattern).unwrap().replace_all(page, "*");
+    let progress = Regex::new(r"^(\d{4}-\d\d-\d\dT|\d+ of \d+ settled|note: refreshing)").unwrap();
+    let page = Regex::new("[0-9a-f]{32}").unwrap().replace_all(page, "ID");
     let squeeze = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
-    page.lines().map(squeeze).collect()
+    let lines = page.lines().filter(|line| !progress.is_match(line));
+    lines.map(squeeze).collect()
 }
 
 #[test]

@@ -30,8 +30,8 @@ fn conflict(server: &Server, action: &str) -> Box<ApiResponse> {
     )
 }
 
-/// Returns the server if its state is in `states`, no task is in progress and no lock prevents
-/// `action`.
+/// Returns the server if `action` is allowed: the server must be in one of `states`, have no task
+/// in progress, and not be locked against the action.
 pub(super) fn require_state<'a>(
     world: &'a mut World,
     id: &str,

@@ -1,4 +1,4 @@
-//! Host aggregates.
+//! Nova's host aggregates API.
 
 use serde_json::{Value, json};
 

@@ -247,7 +247,7 @@ pub(super) fn handle_volumes(
     }
 }
 
-/// Rejects multiattach volumes below microversion 2.60.
+/// Rejects a multiattach volume if the request's microversion is below 2.60.
 pub(super) fn check_multiattach_support(
     world: &World,
     request: &ApiRequest,

@@ -23,7 +23,7 @@ pub(super) struct PortRequest {
     ip: Option<String>,
 }
 
-/// The validated parts of a create request, which the build applies a tick later.
+/// The validated parts of a create request. The server is built from them one tick later.
 #[derive(Clone, Debug)]
 pub(super) struct BuildPlan {
     caller: Caller,
@@ -187,7 +187,7 @@ fn block_devices(spec: &Value) -> Vec<Value> {
     devices
 }
 
-/// Validates the block devices and returns the volume-backed devices.
+/// Validates the block devices and returns those that are backed by volumes.
 fn validate_disks(
     world: &World,
     request: &ApiRequest,

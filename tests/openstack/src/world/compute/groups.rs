@@ -1,4 +1,4 @@
-//! Server groups.
+//! Nova's server groups API.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Key pairs, which are scoped to a user.
+//! Nova's key pairs API. Each key pair belongs to a user.
 
 use md5::{Digest as _, Md5};
 use serde_json::{Value, json};

@@ -269,7 +269,7 @@ fn limits(world: &World, request: &ApiRequest) -> Value {
         "totalRAMUsed": sum("ram"), "totalCoresUsed": sum("vcpus"), "totalInstancesUsed": servers().count(),
         "totalServerGroupsUsed": groups,
     });
-    // Limits for features that Nova has removed appear only in older microversions.
+    // Only older microversions report the limits for features that Nova has since removed.
     let older = [
         (
             35,

@@ -21,7 +21,7 @@ pub(super) struct Disk {
     pub(super) tag: Value,
 }
 
-/// A Nova server. IP addresses are not stored here but read from the server's Neutron ports.
+/// A Nova server. Its IP addresses are read from its Neutron ports rather than stored here.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Server {
     pub(super) id: String,
@@ -38,7 +38,7 @@ pub(super) struct Server {
     pub(super) old_flavor: Value,
     /// Image ID, or `None` if the server boots from a volume.
     pub(super) image: Option<String>,
-    /// Body of the create request. Supplies the attributes that have no dedicated field.
+    /// The body of the create request, used for attributes that have no field of their own.
     pub(super) spec: Value,
     pub(super) hints: Value,
     pub(super) metadata: Value,
@@ -46,7 +46,7 @@ pub(super) struct Server {
     pub(super) description: Value,
     pub(super) locked: bool,
     pub(super) disks: Vec<Disk>,
-    /// Ports that Nova created and deletes with the server.
+    /// Ports that Nova created for the server, which are deleted along with it.
     pub(super) own_ports: BTreeSet<String>,
     pub(super) created: String,
     pub(super) updated: String,

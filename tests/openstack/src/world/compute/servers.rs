@@ -14,8 +14,7 @@ use crate::{
     world::{World, volume},
 };
 
-/// Fields accepted in a create request, each with the first and last microversion that supports the
-/// field.
+/// Fields accepted in a create request, as `(name, first microversion, last microversion)`.
 const CREATE_FIELDS: &[(&str, u32, u32)] = &[
     ("name", 1, u32::MAX),
     ("flavorRef", 1, u32::MAX),
@@ -261,8 +260,8 @@ pub(super) fn update(world: &mut World, request: &ApiRequest, id: &str) -> ApiRe
     ok_response("server", server.render(world, request))
 }
 
-/// Deletes a server. If soft deletion is enabled, a server that was ever launched is only
-/// soft-deleted.
+/// Deletes a server. If soft deletion is enabled and the server has ever been launched, it is
+/// soft-deleted instead.
 pub(super) fn delete(world: &mut World, id: &str) -> ApiResult {
     let soft_delete = world.compute.soft_delete;
     let server = world.compute.servers.get_mut(id);
@@ -283,8 +282,7 @@ pub(super) fn delete(world: &mut World, id: &str) -> ApiResult {
     Ok(ApiResponse::empty(204))
 }
 
-/// Permanently deletes a server after a tick, together with the ports and volumes that the server
-/// owns.
+/// Permanently deletes a server after one tick, along with the ports and volumes that it owns.
 pub(super) fn hard_delete(world: &mut World, id: &str) -> ApiResult {
     let Some(server) = world.compute.servers.get_mut(id) else {
         return Err(no_route());

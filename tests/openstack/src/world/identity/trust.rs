@@ -1,4 +1,4 @@
-//! Keystone trusts, with which a trustor delegates roles to a trustee.
+//! Keystone trusts, which let one user (the trustor) delegate roles to another (the trustee).
 
 use serde_json::{Value, json};
 

@@ -72,7 +72,7 @@ impl Network {
         Ok(self.defaults.0.add(object))
     }
 
-    /// Copies the templates that have the flag `flag` set into a new group.
+    /// Copies the default rules in which the boolean field `flag` is set into a new security group.
     pub(super) fn add_default_rules(&mut self, group: &Value, flag: &str) {
         let time = now();
         let is_custom = group["name"] != "default";

@@ -76,7 +76,7 @@ const fn reserved(name: &'static str, field_type: FieldType, mutability: Mutabil
     }
 }
 
-/// Default that marks a field as omitted, for fields where null is a meaningful value.
+/// A default value that marks a field as omitted. Used for fields where null is a meaningful value.
 pub(super) const OMITTED: &str = "\"\"";
 
 /// Schema of a Neutron resource type.
@@ -444,8 +444,8 @@ impl NeutronKind {
 }
 
 impl Field {
-    /// Returns whether `value` is the default of a publicly readable field. Setting such a value
-    /// requires no privileges.
+    /// Returns whether `value` is this field's default and all users can read the field. Setting
+    /// such a value requires no privileges.
     fn is_default(&self, value: &Value) -> bool {
         let (CreateOnly(default) | Mutable(default)) = self.mutability else {
             return false;
@@ -471,7 +471,7 @@ impl Field {
         Err(error_response(403, "PolicyNotAuthorized", text))
     }
 
-    /// Validates `value` and converts the value to the field's type.
+    /// Validates `value` and converts it to the field's type.
     fn coerce(&self, value: &Value) -> Result<Value, Box<ApiResponse>> {
         let is_nullable = matches!(self.mutability, CreateOnly("null") | Mutable("null"));
         let literal = match value {

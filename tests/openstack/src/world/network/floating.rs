@@ -1,4 +1,4 @@
-//! Floating IPs.
+//! Neutron's floating IP API.
 
 use serde_json::{Value, json};
 

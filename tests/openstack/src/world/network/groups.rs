@@ -217,7 +217,7 @@ pub(super) fn validate_update(before: &Value, changes: &Value) -> Result<(), Box
     Ok(())
 }
 
-/// The protocols that Neutron knows by name, with their numbers.
+/// The protocols that Neutron recognizes by name, as `(name, protocol number)`.
 const PROTOCOLS: [(&str, u8); 25] = [
     ("ah", 51),
     ("dccp", 33),

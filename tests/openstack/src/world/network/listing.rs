@@ -21,8 +21,7 @@ const NON_FILTER_PARAMS: [&str; 6] = [
     "page_reverse",
 ];
 
-/// Filters, sorts and paginates `objects`, which must already be limited to objects visible to the
-/// caller.
+/// Filters, sorts and paginates `objects`, which must contain only objects that the caller can see.
 pub(super) fn list(
     kind: &NeutronKind,
     request: &ApiRequest,

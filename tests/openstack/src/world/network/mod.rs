@@ -252,8 +252,8 @@ impl Network {
         Ok(self.with_derived_fields(kind, &object))
     }
 
-    /// Returns whether the caller can see `object`. Visible objects are the caller's own, objects
-    /// on the caller's networks, and public objects such as shared networks.
+    /// Returns whether the caller can see `object`. Callers can see their own objects, objects on
+    /// their networks, and public objects such as shared networks.
     fn is_visible(&self, caller: &Caller, object: &Value) -> bool {
         let is_public =
             |network: &Value| network["shared"] == true || network["router:external"] == true;

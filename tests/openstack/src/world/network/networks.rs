@@ -1,4 +1,4 @@
-//! Networks.
+//! Neutron's networks API.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::{
     table::{items, merge, text},
 };
 
-/// Encapsulation overhead in bytes of Geneve, the default network type.
+/// The encapsulation overhead of Geneve, the default network type, in bytes.
 const GENEVE_OVERHEAD: u64 = 58;
 
 /// Rejects any availability zone hint, because the fake has no zone with network agents.

@@ -1,4 +1,4 @@
-//! Ports: addresses, security groups, binding.
+//! Neutron's ports API, including address allocation, security groups and host binding.
 
 use std::collections::BTreeSet;
 
@@ -117,8 +117,8 @@ impl Network {
         Ok(())
     }
 
-    /// Allocates a port's fixed IPs: the requested addresses, or by default an address per IP
-    /// version.
+    /// Allocates the fixed IPs that a port requests. If it requests none, allocates one address per
+    /// IP version.
     fn allocate_addresses(
         &self,
         port: &Value,
@@ -196,7 +196,7 @@ impl Network {
             };
             given.push(json!({ "subnet_id": id, "ip_address": address }));
         }
-        // Every port except a router's gets an address on each SLAAC subnet, even if none was
+        // All ports except router ports get an address on each SLAAC subnet, even if none was
         // requested.
         let is_router_port = text(&port["device_owner"]).starts_with("network:router");
         for subnet in subnets
@@ -424,8 +424,8 @@ impl Network {
             .map(|port| text(&port["device_id"]).to_owned())
     }
 
-    /// Returns the candidate networks for a server that specifies none: the project's internal
-    /// networks and all shared networks.
+    /// Returns the networks that a server can use if its request specifies none: the project's
+    /// internal networks and all shared networks.
     pub(crate) fn networks_for_servers(&self, caller: &Caller) -> Vec<String> {
         let is_match = |network: &&Value| {
             (network["project_id"] == *caller.project && network["router:external"] != true)

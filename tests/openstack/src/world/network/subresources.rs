@@ -69,7 +69,7 @@ fn render(part: &Value) -> Value {
 }
 
 impl Network {
-    /// Returns a QoS policy's rules in the form embedded in the policy.
+    /// Returns a QoS policy's rules as they appear in the response for the policy.
     pub(super) fn rules_of(&self, policy: &str) -> Value {
         let rule = |rule: &Value| {
             let mut embedded = render(rule);
@@ -83,7 +83,7 @@ impl Network {
             .collect()
     }
 
-    /// Returns a floating IP's port forwardings in the form embedded in the floating IP.
+    /// Returns a floating IP's port forwardings as they appear in the response for the floating IP.
     pub(super) fn port_forwardings(&self, address: &str) -> Value {
         let port = |port: &Value| {
             let mut embedded = render(port);
@@ -138,7 +138,8 @@ impl Network {
     }
 }
 
-/// Handles a sub-resource request. The parent's visibility must already have been checked.
+/// Handles a sub-resource request. The caller must first check that the requesting user can see the
+/// parent object.
 pub(super) fn handle(
     network: &mut Network,
     request: &ApiRequest,

@@ -26,8 +26,8 @@ pub(crate) use volumes::{create, remove};
 /// Highest supported microversion (3.71).
 const MAX_MICROVERSION: u32 = 71;
 
-/// Cinder's state. Objects store their owner as `project_id`, which responses expose under an
-/// extension name.
+/// Cinder's state. Each object stores its owner in `project_id`, which responses rename to the
+/// corresponding extension attribute.
 #[derive(Debug, Default)]
 pub(crate) struct Volumes {
     volumes: Table,
@@ -174,8 +174,8 @@ fn dispatch(world: &mut World, request: &ApiRequest) -> ApiResult {
         (_, ["types", rest @ ..]) => types::handle(world, request, rest),
         (_, ["attachments", rest @ ..]) => attachments::handle(world, request, rest),
         ("GET", ["backups"] | ["backups", "detail"]) => ok_response("backups", json!([])),
-        // Backups are not modelled: a restore succeeds immediately for any ID and is visible only
-        // in the journal.
+        // Backups are not modelled. A restore succeeds immediately for any ID, and its only effect
+        // is an entry in the request journal.
         ("POST", ["backups", backup, "restore"]) => {
             let volume = &request.body["restore"]["volume_id"];
             let restore = json!({ "backup_id": backup, "volume_id": volume });

@@ -116,7 +116,7 @@ pub(super) fn handle_specs(world: &mut World, request: &ApiRequest, path: &[&str
     }
 }
 
-/// Handles requests for a volume type's encryption settings. A type has at most a single encryption
+/// Handles requests for a volume type's encryption settings. Each type has at most one encryption
 /// spec.
 pub(super) fn handle_encryption(
     world: &mut World,

@@ -1,4 +1,4 @@
-//! Volume types.
+//! Cinder's volume types API.
 
 use serde_json::{Value, json};
 

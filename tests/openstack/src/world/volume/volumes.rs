@@ -1,4 +1,4 @@
-//! Volumes.
+//! Cinder's volumes API.
 
 use serde_json::{Value, json};
 
@@ -327,7 +327,7 @@ fn delete(world: &mut World, request: &ApiRequest, volume: &Value) -> Result<(),
     Ok(())
 }
 
-/// Sets a volume to `deleting` and removes the volume a tick later.
+/// Sets a volume's status to `deleting` and removes it one tick later.
 pub(crate) fn remove(world: &mut World, id: &str) {
     apply_changes(world, id, &json!({ "status": "deleting" }));
     let id = id.to_owned();

@@ -115,8 +115,8 @@ impl Sim {
         for (id, row) in &model.instances {
             let exists =
                 row.traits.derived_id || self.world.objects_of(row.origin.0).next().is_some();
-            // Instances awaiting deletion are not refreshed, so an out-of-band removal is noticed
-            // only by the delete.
+            // Instances that await deletion are not refreshed, so an out-of-band removal goes
+            // unnoticed until the delete runs.
             let removed = row.role != Role::Current && self.world.is_missing_allowed(row.origin.0);
             let explained = row.drift.is_some() || model.is_protected(row.resource) || removed;
             if matches!(row.observed, ObservedState::Present { .. })

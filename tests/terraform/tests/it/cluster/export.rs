@@ -1,4 +1,4 @@
-//! Exports of stacks with nested templates and conflicting addresses.
+//! Tests for exporting stacks that have nested templates or conflicting Terraform addresses.
 
 use std::fs;
 

@@ -73,7 +73,8 @@ output "traced" {{ value = local.roles }}
         assert!(compact.contains(expected), "{expected} in {template}");
     }
 
-    // Replacing the role must not replace the table, whose `place` merely equals the role's id.
+    // The table's `place` equals the role's id but does not reference it, so replacing the role
+    // must not replace the table.
     let changed = template.replace("name: orders", "name: orders\n      place: elsewhere");
     fs::write(fixture.in_dir("moved.yaml"), changed).unwrap();
     anneal.ok(&["up", "moved.yaml"]);
@@ -120,6 +121,7 @@ resource "rehearsal_thing" "table" {{
     let template = fixture.read("moved.yaml");
     let compact: String = template.split_whitespace().collect();
     assert!(!compact.contains("get_attr"), "{template}");
-    // A generated id cannot be equal by coincidence.
+    // The role's id is generated, so a matching value cannot be a coincidence and is imported as a
+    // reference.
     assert!(compact.contains("refs:-get_resource:role"), "{template}");
 }

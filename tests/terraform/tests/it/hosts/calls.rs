@@ -1,5 +1,5 @@
-//! Tests provider calls that outlive their engine. Only the originating host knows the result of
-//! such a call.
+//! Tests provider calls that keep running after their engine dies. Only the host that started such
+//! a call knows its result.
 
 use std::fs;
 
@@ -25,8 +25,8 @@ fn lost_create_is_resumed_on_original_host() {
     assert_eq!(fixture.created().len(), 1);
 }
 
-/// Permanently removes the host that is creating the stack's only resource. The create still takes
-/// effect.
+/// Permanently removes a host while it is creating the stack's only resource. The create still
+/// takes effect.
 fn lose_host_during_create(fixture: &mut MultiHostFixture) {
     let wait = fixture.path("wait");
     let lost = fixture.start_blocked_create(&wait);
@@ -106,7 +106,8 @@ fn call_records_are_removed_once_results_are_committed() {
         &["stack", "explain", "stack"],
         &["the outcome of the interrupted call is unknown"],
     );
-    // No retry follows an abandon, so only the cleanup can remove the failed call's record.
+    // An abandoned stack is never retried, so only the cleanup can remove the record of the failed
+    // call.
     anneal.ok(&["stack", "abandon", "stack"]);
     fixture.cluster.members[0].kill();
     fixture.cluster.members[0].restart();

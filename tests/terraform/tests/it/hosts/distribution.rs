@@ -18,8 +18,8 @@ fn member_fetches_missing_provider_from_peer() {
         .list_members()
         .expect("failed to list the members");
     let members: Vec<String> = listing.iter().map(|it| it["id"].to_string()).collect();
-    // Drain all other members so that each engine in turn creates a resource, regardless of which
-    // member is the leader.
+    // Make each engine create a resource in turn by draining all other members. This works no
+    // matter which member is the leader.
     for member in &members {
         for other in members.iter().filter(|other| *other != member) {
             anneal.ok(&["cluster", "drain", other]);

@@ -1,4 +1,5 @@
-//! Failed and inconsistent applies, and states from newer providers.
+//! Tests for applies that fail or return inconsistent results, and for states written by newer
+//! provider versions.
 
 use std::fs;
 
@@ -43,7 +44,7 @@ impl MultiHostFixture {
         (self.created().len(), self.deleted().len())
     }
 
-    /// Waits until the resource has failed `count` attempts.
+    /// Waits until `count` attempts on the resource have failed.
     fn wait_for_attempts(&self, count: usize) {
         eventually("attempts have failed", TEST_TIMEOUT, || {
             let events = self

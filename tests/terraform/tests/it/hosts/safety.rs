@@ -1,4 +1,5 @@
-//! Provider faults and configuration changes that must not delete, forget or duplicate an object.
+//! Tests that provider faults and configuration changes never cause an object to be deleted,
+//! forgotten or duplicated.
 
 use std::fs;
 
@@ -31,8 +32,8 @@ fn assert_object_survived(fixture: &MultiHostFixture) {
     assert_eq!((fixture.created().len(), fixture.deleted().len()), (1, 0));
 }
 
-/// Checks that an update has no effect in the `fault` mode and succeeds after the provider
-/// recovers.
+/// Checks that an update has no effect while the provider is in mode `fault`, and succeeds once the
+/// provider recovers.
 fn update_fails_without_effect(fault: &str, message: &str) {
     let (fixture, mode) = fixture_with_mode(&[("REHEARSAL_LEGACY", "1")]);
     declare(&fixture, 1);
@@ -98,7 +99,7 @@ fn object_with_the_same_name_in_another_account_is_not_updated_or_deleted() {
     let (fixture, mode) = fixture_with_mode(&[]);
     let anneal = fixture.anneal();
     fs::write(&mode, "account=111").unwrap();
-    // The update stores the ARN, which this provider reports only in a refresh.
+    // This provider reports the ARN only on refresh, so run an update to get it stored.
     for value in [1, 2] {
         declare(&fixture, value);
         anneal.ok(UP);
