@@ -33,6 +33,7 @@ pub mod command;
 mod context;
 pub mod digest;
 pub mod event;
+mod event_kind;
 pub mod id;
 mod implicit_settings;
 pub mod level;

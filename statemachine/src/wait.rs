@@ -184,9 +184,9 @@ impl WaitReason {
     }
 }
 
-fn action_name(action: crate::row::Action) -> Text {
+fn action_name(action: crate::action::Action) -> Text {
     match action {
-        crate::row::Action::Probe => "refresh".into(),
+        crate::action::Action::Probe => "refresh".into(),
         action => action.to_string().into(),
     }
 }

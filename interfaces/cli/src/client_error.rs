@@ -98,8 +98,8 @@ fn unavailable(attempts: &[Attempt]) -> Failure {
              see `anneal cluster recover --help`"
         }
         false => {
-            "specify the members with --endpoints or ANNEAL_ENDPOINTS, or start a member \
-             with `anneal serve --data-dir DIR`"
+            "specify the members with --endpoints or ANNEAL_ENDPOINTS (and --tls-ca if they use \
+             TLS), or start a member with `anneal serve --data-dir DIR`"
         }
     };
     Failure::with_hint(

@@ -122,7 +122,7 @@ messages! {
         Gone = "gone" => ("the object no longer exists");
         /// A late report identified an object, which is now tracked.
         LateIdRecorded { physical_id: Text } = "late_id_recorded"
-            => ("a late report named the object {physical_id}");
+            => ("recorded the physical id {physical_id}");
         /// Drift detection found that the object no longer exists.
         Vanished = "vanished" => ("the object has vanished");
         /// A drifted object matches the template again.

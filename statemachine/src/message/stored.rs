@@ -7,7 +7,7 @@
 mod patterns;
 
 use super::Message;
-use crate::event::EventKind;
+use crate::event_kind::EventKind;
 use patterns::{PATTERNS, Pattern};
 
 /// Prefix for external text that would otherwise be decoded as one of Anneal's own messages.

@@ -208,7 +208,8 @@ fn template_path(given: Option<&Path>) -> Outcome<PathBuf> {
         None if Path::new(DEFAULT_TEMPLATE).exists() => Ok(DEFAULT_TEMPLATE.into()),
         None => Err(Failure::Usage(format!(
             "no template specified and no {DEFAULT_TEMPLATE} in this directory; pass a \
-             template with -f FILE"
+             template with -f FILE (an argument that is not an existing YAML or JSON file is read as \
+             the stack name)"
         ))),
     }
 }

@@ -129,7 +129,7 @@ pub(crate) fn indented(text: &str, by: usize) -> String {
     result
 }
 
-/// Formats the non-zero phase counts, such as `3 settled, 1 in flight of 4`.
+/// Formats the non-zero phase counts, such as `3 settled, 1 in flight (4 total)`.
 pub(crate) fn counts(counts: &v1::Counts) -> String {
     let parts: Vec<String> = [
         (counts.settled, "settled"),
@@ -146,8 +146,10 @@ pub(crate) fn counts(counts: &v1::Counts) -> String {
     .collect();
     if parts.is_empty() {
         "no resources".into()
+    } else if parts.len() == 1 && counts.settled == counts.total {
+        format!("{} of {} settled", counts.settled, counts.total)
     } else {
-        format!("{} of {}", parts.join(", "), counts.total)
+        format!("{} ({} total)", parts.join(", "), counts.total)
     }
 }
 

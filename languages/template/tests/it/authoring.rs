@@ -634,7 +634,11 @@ resources: { a: { type: Test::File, properties: { path: { get_param: root } } } 
         (r#""C:\dir""#, "t:5:", "use single quotes"),
         ("\"abc", "t:5:", "unterminated quoted string"),
         ("'it's'", "t:5:", "unexpected content after a quoted string"),
-        ("x\n   y: 1", "t:6:4:", "check the indentation of this line"),
+        (
+            "x\n   y: 1",
+            "t:6:4:",
+            "the indentation of this line does not match",
+        ),
         ("{{ name }}", "t:5:", "quote {{ … }}"),
     ];
     for (value, position, expected) in mistakes {

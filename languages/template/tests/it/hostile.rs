@@ -127,7 +127,7 @@ fn deepest_configurable_nesting_is_stored_and_rendered() {
     );
     let message = compiled(&brackets).unwrap_err().to_string();
     assert!(
-        message.contains("more than 255 levels of brackets"),
+        message.contains("at most 255 levels of brackets"),
         "{message}"
     );
 }

@@ -408,7 +408,10 @@ impl<'a> Planner<'a> {
                 None => format!("the id of {}", reference.resource),
             })
             .collect();
-        format!("depends on a value not known yet: {}", names.join(", "))
+        format!(
+            "it uses values known only after apply: {}",
+            names.join(", ")
+        )
     }
 
     fn plan_removals(&mut self) -> Result<(), SubmitError> {

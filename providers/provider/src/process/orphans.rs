@@ -76,9 +76,6 @@ pub(super) fn find_by_id(ctx: &CallContext, physical_id: &str) -> Result<OrphanP
     let mut candidates = find_all(ctx).into_iter();
     let found = candidates.find(|candidates| candidates.physical_id(ctx) == physical_id);
     found.ok_or_else(|| {
-        Failure::refused(format!(
-            "cannot import {physical_id}: no process with this id from another cluster is \
-             running on this host"
-        ))
+        Failure::refused("no process with this id from another cluster is running on this host")
     })
 }

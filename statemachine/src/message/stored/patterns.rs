@@ -3,7 +3,7 @@
 //! FROZEN: these strings are a storage format, and every member must write the same bytes when it
 //! replays an old log. Never reword them. To change the text that users see, edit the catalog.
 
-use crate::event::EventKind::{self, *};
+use crate::event_kind::EventKind::{self, *};
 
 /// A format in which a message is stored. A message with optional arguments has a pattern for each
 /// combination of them.
