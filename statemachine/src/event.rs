@@ -6,7 +6,6 @@ pub use crate::event_kind::EventKind;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
 use crate::message::{Message, stored};
 use crate::row::StackActionResult;
-use std::fmt;
 
 /// An event in the history of a stack or of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,38 +54,4 @@ pub struct ActionStart {
     pub index: u64,
     /// Wall time of the latest assignment, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-}
-
-impl EventKind {
-    /// Returns whether an event of this kind can start or end a stack action.
-    pub(crate) fn carries_stack_action(self) -> bool {
-        use EventKind::{
-            Checked, Checking, Converged, Deleted, Revised, SnapshotTaken, Stuck, Unchanged,
-        };
-        matches!(
-            self,
-            Revised | Unchanged | Converged | Deleted | Stuck | Checking | Checked | SnapshotTaken
-        ) || self.may_fail_stack_action()
-    }
-
-    /// Returns whether an event of this kind can end an action on an instance.
-    pub(crate) fn ends_instance_action(self) -> bool {
-        use EventKind::{AwaitsSignal, Created, Failed, InstanceDeleted, Updated};
-        matches!(
-            self,
-            Created | Updated | InstanceDeleted | Failed | AwaitsSignal
-        )
-    }
-
-    /// Returns whether an event of this kind marks a stack action that is still in progress as
-    /// failed.
-    pub(crate) fn may_fail_stack_action(self) -> bool {
-        matches!(self, EventKind::Halted | EventKind::Cancelled)
-    }
-}
-
-impl fmt::Display for EventKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.word())
-    }
 }

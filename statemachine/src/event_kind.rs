@@ -1,5 +1,7 @@
 //! The kinds of events, with the names that the API and storage use for them.
 
+use std::fmt;
+
 macro_rules! kinds {
     ($($(#[$doc:meta])* $name:ident = $word:literal,)*) => {
         /// The type of an [`Event`].
@@ -97,4 +99,38 @@ kinds! {
     Checked = "checked",
     /// A snapshot of the stack was taken.
     SnapshotTaken = "snapshot_taken",
+}
+
+impl EventKind {
+    /// Returns whether an event of this kind can start or end a stack action.
+    pub(crate) fn carries_stack_action(self) -> bool {
+        use EventKind::{
+            Checked, Checking, Converged, Deleted, Revised, SnapshotTaken, Stuck, Unchanged,
+        };
+        matches!(
+            self,
+            Revised | Unchanged | Converged | Deleted | Stuck | Checking | Checked | SnapshotTaken
+        ) || self.may_fail_stack_action()
+    }
+
+    /// Returns whether an event of this kind can end an action on an instance.
+    pub(crate) fn ends_instance_action(self) -> bool {
+        use EventKind::{AwaitsSignal, Created, Failed, InstanceDeleted, Updated};
+        matches!(
+            self,
+            Created | Updated | InstanceDeleted | Failed | AwaitsSignal
+        )
+    }
+
+    /// Returns whether an event of this kind marks a stack action that is still in progress as
+    /// failed.
+    pub(crate) fn may_fail_stack_action(self) -> bool {
+        matches!(self, EventKind::Halted | EventKind::Cancelled)
+    }
+}
+
+impl fmt::Display for EventKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
 }
