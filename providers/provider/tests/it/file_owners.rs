@@ -143,7 +143,7 @@ async fn unknown_owner_fails_without_creating_file() {
     let refused = create(&files, &host.call("1", 1), FILE, &wanted).await;
     let failure = refused.unwrap_err();
     assert_eq!(failure.class, FailureClass::Permanent);
-    let expected = "/etc/passwd has no `no-such-user`";
+    let expected = "`no-such-user` was not found in /etc/passwd";
     assert!(failure.message.contains(expected), "{failure}");
     let none = Vec::<String>::new();
     assert_eq!(host.entries(), none);

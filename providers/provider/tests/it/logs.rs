@@ -106,7 +106,7 @@ async fn command_logs_are_readable_while_running() {
         let mut reader = LogFollower::default();
         reader.until(&provider, &call, "begins\n").await;
         fs::write(&resume_file, "").unwrap();
-        reader.until(&provider, &call, "exit code 0").await;
+        reader.until(&provider, &call, "exited with code 0").await;
         reader.text
     };
     let (made, text) = tokio::join!(create(&provider, &call, "Anneal::Command", &wanted), follow);

@@ -41,7 +41,7 @@ fn schema_output_includes_valid_example_template() {
         .anneal
         .ok(&["provider", "schema", "rehearsal_thing"]);
     for words in [
-        "Of anneal/rehearsal 1.0.0.",
+        "Provided by anneal/rehearsal 1.0.0.",
         "name        string       required",
         "password_length  number",
         "rehearsal: { source: anneal/rehearsal, version: \"~> 1.0\" }",

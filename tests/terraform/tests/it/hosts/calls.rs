@@ -102,10 +102,7 @@ fn call_records_are_removed_once_results_are_committed() {
     );
     let anneal = fixture.anneal();
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
-    fixture.wait_for_output(
-        &["stack", "explain", "stack"],
-        &["the outcome of the interrupted call is unknown"],
-    );
+    fixture.wait_for_output(&["stack", "explain", "stack"], &["it was done"]);
     // An abandoned stack is never retried, so only the cleanup can remove the record of the failed
     // call.
     anneal.ok(&["stack", "abandon", "stack"]);

@@ -73,7 +73,10 @@ fn unchanged_attribute_does_not_replace_dependents_during_replacement() {
     fixture.wait_for_convergence("stack");
     fs::write(&wait, "").expect("failed to create the wait file");
     update("there", "here");
-    fixture.wait_for_output(&["resource", "explain", "stack", "one"], &["create runs"]);
+    fixture.wait_for_output(
+        &["resource", "explain", "stack", "one"],
+        &["create in progress"],
+    );
     update("there", "there");
     eventually("both objects are deleted", TEST_TIMEOUT, || {
         match fixture.deleted().len() {
