@@ -114,7 +114,7 @@ pub struct Fragment {
     pub parameters: Vec<String>,
     /// Included files, sorted by path.
     pub files: Vec<FileContent>,
-    /// The encoded metadata, for [`evaluate_output`](crate::evaluate_output), or empty if the
+    /// The encoded metadata, for [`crate::Evaluator::evaluate_output`], or empty if the
     /// resource has no metadata. The resource depends on every resource that its metadata
     /// references.
     pub metadata: Vec<u8>,
@@ -246,7 +246,7 @@ pub struct CompiledOutput {
     pub name: String,
     /// The output's free-form `description`.
     pub description: Option<String>,
-    /// The encoded value, for [`evaluate_output`](crate::evaluate_output). Encodes null if the
+    /// The encoded value, for [`crate::Evaluator::evaluate_output`]. Encodes null if the
     /// output's condition is false.
     pub body: Vec<u8>,
     /// The resource attributes and ids that the value references. Sorted and deduplicated.

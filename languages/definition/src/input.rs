@@ -63,7 +63,7 @@ pub struct PatchInput<'a> {
     pub parameters: &'a BTreeMap<String, serde_json::Value>,
     /// Contents of the files that the document includes.
     pub files: &'a Files,
-    /// Credentials delegated by the submitting user. See [`Input`](crate::Input).
+    /// Credentials delegated by the submitting user. See [`Input`].
     pub delegated: Option<&'a Delegated>,
     /// The available resource types.
     pub catalog: &'a dyn Catalog,

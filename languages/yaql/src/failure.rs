@@ -30,7 +30,7 @@ impl YaqlError {
     }
 
     /// Formats the message, prefixed with its location in `expression`.
-    pub(crate) fn to_message(self, expression: &str) -> String {
+    pub(crate) fn into_message(self, expression: &str) -> String {
         let mut location = String::new();
         if let Some(offset) = self.offset {
             let before: Vec<char> = expression.chars().take(offset).collect();

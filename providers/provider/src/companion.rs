@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// The executable that provides the command guard and the process supervisor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Companion {
-    /// Path of a program that calls [`companion_main`] at the start of `main`.
+    /// Path of a program that calls [`crate::companion_main`] at the start of `main`.
     pub program: PathBuf,
 }
 

@@ -110,7 +110,7 @@ fn start_event(state: &HeatState, mut event: v1::Event) -> HeatEvent {
     }
     let state = HeatState::new(&state.action, "in_progress");
     HeatEvent {
-        position: position,
+        position,
         reason: match event.resource.is_empty() {
             true => stack_reason(&state, ""),
             false => STATE_CHANGED.to_owned(),

@@ -21,7 +21,7 @@ pub fn check(expression: &str) -> Result<(), String> {
     let parsed = parser::parse(expression);
     parsed
         .map(|_| ())
-        .map_err(|failure| failure.to_message(expression))
+        .map_err(|failure| failure.into_message(expression))
 }
 
 /// Evaluates `expression` with `data` bound to `$.data`.
@@ -39,7 +39,7 @@ pub fn evaluate(expression: &str, data: &Value, limits: &Limits) -> Result<Value
         evaluator.flush_charges()?;
         Ok(value)
     });
-    evaluated.map_err(|failure| failure.to_message(expression))
+    evaluated.map_err(|failure| failure.into_message(expression))
 }
 
 #[cfg(test)]

@@ -135,8 +135,8 @@ impl Parser {
     fn unexpected(&self, expected: &str) -> YaqlError {
         let found = match self.peek() {
             None => "the end of the expression".to_owned(),
-            Some(Token::Symbol(sign)) => format!("{sign}"),
-            Some(Token::Word(word) | Token::Call(word)) => format!("{word}"),
+            Some(Token::Symbol(sign)) => format!("`{sign}`"),
+            Some(Token::Word(word) | Token::Call(word)) => format!("`{word}`"),
             Some(_) => "another value".to_owned(),
         };
         YaqlError::new(self.offset(), format!("expected {expected}, found {found}"))

@@ -119,7 +119,7 @@ impl ConstraintChecks {
     /// the template's name, and `values` holds all parameter values, including provider secrets.
     ///
     /// # Errors
-    /// Returns [`Refused::Invalid`] if a parameter uses a constraint that no provider supports.
+    /// Returns [`SubmitError::Invalid`] if a parameter uses a constraint that no provider supports.
     pub(crate) fn for_change(
         compiler: &Compiler,
         document: &str,
@@ -373,7 +373,7 @@ impl ConstraintResults {
     /// source, used to resolve positions.
     ///
     /// # Errors
-    /// Returns [`Refused::Invalid`] with the values that violate a constraint.
+    /// Returns [`SubmitError::Invalid`] with the values that violate a constraint.
     pub fn into_warnings(
         self,
         frontend: &dyn Frontend,

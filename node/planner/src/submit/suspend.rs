@@ -61,7 +61,7 @@ pub(crate) fn suspension_difference(
     Ok(Difference {
         set: sort_by_dependencies(set),
         options: Some(StackOptions {
-            suspended: suspended,
+            suspended,
             ..current.options.clone()
         }),
         action: Some(match suspended {

@@ -17,7 +17,7 @@ fn recording(start: Start, messages: Vec<WatchMessage>) -> Recording {
         watcher: "w".to_owned(),
         scope: Scope::All,
         start,
-        messages: messages,
+        messages,
         end: End::Broken,
     }
 }
