@@ -249,3 +249,31 @@ async fn imported_object_is_not_replaced_before_first_successful_update() {
     assert_eq!(world.effects_on("web"), ["update", "create", "delete"]);
     member.shutdown().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn marking_an_imported_object_approves_its_replacement() {
+    let directory = tempfile::tempdir().unwrap();
+    let world = Arc::new(FakeCloud::new());
+    world.insert_unmanaged("there", "before");
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
+    let text = template(&format!(
+        "  web: {{ type: Test::Thing, properties: {{ value: {NEEDS_REPLACEMENT} }} }}\n"
+    ));
+    let header = importing(Verb::Create, "thing-there");
+    let stack = try_submit(&member, "s", &text, header).await.unwrap();
+    until_failed(&member, stack).await;
+
+    let mark = CommandKind::MarkHealth {
+        request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+        stack,
+        resource: "web".into(),
+        unhealthy: true,
+        reason: "approved".into(),
+        with_next_change: false,
+    };
+    let marked = member.replica().commit(mark).await.unwrap();
+    assert_eq!(marked.outcome, Outcome::Accepted);
+    until_converged(&member, stack).await;
+    assert_eq!(world.effects_on("web"), ["delete", "create"]);
+    member.shutdown().await.unwrap();
+}
