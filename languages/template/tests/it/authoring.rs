@@ -639,7 +639,7 @@ resources: { a: { type: Test::File, properties: { path: { get_param: root } } } 
             "t:6:4:",
             "the indentation of this line does not match",
         ),
-        ("{{ name }}", "t:5:", "quote {{ … }}"),
+        ("{{ name }}", "t:5:", "quote values such as {{ … }}"),
     ];
     for (value, position, expected) in mistakes {
         let template =

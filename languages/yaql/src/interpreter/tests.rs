@@ -70,7 +70,7 @@ fn errors_include_position_in_expression() {
         ),
         (
             "1 + ) 2",
-            "character 5 of the expression: expected a value, found )",
+            "character 5 of the expression: expected a value, found `)`",
         ),
         (
             "$.data ; 1",
