@@ -273,6 +273,12 @@ async fn marking_an_imported_object_approves_its_replacement() {
     };
     let marked = member.replica().commit(mark).await.unwrap();
     assert_eq!(marked.outcome, Outcome::Accepted);
+    let retry = CommandKind::Retry {
+        request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+        stack,
+        resource: "web".into(),
+    };
+    member.replica().commit(retry).await.unwrap();
     until_converged(&member, stack).await;
     assert_eq!(world.effects_on("web"), ["delete", "create"]);
     member.shutdown().await.unwrap();

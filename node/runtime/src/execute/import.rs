@@ -40,7 +40,7 @@ pub(super) fn result(
 pub(super) fn not_replaced(because: &[PropertyPath]) -> String {
     format!(
         "the imported object was left untouched: a change of {} would replace it. Declare the object \
-         as it is, or replace it with `anneal resource mark`",
+         as it is, or replace it with `anneal resource mark` followed by `anneal resource retry`",
         joined(because)
     )
 }
