@@ -151,7 +151,7 @@ impl ScenarioRunner {
             }
             "pause_cluster" => self.pause_cluster(true),
             "resume_cluster" => self.pause_cluster(false),
-            "begin_anew" => self.apply(CommandKind::Rebootstrap),
+            "rebootstrap" => self.apply(CommandKind::Rebootstrap),
             "retry" => self.retry(words[1]),
             "signal" => self.signal(words[1], words.get(2).copied()),
             "clear_hook" => self.clear_hook(words[1], words[2]),

@@ -200,7 +200,7 @@ pub(crate) fn difference(words: &[&str]) -> Difference {
             };
             let resource = resource.into();
             difference.imports.push(Import { resource, object });
-        } else if *word == "goes_on" {
+        } else if *word == "automatic" {
             difference.automatic = true;
         } else if *word == "suspend" {
             difference.action = Some(StackAction::Suspend);
