@@ -229,7 +229,7 @@ resources:
     properties:
       create:
         str_replace:
-          template: 'echo \"{\\\"said\\\": \\\"it is PW\\\"}\"'
+          template: 'echo \"{\\\"note\\\": \\\"it is PW\\\"}\"'
           params: { PW: { get_param: password } }
   login:
     type: Anneal::Command
