@@ -71,7 +71,7 @@ pub enum RowKey {
     Undo(StackId, Revision, Text),
     /// The progress of a staged change.
     Stage(RequestId),
-    /// One part of a staged change, keyed by the position of its first item.
+    /// A part of a staged change, keyed by the position of its first item.
     Staged(RequestId, u32),
     /// The record of an instance that was removed from the state while a lost call could still take
     /// effect.

@@ -2,7 +2,8 @@
 //! observes resources for drift.
 //!
 //! [`engine::start`] is the entry point. This crate knows nothing of submissions or the client API.
-//! It reaches the planner only through [`dispatch::AutoReviser`] and [`execute::ReplacedAlong`].
+//! This crate reaches the planner only through [`dispatch::AutoReviser`] and
+//! [`execute::ReplacedAlong`].
 
 mod budget;
 pub mod dispatch;

@@ -15,7 +15,7 @@ PARAMETER_TYPES = {str: "string", int: "number", float: "number", bool: "boolean
 
 
 class Call:
-    """One invocation of a step in a flow, with its arguments."""
+    """An invocation of a step in a flow, with its arguments."""
 
     def __init__(self, step: Step[Any], explicit_name: str | None, arguments: dict[str, Any]) -> None:
         """Record the step, the name set with `Step.named` (if any) and the arguments."""

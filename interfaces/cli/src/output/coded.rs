@@ -26,7 +26,7 @@ impl Coded {
     }
 }
 
-/// One of the reasons why a stack or resource is blocked.
+/// A reason why a stack or resource is blocked.
 #[derive(Debug, Serialize)]
 pub(super) struct Reason {
     is_about_stack: bool,
