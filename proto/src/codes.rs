@@ -23,6 +23,7 @@ message_codes! {
     ACTION_ABORTED = "action_aborted",
     ACTION_RESTRICTED = "action_restricted",
     APPLIED = "applied",
+    APPROVALS_PENDING = "approvals_pending",
     DELETED_BEFORE_REPLACEMENT = "deleted_before_replacement",
 
     FAILED = "failed",

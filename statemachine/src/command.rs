@@ -5,6 +5,7 @@
 //! the cluster's feature level supports it. See [`CommandKind::since`].
 
 mod change;
+mod consent;
 mod engine;
 mod hook;
 mod report;
@@ -16,6 +17,7 @@ pub use change::{
     ExistingObject, Import, OnFailure, Placement, Policy, ReplacementPolicy, RestrictedActions,
     SetResource, StackAction, StackOptions, StagePart, TypeTraits,
 };
+pub use consent::{Approval, Consent, ConsentScope, MAX_APPROVALS_PER_ENTRY};
 pub use engine::{AssignItem, AssignWork, RegisterEngine};
 pub use hook::{Hook, Hooks};
 pub use report::{
@@ -178,6 +180,12 @@ pub enum CommandKind {
         resource: Text,
         hook: Hook,
     },
+    /// Approves held actions, or the part of an applied plan that did not fit into its change.
+    Approve {
+        request: RequestId,
+        stack: StackId,
+        approval: Approval,
+    },
     /// Pauses or resumes all creates, updates and deletes in the cluster. Probes continue during a
     /// pause.
     PauseCluster {
@@ -236,6 +244,7 @@ impl CommandKind {
             | Self::MarkHealth { request, .. }
             | Self::Signal { request, .. }
             | Self::ClearHook { request, .. }
+            | Self::Approve { request, .. }
             | Self::Import { request, .. }
             | Self::PauseCluster { request, .. }
             | Self::DrainMember { request, .. }
@@ -277,6 +286,7 @@ impl CommandKind {
             Self::RevokeCertificate { .. } => "revoke_certificate",
             Self::Signal { .. } => "signal",
             Self::ClearHook { .. } => "clear_hook",
+            Self::Approve { .. } => "approve",
             Self::PauseCluster { .. } => "pause_cluster",
             Self::Rebootstrap => "begin_anew",
             Self::DrainMember { .. } => "drain_member",

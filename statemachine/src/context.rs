@@ -116,6 +116,11 @@ impl<'s> ApplyContext<'s> {
         &mut self.state.stack_mut(id).row
     }
 
+    /// Returns whether the current entry has modified the stack's row.
+    pub(crate) fn is_stack_modified(&self, id: StackId) -> bool {
+        self.touched.stacks.contains(&id)
+    }
+
     pub(crate) fn touch_cluster(&mut self) {
         self.touched.cluster = true;
     }

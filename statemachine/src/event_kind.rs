@@ -85,6 +85,10 @@ kinds! {
     AtHook = "at_hook",
     /// A hook was cleared.
     HookCleared = "hook_cleared",
+    /// An action is held until an operator approves.
+    ApprovalRequired = "approval_required",
+    /// An operator approved a held action.
+    Approved = "approved",
     /// An engine registered or was undrained.
     EngineRegistered = "engine_registered",
     /// An engine's lease expired.

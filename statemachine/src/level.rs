@@ -114,6 +114,9 @@ pub enum Feature {
     /// Provider text that could be mistaken for one of Anneal's own messages is escaped before it
     /// is stored.
     ExternalTextIsEscaped,
+    /// Stateful objects are deleted or replaced only with consent, and suspicious drift repairs are
+    /// held. Resources can be read-only and can ignore changes to properties.
+    ConsentRequired,
 }
 
 impl Feature {
@@ -156,7 +159,8 @@ impl Feature {
             | Self::ScalingGroupsHaveGaps
             | Self::IdsAreScoped
             | Self::ChunksSpareRetained
-            | Self::ExternalTextIsEscaped => 2,
+            | Self::ExternalTextIsEscaped
+            | Self::ConsentRequired => 2,
         }
     }
 }
@@ -204,6 +208,7 @@ impl CommandKind {
             Self::PauseCluster { .. } | Self::Rebootstrap => Feature::ClusterPause.since(),
             Self::DrainMember { .. } | Self::Audited { .. } => Feature::AuditLog.since(),
             Self::DeclareTypes { .. } => Feature::WorkerTypes.since(),
+            Self::Approve { .. } => Feature::ConsentRequired.since(),
             Self::AuditNote { .. } => Feature::MembershipAudit.since(),
         }
     }
@@ -286,6 +291,9 @@ impl CommandKind {
                 definition.traits.realm = 0;
             });
         }
+        if level < Feature::ConsentRequired.since() {
+            downgrade_consent(&mut self);
+        }
         if level < Feature::RevisionAuthors.since() {
             match &mut self {
                 CommandKind::ChangeStack(change) => change.author = None,
@@ -332,6 +340,28 @@ fn downgrade_replacement_order(kind: &mut CommandKind) {
             policy.replacement = ReplacementPolicy::ByType;
         }
     });
+}
+
+/// Removes the consent settings, which older members would drop from their rows.
+fn downgrade_consent(kind: &mut CommandKind) {
+    if let Some(difference) = difference_of(kind) {
+        difference.consent = Default::default();
+        if let Some(options) = &mut difference.options {
+            options.allow_destructive_repair = false;
+        }
+    }
+    for_each_definition(kind, Definition::clear_consent_settings);
+}
+
+impl Definition {
+    /// Resets the settings that require [`Feature::ConsentRequired`].
+    pub fn clear_consent_settings(&mut self) {
+        self.traits.stateless = false;
+        self.policy.stateful = None;
+        self.policy.allow_destructive_repair = None;
+        self.policy.read_only = false;
+        self.policy.ignore_changes.clear();
+    }
 }
 
 /// Applies `change` to the policy of every definition in a command.

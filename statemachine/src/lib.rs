@@ -25,6 +25,8 @@
 //!    affects.
 //! 10. **The leader schedules, the state machine validates.** Only this crate decides whether an
 //!     action may start.
+//! 11. **No destruction without consent.** A stateful object is deleted or replaced only if the log
+//!     contains consent for that action. Otherwise the action is held for an operator.
 
 pub mod access;
 mod action;

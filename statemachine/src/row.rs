@@ -6,6 +6,7 @@
 
 mod audit;
 mod cluster;
+mod consent;
 mod engine;
 pub(crate) mod outcome;
 mod stack;
@@ -13,6 +14,7 @@ mod stack;
 pub use crate::action::Action;
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
+pub use consent::{Cause, Hold, InstanceConsent, Origin, RepairStreak, StackConsent, VanishCount};
 pub(crate) use engine::is_plugin_type;
 pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
 pub use stack::{
@@ -182,6 +184,10 @@ pub struct ResourceRow {
     pub import: Option<Box<ExistingObject>>,
     /// The resource's pending hooks, if any.
     pub hooks: Option<Box<HookRow>>,
+    /// The cause of the last change to the resource itself, as opposed to its dependencies.
+    pub cause: Option<Cause>,
+    /// The resource's recent drift repairs, if any.
+    pub repairs: Option<Box<RepairStreak>>,
 }
 
 /// Tracks which of a resource's hooks have been reached or cleared since its stack last changed.
@@ -377,6 +383,7 @@ pub struct InstanceRow {
     /// When the object was last updated, in seconds since the Unix epoch. Zero if unknown or never
     /// updated.
     pub updated_s: u32,
+    pub consent: InstanceConsent,
 }
 
 /// The state of an action that the engine has finished running but that is not complete until a

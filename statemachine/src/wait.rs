@@ -95,10 +95,60 @@ pub enum WaitReason {
     },
     /// The resource is waiting for an operator to clear a hook.
     Hook(crate::command::Hook),
+    /// The action needs an operator's approval.
+    Held(HoldReason),
     /// The whole stack is blocked.
     Stack(StackBlocker),
     /// No action is needed.
     Settled,
+}
+
+/// The reason an action needs an operator's approval.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HoldReason {
+    /// A stateful object would be replaced.
+    Replacement {
+        /// The provider's reason.
+        reason: Text,
+        /// The resource whose drift or automatic change led to the replacement, if any.
+        trigger: Option<Text>,
+    },
+    /// A stateful object would be deleted.
+    Deletion,
+    /// A stateful object would be deleted and recreated, because the named dependency is replaced.
+    Cascade(Text),
+    /// The object vanished together with many other objects, and would be recreated.
+    MassVanish,
+    /// The drift returned after each of several repairs.
+    RecurringDrift,
+}
+
+impl HoldReason {
+    /// Returns the held action: `replace`, `delete`, `recreate` or `repair`.
+    pub fn action(&self) -> &'static str {
+        match self {
+            Self::Replacement { .. } | Self::Cascade(_) => "replace",
+            Self::Deletion => "delete",
+            Self::MassVanish => "recreate",
+            Self::RecurringDrift => "repair",
+        }
+    }
+
+    /// Returns whether the held action would destroy the object.
+    pub fn is_destructive(&self) -> bool {
+        !matches!(self, Self::MassVanish | Self::RecurringDrift)
+    }
+
+    /// Converts the reason to a [`Message`].
+    pub fn message(&self) -> Message {
+        match self.clone() {
+            Self::Replacement { reason, trigger } => Message::ReplacementHeld { reason, trigger },
+            Self::Deletion => Message::DeletionHeld,
+            Self::Cascade(dependency) => Message::CascadeHeld { dependency },
+            Self::MassVanish => Message::RecreationHeld,
+            Self::RecurringDrift => Message::RepairHeld,
+        }
+    }
 }
 
 /// The reason a stack cannot start new actions.
@@ -178,6 +228,7 @@ impl WaitReason {
             Self::Hook(hook) => Message::WaitingAtHook {
                 hook: hook.as_str().into(),
             },
+            Self::Held(reason) => reason.message(),
             Self::Stack(stops) => stops.message(),
             Self::Settled => Message::Settled,
         }

@@ -1,13 +1,13 @@
 //! Processes queued work in bounded batches, and updates stack-level state at the end of each log
 //! entry.
 
-use crate::command::{Import, item_cost};
+use crate::command::{ConsentScope, Import, item_cost};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::message::Message;
 use crate::outcome::Outcome;
-use crate::row::{PendingStep, StackActionResult};
+use crate::row::{Origin, PendingStep, StackActionResult};
 
 impl ApplyContext<'_> {
     pub(crate) fn advance(&mut self) -> Outcome {
@@ -31,9 +31,11 @@ impl ApplyContext<'_> {
         while let Some(pending) = self.state.stack(id).row.queue.first().cloned() {
             let done = match pending {
                 PendingStep::ResetFailures => self.reset_failures_batch(id, &mut budget),
-                PendingStep::ApplyStage { stage, revision } => {
-                    self.apply_stage_batch(id, stage, revision, &mut budget)
-                }
+                PendingStep::ApplyStage {
+                    stage,
+                    revision,
+                    consent,
+                } => self.apply_stage_batch(id, stage, revision, consent, &mut budget),
                 PendingStep::RemoveAll { revision, after } => {
                     self.remove_resources_batch(id, revision, after, &mut budget)
                 }
@@ -59,11 +61,14 @@ impl ApplyContext<'_> {
         };
     }
 
-    fn reset_failures_batch(&mut self, id: StackId, budget: &mut usize) -> bool {
+    /// Resets failures and retries held actions within `budget`. Returns `true` if none remain.
+    pub(crate) fn reset_failures_batch(&mut self, id: StackId, budget: &mut usize) -> bool {
         let before = self.state.stack(id).retrying.len();
         let done = self.reset_failures(id, *budget);
         *budget -= before - self.state.stack(id).retrying.len();
-        done
+        let (retried, has_more) = self.retry_held_batch(id, *budget);
+        *budget -= retried;
+        done && !has_more
     }
 
     fn import_batch(&mut self, id: StackId, mut items: Vec<Import>, budget: &mut usize) -> bool {
@@ -84,6 +89,7 @@ impl ApplyContext<'_> {
         id: StackId,
         stage: RequestId,
         revision: Revision,
+        consent: ConsentScope,
         budget: &mut usize,
     ) -> bool {
         while *budget > 0 {
@@ -93,7 +99,7 @@ impl ApplyContext<'_> {
             if let Some(desired) = &mut item.desired {
                 desired.revision = revision;
             }
-            let edges = self.set_desired(id, &item.name, item.desired, revision);
+            let edges = self.set_desired(id, &item.name, item.desired, revision, consent);
             *budget = budget.saturating_sub(item_cost(edges));
         }
         !self.state.stages.contains_key(&stage)
@@ -121,11 +127,14 @@ impl ApplyContext<'_> {
         while *budget > 0
             && let Some(name) = remaining.next()
         {
-            let edges = self.set_desired(id, &name, None, revision);
-            if abandons && let Some(resource) = self.state.stack(id).names.get(&name) {
-                // When a stack is abandoned, even resources that were already removed from the
-                // template must be re-evaluated.
-                self.enqueue(*resource);
+            let edges = self.set_desired(id, &name, None, revision, ConsentScope::Submission);
+            if let Some(resource) = self.state.stack(id).names.get(&name).copied() {
+                // Deleting or abandoning a stack also affects the resources that were already
+                // removed from the template.
+                self.set_cause(resource, Origin::Submission);
+                if abandons {
+                    self.enqueue(resource);
+                }
             }
             *budget = budget.saturating_sub(item_cost(edges));
             last = Some(name);
@@ -159,6 +168,9 @@ impl ApplyContext<'_> {
             self.state.stack_mut(id).converged = converged;
             let completes = self.conclude_action(id, converged, was_converged);
             if converged {
+                if !was_converged || self.is_stack_modified(id) {
+                    self.expire_consent(id);
+                }
                 if self.state.stack(id).row.deadline.is_some() {
                     self.edit_stack(id).deadline = None;
                 }

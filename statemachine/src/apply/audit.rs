@@ -90,6 +90,14 @@ impl ApplyContext<'_> {
             CommandKind::ClearHook {
                 stack, resource, ..
             } => ("clear_hook", stack_target(stack, resource)),
+            CommandKind::Approve {
+                stack, approval, ..
+            } => {
+                let first = approval.destroy.iter().chain(&approval.repair).next();
+                let first = first.and_then(|id| self.state.instances.get(id));
+                let name = first.map(|it| &self.state.resource(it.row.resource).row.name);
+                ("approve", stack_target(stack, name.unwrap_or(&empty)))
+            }
             // The signal's id and body are left out: they may contain secrets.
             CommandKind::Signal { instance, .. } if self.state.has(Feature::SignalsAreAudited) => {
                 let instance = self.state.instances.get(instance)?;

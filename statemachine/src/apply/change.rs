@@ -4,7 +4,7 @@
 mod check;
 mod revise;
 
-use crate::command::{Change, ChangeStack, Difference};
+use crate::command::{Change, ChangeStack, Consent, Difference};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{Revision, StackId, Text};
@@ -120,13 +120,15 @@ impl ApplyContext<'_> {
         cause: RevisionCause,
     ) -> Result<bool, Rejection> {
         self.check_base(id, base)?;
+        let consent = std::mem::take(&mut difference.consent);
         if difference == Difference::default()
             && cause == RevisionCause::Declared
             && !self.state.stack(id).row.deleting
         {
-            self.resubmit_unchanged(id);
+            self.resubmit_unchanged(id, &consent);
             return Ok(true);
         }
+        difference.consent = consent;
         let declared = self.check_difference(id, &difference, cause)?;
         let must_queue = self.state.stack(id).has_pending_changes();
         let revision = self.revise(id, &difference, cause, declared);
@@ -141,15 +143,17 @@ impl ApplyContext<'_> {
 
     /// Resets the stack's failures when it is resubmitted unchanged. No revision is created, so a
     /// paused stack stays paused.
-    fn resubmit_unchanged(&mut self, id: StackId) {
+    fn resubmit_unchanged(&mut self, id: StackId, consent: &Consent) {
+        self.require_consent(id);
+        self.apply_plan_consent(id, consent);
         self.begin_action(id, self.action);
         if self.state.stack(id).converged {
             self.end_action(id, StackActionResult::Complete);
         }
         self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
-        self.schedule_marked_replacements(id);
+        self.schedule_marked_replacements(id, consent.scope());
         self.clear_failures(id);
-        self.arm_all_hooks(id);
+        self.arm_all_hooks(id, consent.scope());
         self.start_timeout(id);
         if self.state.stack(id).row.paused {
             self.suspend_timeout(id);
@@ -196,7 +200,7 @@ impl ApplyContext<'_> {
         self.check_delete(id)?;
         let row = &self.state.stack(id).row;
         if row.deleting && (row.abandoning || !abandon) {
-            self.resubmit_unchanged(id);
+            self.resubmit_unchanged(id, &Consent::Submission);
             return Ok(true);
         }
         let (empty, declared) = (Difference::default(), DeclaredCounts::default());

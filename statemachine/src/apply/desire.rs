@@ -1,7 +1,7 @@
 //! Updates a resource's desired state: its definition, dependencies and parameter usage. All
 //! changes to desired state go through this module.
 
-use crate::command::{Policy, SetResource};
+use crate::command::{ConsentScope, Policy, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Revision, StackId, Text};
 use crate::row::{DesiredRow, ResourceRow, RowKey, RowValue};
@@ -51,6 +51,7 @@ impl ApplyContext<'_> {
         name: &Text,
         mut desired: Option<DesiredRow>,
         revision: Revision,
+        consent: ConsentScope,
     ) -> usize {
         let id = match self.state.stack(stack).names.get(name) {
             Some(id) => *id,
@@ -83,13 +84,16 @@ impl ApplyContext<'_> {
         if resource.definition().is_none() {
             resource.row.import = None;
         }
+        if resource.definition() != before.as_ref().and_then(|before| before.definition) {
+            self.record_revision_cause(id, consent);
+        }
         self.record_undo(stack, name, before, revision);
         self.link(id);
         let added = match keeps_edges {
             true => 0,
             false => self.add_edges(id),
         };
-        self.arm_hooks(id);
+        self.arm_hooks(id, consent);
         self.touch_resource(id);
         self.enqueue(id);
         dropped + added
@@ -153,6 +157,8 @@ impl ApplyContext<'_> {
             predecessor: None,
             import: None,
             hooks: None,
+            cause: None,
+            repairs: None,
         };
         self.state.resources.insert(id, Resource::new(row));
         self.state.stack_mut(stack).names.insert(name.clone(), id);

@@ -7,14 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::{DriftPolicy, ReplacementPolicy, StackAction};
+use crate::command::{ConsentScope, DriftPolicy, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{ObservedState, ReportedDrift};
+use crate::row::{ObservedState, Origin, ReportedDrift};
 use crate::rules::drift::drift_policy;
 
 /// The details of a health mark.
@@ -110,6 +110,7 @@ impl ApplyContext<'_> {
         match drift_policy(self.state, id) {
             DriftPolicy::Heal if !mark.with_next_change => self.schedule_replacement(id),
             DriftPolicy::Heal | DriftPolicy::Report => {
+                self.release_hold(id);
                 self.edit_metadata(id, |row| row.drift = Some(ReportedDrift::Marked));
                 self.track_drift(id, true);
             }
@@ -126,6 +127,7 @@ impl ApplyContext<'_> {
         self.edit_metadata(id, |row| {
             row.drift = None;
             row.marked_healthy = true;
+            row.consent.approved_at = 0;
         });
         self.track_drift(id, false);
         let reason = given(reason);
@@ -134,6 +136,13 @@ impl ApplyContext<'_> {
 
     /// Schedules the instance for replacement as soon as its dependencies are settled.
     fn schedule_replacement(&mut self, id: InstanceId) {
+        if self.state.has(Feature::ConsentRequired) {
+            self.approve_destruction(id);
+            self.release_hold(id);
+            // Earlier failures concern the old object and must not delay its replacement.
+            let owner = self.state.instance(id).row.resource;
+            self.clear_retry_state(RetrySubject::Resource(owner));
+        }
         self.edit(id, |row| {
             row.drift = Some(ReportedDrift::Replaced);
             row.fingerprint = None;
@@ -142,8 +151,17 @@ impl ApplyContext<'_> {
         self.track_drift(id, true);
     }
 
+    /// Replaces an instance because a plan requested the replacement. An instance with a running
+    /// action or in an unknown state is only approved.
+    pub(crate) fn force_replacement(&mut self, id: InstanceId) {
+        match self.state.instance(id).row.is_present() {
+            true => self.schedule_replacement(id),
+            false => self.approve_destruction(id),
+        }
+    }
+
     /// Schedules the stack's marked instances for replacement. Called on every change to the stack.
-    pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId) {
+    pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, consent: ConsentScope) {
         if self.action == StackAction::Delete {
             return;
         }
@@ -154,6 +172,10 @@ impl ApplyContext<'_> {
         };
         let marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
         for id in marked {
+            // The replacement is now part of the submitted change, whose consent covers dependents.
+            if consent == ConsentScope::Submission {
+                self.set_cause(self.state.instance(id).row.resource, Origin::Submission);
+            }
             self.schedule_replacement(id);
         }
     }

@@ -133,6 +133,11 @@ impl ApplyContext<'_> {
             } => self.execute_once(request, |context| {
                 context.clear_hook(stack, &resource, hook)
             }),
+            CommandKind::Approve {
+                request,
+                stack,
+                approval,
+            } => self.execute_once(request, |context| context.approve(stack, &approval)),
             CommandKind::PauseCluster { request, paused } => {
                 self.execute_once(request, |context| context.pause_cluster(paused))
             }

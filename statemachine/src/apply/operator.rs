@@ -22,12 +22,20 @@ impl ApplyContext<'_> {
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
             self.clear_retry_state(RetrySubject::Instance(instance));
+            self.retry_held(instance);
             let row = &self.state.instance(instance).row;
             if row.on_hold && row.traits.can_probe && row.is_unknown() {
                 // The last probe was inconclusive, but another probe may succeed.
                 self.edit_metadata(instance, |row| row.on_hold = false);
             }
         }
+        self.resume_after_intervention(stack);
+        self.emit_resource(id, EventKind::Resolved, Message::RetryRequested);
+        Outcome::Accepted
+    }
+
+    /// Restarts a stack that halted or timed out, after an operator has addressed a resource.
+    pub(crate) fn resume_after_intervention(&mut self, stack: StackId) {
         if matches!(
             self.state.stack(stack).row.stop,
             Some(StopReason::Halted | StopReason::TimedOut)
@@ -35,8 +43,6 @@ impl ApplyContext<'_> {
             self.edit_stack(stack).stop = None;
             self.start_timeout(stack);
         }
-        self.emit_resource(id, EventKind::Resolved, Message::RetryRequested);
-        Outcome::Accepted
     }
 
     pub(crate) fn resolve(

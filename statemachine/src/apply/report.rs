@@ -17,7 +17,9 @@ use crate::message::Message;
 use crate::outcome::{Outcome, ReportOutcome};
 use crate::row::{Action, AssignmentRow, ObservedState};
 use crate::rules::cascade::first_irreplaceable;
+use crate::rules::consent::may_replace;
 use crate::rules::failure::FailedAttempt;
+use crate::rules::settle::desired_fingerprint;
 use crate::view::action_start;
 
 impl ApplyContext<'_> {
@@ -220,6 +222,10 @@ impl ApplyContext<'_> {
         if let Some(message) = rejection {
             let failure = FailedAttempt::new(ErrorClass::Permanent, message);
             self.count_failure(RetrySubject::Resource(owner), failure);
+        } else if !may_replace(self.state, id) {
+            let fingerprint = desired_fingerprint(self.state, owner).unwrap_or_default();
+            self.clear_retry_state(RetrySubject::Resource(owner));
+            self.hold_replacement(id, fingerprint, because.clone());
         } else {
             self.replace(owner, Message::external(because), may_share_name);
             self.start_cascade(id, cascade);

@@ -3,7 +3,7 @@
 
 use crate::apply::change::RevisionCause;
 use crate::apply::compare::ChangeItem;
-use crate::command::{Change, CommitStaged, Difference, SetResource, StagePart};
+use crate::command::{Change, CommitStaged, ConsentScope, Difference, SetResource, StagePart};
 use crate::context::ApplyContext;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::outcome::{Outcome, Rejection};
@@ -154,7 +154,7 @@ impl ApplyContext<'_> {
             Ok((mut difference, cause, declared)) => {
                 let id = id.unwrap_or_else(|| self.add_stack(change.namespace, change.name));
                 let revision = self.revise(id, &difference, cause, declared);
-                self.commit_stage(id, stage, revision);
+                self.commit_stage(id, stage, revision, difference.consent.scope());
                 self.apply_or_queue_imports(id, std::mem::take(&mut difference.imports));
                 self.process_queue(id, self.items_per_entry());
                 self.stack_outcome(id, false)
@@ -207,12 +207,20 @@ impl ApplyContext<'_> {
     }
 
     /// Commits a staged change as `revision` and appends it to the stack's queue.
-    pub(crate) fn commit_stage(&mut self, id: StackId, stage: RequestId, revision: Revision) {
+    pub(crate) fn commit_stage(
+        &mut self,
+        id: StackId,
+        stage: RequestId,
+        revision: Revision,
+        consent: ConsentScope,
+    ) {
         self.stage_entry(stage).commit();
         self.touch_stage(stage);
-        self.edit_stack(id)
-            .queue
-            .push(PendingStep::ApplyStage { stage, revision });
+        self.edit_stack(id).queue.push(PendingStep::ApplyStage {
+            stage,
+            revision,
+            consent,
+        });
         self.state.queues.insert(id);
     }
 

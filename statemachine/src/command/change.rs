@@ -3,7 +3,7 @@
 //! The state machine does not interpret templates. A definition consists of opaque bytes, a digest
 //! and a list of references.
 
-use crate::command::Hooks;
+use crate::command::{Consent, Hooks};
 use crate::digest::{Digest, Reference};
 use crate::id::{RequestId, Revision, StackId, Text};
 use bytes::Bytes;
@@ -108,13 +108,24 @@ pub struct Policy {
     pub restricted: RestrictedActions,
     /// Forces an update whenever a user submits the stack, even if the definition is unchanged.
     pub always_update: bool,
+    /// Overrides whether the resource's objects need consent to be deleted or replaced.
+    pub stateful: Option<bool>,
+    /// Overrides [`StackOptions::allow_destructive_repair`].
+    pub allow_destructive_repair: Option<bool>,
+    /// Set if the resource only reads external data. Every user submission reads the data again,
+    /// but does not consent to the consequences of a new result. A changed result that a background
+    /// check finds is only reported.
+    pub read_only: bool,
+    /// Properties that are set on create and ignored afterwards, as JSON pointers. The empty
+    /// pointer selects all properties. Only engines and the planner interpret these paths.
+    pub ignore_changes: Vec<Text>,
 }
 
 impl Policy {
     /// Returns whether the resource is affected by every submission of the stack, even an unchanged
     /// one, because it has hooks or a forced update.
     pub(crate) fn reacts_to_submission(&self) -> bool {
-        self.always_update || !self.hooks.is_empty()
+        self.always_update || self.read_only || !self.hooks.is_empty()
     }
 }
 
@@ -159,6 +170,9 @@ pub struct TypeTraits {
     /// Identifies the provider's target, such as a region. Equal ids in different realms refer to
     /// different objects. Zero means unspecified.
     pub realm: u32,
+    /// Objects hold no data and can be recreated from their definition, so deleting or replacing
+    /// them needs no consent.
+    pub stateless: bool,
 }
 
 impl TypeTraits {
@@ -172,6 +186,11 @@ impl TypeTraits {
             by_id_only: true,
             ..TypeTraits::default()
         }
+    }
+
+    /// Returns whether deleting an object of this type needs consent by default.
+    pub fn is_stateful(self) -> bool {
+        !self.stateless && !self.derived_id
     }
 
     /// Returns whether the resource only references an externally managed object.
@@ -249,6 +268,8 @@ pub struct Difference {
     /// Set if no user submitted this change, and the cluster itself re-expanded the existing
     /// template with newer information.
     pub automatic: bool,
+    /// The deletions and replacements that the change consents to.
+    pub consent: Consent,
 }
 
 impl Difference {
@@ -339,6 +360,9 @@ pub struct StackOptions {
     /// Whether the stack's servers should be suspended. The node translates this option into
     /// definition changes.
     pub suspended: bool,
+    /// Lets drift repair and automatic revisions delete or replace stateful objects without
+    /// approval.
+    pub allow_destructive_repair: bool,
 }
 
 impl Default for StackOptions {
@@ -352,6 +376,7 @@ impl Default for StackOptions {
             protect: false,
             tags: Box::default(),
             suspended: false,
+            allow_destructive_repair: false,
         }
     }
 }

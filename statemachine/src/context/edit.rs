@@ -6,7 +6,7 @@ use crate::command::IdScope;
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
-use crate::row::{InstanceRow, Role, RowKey, TombstoneRow};
+use crate::row::{InstanceRow, Origin, Role, RowKey, TombstoneRow};
 use crate::state::displacement::may_delete_before_create;
 use crate::state::instance::{Instance, LifecycleState};
 
@@ -442,6 +442,10 @@ impl ApplyContext<'_> {
             stance.can_transition_to(LifecycleState::None),
             "nothing is forgotten from {stance:?}"
         );
+        if self.state.wanted(id) && self.state.instance(id).row.seen_present {
+            // No user asked for this object to disappear.
+            self.set_cause(instance_owner(self, id), Origin::Automatic);
+        }
         if self.state.instance(id).row.is_current() {
             let owner = instance_owner(self, id);
             self.unsettle(owner);
@@ -495,6 +499,7 @@ impl ApplyContext<'_> {
         };
         let lists = self.state.stack_mut(stack);
         lists.drifted.remove(&id);
+        lists.held.remove(&id);
         lists.early_deletes.remove(&id);
         self.schedule_stack_check(stack);
         self.enqueue(owner);

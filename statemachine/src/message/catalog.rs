@@ -191,6 +191,8 @@ messages! {
         /// An operator returned a drained member to service.
         MemberUndrained { member: u64 } = "member_undrained"
             => ("member {member} is back in service");
+        /// An operator approved a held action.
+        Approved = "approved" => ("approved by an operator");
         /// An operator declared a host permanently lost.
         HostForgotten { host: Text } = "host_forgotten" => ("host {host}");
     }
@@ -327,6 +329,27 @@ messages! {
         /// The resource waits until a hook is cleared.
         WaitingAtHook { hook: Text } = "waiting_at_hook"
             => ("waiting for the {hook} hook to be cleared");
+        /// Replacing a stateful object needs approval; drift of `trigger` led to the replacement.
+        ReplacementHeld { reason: Text, trigger: Option<Text> } = "replacement_held" => (
+            "replacement needs approval: {reason}{}",
+            suffix("; triggered by drift or an automatic change of ", trigger)
+        );
+        /// Deleting a stateful object needs approval.
+        DeletionHeld = "deletion_held"
+            => ("deletion needs approval: no plan or submitted change asked for it");
+        /// A stateful object must be replaced along with `dependency`, which needs approval.
+        CascadeHeld { dependency: Text } = "cascade_held"
+            => ("replacement needs approval: must be deleted before {dependency} is replaced");
+        /// Many objects of one provider vanished at once, so recreating them needs approval.
+        RecreationHeld = "recreation_held" => (
+            "recreation needs approval: many objects of this provider vanished at once; check the \
+             credentials, region and endpoint first"
+        );
+        /// The drift returned after each of several repairs, so further repairs need approval.
+        RepairHeld = "repair_held" => (
+            "repair needs approval: the drift returned after 3 repairs in a row; if another system \
+             manages the property, list the property in ignore_changes"
+        );
         /// The replacement failed, and the previous definition is being recreated.
         Restoring = "restoring" => ("restoring the previous definition");
         /// The resource matches the template.
@@ -352,6 +375,11 @@ messages! {
         /// Resources need an operator's decision; has the arguments of `resources_failed`.
         ResourcesOnHold { first: Option<Text>, names: Option<Text>, more: u64 } = "resources_on_hold"
             => ("{}", listing("on hold", names, *more));
+        /// `count` actions of the stack are held until an operator approves them.
+        ApprovalsPending { stack: Text, count: u64 } = "approvals_pending" => (
+            "{} held for approval: run `anneal stack approve {stack}`",
+            plural(*count, "action")
+        );
         /// The stack cannot progress; `cause` is the code of the resource's wait reason.
         ResourceBlocked { resource: Text, cause: Text, reason: Text } = "resource_blocked"
             => ("{resource}: {reason}");

@@ -4,7 +4,7 @@
 use crate::command::Hook;
 use crate::id::{EngineRef, InstanceId, RequestId, Revision, StackId, Text, Token};
 
-pub use crate::wait::{StackBlocker, WaitReason};
+pub use crate::wait::{HoldReason, StackBlocker, WaitReason};
 
 /// The response to a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! Persisted stack-level state, including the queue of partially applied changes.
 
-use crate::command::{Import, StackAction, StackOptions};
+use crate::command::{ConsentScope, Import, StackAction, StackOptions};
 use crate::digest::Digest;
 use crate::id::{RequestId, ResourceId, Revision, Text};
+use crate::row::StackConsent;
 
 /// The persisted state of a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +54,7 @@ pub struct StackRow {
     pub abandoning: bool,
     /// Saved revisions that can be restored, oldest first.
     pub snapshots: Vec<Snapshot>,
+    pub consent: StackConsent,
 }
 
 /// The most recent stack-level action. This is informational only, and the convergence rules never
@@ -131,6 +133,7 @@ impl StackRow {
             last_action: None,
             abandoning: false,
             snapshots: Vec::new(),
+            consent: StackConsent::default(),
         }
     }
 
@@ -191,6 +194,7 @@ pub enum PendingStep {
         stage: RequestId,
         /// The revision that the staged change created.
         revision: Revision,
+        consent: ConsentScope,
     },
     /// Remove all resources from the desired state.
     RemoveAll {

@@ -71,7 +71,7 @@ fn requires_replacement(state: &State, id: InstanceId) -> bool {
 
 /// Returns whether the instance references a value of `required`. An ordering-only dependency does
 /// not cause a cascade.
-fn refers_to(state: &State, id: InstanceId, required: ResourceId) -> bool {
+pub(crate) fn refers_to(state: &State, id: InstanceId, required: ResourceId) -> bool {
     let row = &state.instance(id).row;
     let name: &Text = &state.resource(required).row.name;
     let definitions = [
@@ -192,7 +192,14 @@ impl ApplyContext<'_> {
     /// Recomputes whether an instance is part of a cascading delete, and whether its own deletion
     /// cascades to dependents.
     pub(crate) fn update_cascade(&mut self, id: InstanceId) {
-        let cascades = cascade_source(self.state, id).is_some();
+        let source = cascade_source(self.state, id);
+        let cascades = source.is_some();
+        if let Some(source) = source
+            && !self.state.instance(id).cascade_delete
+            && !self.loading
+        {
+            self.inherit_cascade_consent(id, source);
+        }
         let instance = self.state.instance_mut(id);
         if instance.cascade_delete != cascades {
             instance.cascade_delete = cascades;

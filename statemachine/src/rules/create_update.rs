@@ -2,10 +2,11 @@
 //! considers hosts, but no other properties of engines.
 
 use crate::id::{InstanceId, ResourceId};
-use crate::outcome::WaitReason;
+use crate::outcome::{HoldReason, WaitReason};
 use crate::row::Action;
 use crate::rules::Readiness;
 use crate::rules::failure::retry_readiness;
+use crate::rules::hold::hold_reason;
 use crate::rules::hook::hook_readiness;
 use crate::rules::placement::required_host;
 use crate::rules::probe::{can_repeat_create, probe_readiness};
@@ -102,6 +103,9 @@ fn required_action(state: &State, id: ResourceId) -> Result<Action, WaitReason> 
         let instance = state.instance(current);
         if instance.row.is_present() && !state.wanted(current) {
             return Err(WaitReason::UnwantedFirst(current));
+        }
+        if let Some(reason) = hold_reason(state, current).filter(HoldReason::is_destructive) {
+            return Err(WaitReason::Held(reason));
         }
         let count = instance.busy_requirers;
         if count > 0 {

@@ -9,6 +9,7 @@ use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::row::{ObservedState, Role};
+use crate::rules::consent::may_replace;
 use crate::rules::probe::can_repeat_create;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
@@ -75,6 +76,8 @@ impl ApplyContext<'_> {
             }
         }
         self.set_role(deposed, Role::Current);
+        self.state.instance_mut(deposed).row.consent.approved_at = 0;
+        self.record_output_change(deposed);
         self.clear_delete_first(id);
         self.enqueue(id);
         if self.state.resource_mut(id).row.replacing.take().is_some() {
@@ -106,19 +109,12 @@ impl ApplyContext<'_> {
     /// provider.
     fn replace_on_type_change(&mut self, id: ResourceId) -> bool {
         let resource = self.state.resource(id);
-        let (Some(current), Some(definition)) = (resource.current, resource.definition()) else {
+        let is_due =
+            |current: &_| is_type_change_due(self.state, id) && may_replace(self.state, *current);
+        let Some(current) = resource.current.filter(is_due) else {
             return false;
         };
         let row = &self.state.instance(current).row;
-        let catalogue = &self.state.catalogue;
-        if resource.unsettled > 0
-            || !row.is_present()
-            || !self.state.wanted(current)
-            || catalogue.definition(row.definition).type_name
-                == catalogue.definition(definition).type_name
-        {
-            return false;
-        }
         // The two providers do not know how each other's objects are named, so assume that the
         // names may clash, unless one of the types has no external object.
         let is_external = |traits: TypeTraits| !traits.derived_id;
@@ -146,13 +142,34 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
+    /// Marks a current instance as replaced. Any consent for the replacement is transferred to the
+    /// instance, and permits its deletion later.
     pub(crate) fn depose(&mut self, id: InstanceId, before_successor: bool) {
+        if may_replace(self.state, id) {
+            self.approve_destruction(id);
+        }
+        self.release_hold(id);
         let role = Role::Deposed {
             since: self.index,
             before_successor,
         };
         self.set_role(id, role);
     }
+}
+
+/// Returns whether the resource's type has changed, and its current instance can be replaced now.
+pub(crate) fn is_type_change_due(state: &State, id: ResourceId) -> bool {
+    let resource = state.resource(id);
+    let (Some(current), Some(definition)) = (resource.current, resource.definition()) else {
+        return false;
+    };
+    let row = &state.instance(current).row;
+    let type_name = |digest| &state.catalogue.definition(digest).type_name;
+    resource.unsettled == 0
+        && row.definition != definition
+        && row.is_present()
+        && state.wanted(current)
+        && type_name(row.definition) != type_name(definition)
 }
 
 /// Returns whether an instance that has no object must not be reused for the next create.

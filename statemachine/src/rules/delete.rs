@@ -10,6 +10,7 @@ use crate::outcome::WaitReason;
 use crate::row::{Action, Role};
 use crate::rules::Readiness;
 use crate::rules::failure::retry_readiness;
+use crate::rules::hold::hold_reason;
 use crate::rules::hook::hook_readiness;
 use crate::state::State;
 use crate::state::displacement::name_claimant;
@@ -30,6 +31,9 @@ pub(crate) fn delete_readiness(
     }
     if state.wanted(id) || !instance.row.is_present() {
         return Readiness::Idle;
+    }
+    if let Some(reason) = hold_reason(state, id) {
+        return Readiness::Blocked(WaitReason::Held(reason));
     }
     if let Some(wait) = delete_blocker(state, id, covered) {
         return Readiness::Blocked(wait);
@@ -106,7 +110,7 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
 /// replacement.
 ///
 /// That is the case if the dependent is busy, `Unknown` or about to be deleted. A dependent that is
-/// part of a cascading delete keeps blocking even if its delete has failed.
+/// part of a cascading delete keeps blocking even if its delete has failed or is held.
 fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
     let instance = state.instance(requirer);
     instance.cascade_delete

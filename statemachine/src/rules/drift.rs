@@ -1,19 +1,24 @@
 //! Repairs or reports observed drift according to the drift policy.
 
-use crate::command::{DriftObservation, DriftPolicy};
+use crate::command::{DriftObservation, DriftPolicy, Policy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::InstanceId;
 use crate::message::Message;
-use crate::row::{ObservedState, ReportedDrift};
+use crate::row::{ObservedState, Origin, ReportedDrift};
 use crate::state::State;
 
 /// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
 pub(crate) fn drift_policy(state: &State, id: InstanceId) -> DriftPolicy {
     let resource = state.resource(state.instance(id).row.resource);
+    let of_policy = |policy: &Policy| {
+        policy
+            .drift
+            .or(policy.read_only.then_some(DriftPolicy::Report))
+    };
     resource
         .policy()
-        .and_then(|policy| policy.drift)
+        .and_then(of_policy)
         .unwrap_or(state.stack(resource.row.stack).row.options.drift)
 }
 
@@ -42,12 +47,22 @@ impl ApplyContext<'_> {
         }
         let report_only = drift_policy(self.state, id) == DriftPolicy::Report
             && self.state.wanted_unless_cascaded(id);
-        if report_only && self.state.instance(id).row.drift == Some(drift) {
+        let hold = match report_only {
+            true => None,
+            false => self.check_brakes(id, drift),
+        };
+        let is_unrepaired = report_only || hold.is_some();
+        if is_unrepaired && self.state.instance(id).row.drift == Some(drift) {
             return false;
         }
         self.emit_instance(id, EventKind::Drifted, message);
-        if report_only {
-            self.edit_metadata(id, |row| row.drift = Some(drift));
+        if is_unrepaired {
+            self.edit_metadata(id, |row| {
+                row.drift = Some(drift);
+                if hold.is_some() {
+                    row.consent.hold = hold.map(Box::new);
+                }
+            });
             self.track_drift(id, true);
         } else {
             self.repair_drift(id, drift);
@@ -59,6 +74,10 @@ impl ApplyContext<'_> {
     /// object.
     pub(crate) fn repair_drift(&mut self, id: InstanceId, drift: ReportedDrift) {
         self.track_drift(id, false);
+        self.release_hold(id);
+        if self.state.wanted_unless_cascaded(id) {
+            self.set_cause(self.state.instance(id).row.resource, Origin::Automatic);
+        }
         match drift {
             ReportedDrift::Vanished => {
                 self.emit_instance(id, EventKind::Gone, Message::Gone);
@@ -90,7 +109,8 @@ impl ApplyContext<'_> {
             ReportedDrift::Replaced => return self.replace_marked(id),
             _ => {}
         }
-        let should_repair = drift_policy(self.state, id) == DriftPolicy::Heal;
+        let should_repair =
+            drift_policy(self.state, id) == DriftPolicy::Heal && !row.is_repair_held();
         if should_repair {
             self.repair_drift(id, drift);
         }
@@ -103,6 +123,9 @@ impl ApplyContext<'_> {
             return false;
         }
         self.edit_metadata(id, |row| row.drift = None);
+        if self.state.instance(id).row.is_repair_held() {
+            self.release_hold(id);
+        }
         self.track_drift(id, false);
         self.emit_instance(id, EventKind::Drifted, Message::DriftCleared);
         true

@@ -32,6 +32,7 @@ impl ApplyContext<'_> {
     fn evaluate_resource(&mut self, id: ResourceId) {
         self.clear_resolved_conflict(id);
         while self.update_current_instance(id) {}
+        self.release_outdated_hold(id);
         self.reach_hook(id);
         self.try_settle(id);
         self.update_slots(id);

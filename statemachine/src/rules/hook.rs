@@ -1,13 +1,13 @@
 //! Pauses resources at their hooks until an operator clears them. The hooks are re-armed each time
 //! a user submits the stack, even if the template is unchanged.
 
-use crate::command::{Hook, Hooks};
+use crate::command::{ConsentScope, Hook, Hooks, Policy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, WaitReason};
-use crate::row::{Action, HookRow};
+use crate::row::{Action, HookRow, Origin};
 use crate::rules::Readiness;
 use crate::rules::delete::delete_readiness;
 use crate::state::State;
@@ -48,13 +48,15 @@ fn reached_hook(state: &State, id: ResourceId) -> Option<Hook> {
 
 impl ApplyContext<'_> {
     /// Re-arms the hooks of all resources after a user submits the stack.
-    pub(crate) fn arm_all_hooks(&mut self, stack: StackId) {
+    pub(crate) fn arm_all_hooks(&mut self, stack: StackId, consent: ConsentScope) {
         let hooked: Vec<ResourceId> = self.state.stack(stack).hooked.iter().copied().collect();
-        hooked.into_iter().for_each(|id| self.arm_hooks(id));
+        hooked
+            .into_iter()
+            .for_each(|id| self.arm_hooks(id, consent));
     }
 
     /// Arms the hooks that the resource can still reach.
-    pub(crate) fn arm_hooks(&mut self, id: ResourceId) {
+    pub(crate) fn arm_hooks(&mut self, id: ResourceId, consent: ConsentScope) {
         let resource = self.state.resource(id);
         let hooks = resource.policy().map(|policy| policy.hooks);
         let has_existed = |id: InstanceId| self.state.instance(id).row.seen_present;
@@ -65,21 +67,32 @@ impl ApplyContext<'_> {
         let pending = passed
             .into_iter()
             .fold(hooks.unwrap_or_default(), Hooks::without);
-        self.force_update_if_configured(id);
+        self.force_update_if_configured(id, consent);
         self.set_hooks(id, pending, None);
         if pending.contains(Hook::PreUpdate) {
             self.unsettle(id);
         }
     }
 
-    /// Clears the fingerprint of an `always_update` resource to force an update.
-    fn force_update_if_configured(&mut self, id: ResourceId) {
+    /// Clears the fingerprint of an `always_update` or read-only resource to force an update.
+    fn force_update_if_configured(&mut self, id: ResourceId, consent: ConsentScope) {
         let resource = self.state.resource(id);
-        let always_update = resource.policy().is_some_and(|policy| policy.always_update);
-        let current = resource.current.filter(|_| always_update);
-        if let Some(current) = current.filter(|id| self.state.instance(*id).row.is_present()) {
-            self.edit(current, |row| row.fingerprint = None);
+        let is_set = |flag: fn(&Policy) -> bool| resource.policy().is_some_and(flag);
+        let (always_update, read_only) = (is_set(|it| it.always_update), is_set(|it| it.read_only));
+        let current = resource.current.filter(|_| always_update || read_only);
+        let Some(current) = current.filter(|id| self.state.instance(*id).row.is_present()) else {
+            return;
+        };
+        match resource.definition() {
+            None => {}
+            Some(_) if !read_only => self.record_revision_cause(id, consent),
+            // If the definition is unchanged, a new result comes from outside the submission.
+            Some(desired) if desired == self.state.instance(current).row.definition => {
+                self.set_cause(id, Origin::Automatic)
+            }
+            Some(_) => {}
         }
+        self.edit(current, |row| row.fingerprint = None);
     }
 
     /// Pauses the resource if it has reached an armed pre-action hook.

@@ -1,7 +1,9 @@
 //! The convergence rules. Each rule is local and level-triggered, so its result depends only on the
 //! current state and not on the command that produced that state.
 
+pub(crate) mod brake;
 pub(crate) mod cascade;
+pub(crate) mod consent;
 pub(crate) mod create_update;
 pub(crate) mod current;
 pub(crate) mod delete;
@@ -9,6 +11,7 @@ pub(crate) mod drift;
 pub(crate) mod evaluate;
 pub(crate) mod failure;
 pub(crate) mod fallback;
+pub(crate) mod hold;
 pub(crate) mod hook;
 pub(crate) mod moved;
 pub(crate) mod names;

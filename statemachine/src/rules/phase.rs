@@ -6,6 +6,7 @@ use crate::id::ResourceId;
 use crate::outcome::WaitReason;
 use crate::rules::Readiness;
 use crate::rules::create_update::apply_readiness;
+use crate::rules::hold::hold_reason;
 use crate::state::phase::Phase;
 use crate::state::{Slot, State};
 
@@ -81,7 +82,10 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
         if ready(current.slot) || ready(resource.slot) {
             return Some(Phase::Ready);
         }
-        if current.row.is_unknown() && (current.row.on_hold || !current.row.traits.can_probe) {
+        let is_held = |id| hold_reason(state, id).is_some_and(|reason| reason.is_destructive());
+        if resource.current.is_some_and(is_held)
+            || (current.row.is_unknown() && (current.row.on_hold || !current.row.traits.can_probe))
+        {
             return Some(Phase::OnHold);
         }
         if current

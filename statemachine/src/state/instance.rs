@@ -2,7 +2,7 @@
 
 use crate::digest::Digest;
 use crate::id::Text;
-use crate::row::{Action, AssignmentRow, InstanceRow, ObservedState, Role};
+use crate::row::{Action, AssignmentRow, Hold, InstanceRow, ObservedState, Role};
 use crate::state::resource::{RetryState, Slot};
 
 #[derive(Clone, Debug)]
@@ -66,6 +66,12 @@ impl InstanceRow {
     pub(crate) fn is_delete_revocable(&self) -> bool {
         let is_first = self.in_flight().is_some_and(|flight| flight.first_delete);
         is_first && self.is_current() && !self.tainted
+    }
+
+    /// Returns whether the repair of the instance's drift is suspended until an operator approves.
+    pub(crate) fn is_repair_held(&self) -> bool {
+        let hold = self.consent.hold.as_deref();
+        matches!(hold, Some(Hold::MassVanish | Hold::RecurringDrift))
     }
 
     pub(crate) fn is_unknown(&self) -> bool {

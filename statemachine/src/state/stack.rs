@@ -41,6 +41,8 @@ pub(crate) struct Stack {
     pub(crate) fallbacks: BTreeSet<ResourceId>,
     /// Instances with reported but unrepaired drift.
     pub(crate) drifted: BTreeSet<InstanceId>,
+    /// Instances with an action that needs approval.
+    pub(crate) held: BTreeSet<InstanceId>,
     /// Number of resources with pending unsettle notifications.
     pub(crate) unsettling: usize,
     /// Resources that cannot settle until all pending notifications are delivered, because their
@@ -99,6 +101,7 @@ impl Stack {
             retrying: BTreeSet::new(),
             fallbacks: BTreeSet::new(),
             drifted: BTreeSet::new(),
+            held: BTreeSet::new(),
             unsettling: 0,
             deferred_settles: BTreeSet::new(),
             hosts: BTreeMap::new(),

@@ -251,6 +251,7 @@ impl StateMachine {
                 reason,
                 WaitReason::Failed { .. }
                     | WaitReason::OnHold(_)
+                    | WaitReason::Held(_)
                     | WaitReason::HostGone(_)
                     | WaitReason::CallHostLost { .. }
                     | WaitReason::TypeNotOfferedOn { .. }

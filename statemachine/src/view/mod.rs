@@ -4,6 +4,7 @@
 mod access;
 mod brief;
 pub(crate) mod chunk;
+mod consent;
 mod declared;
 mod engine;
 mod explain;

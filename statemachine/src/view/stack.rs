@@ -34,6 +34,8 @@ pub struct StackView<'s> {
     pub lost_host: Option<&'s Text>,
     /// Number of instances with reported but unrepaired drift.
     pub drifted: usize,
+    /// Number of instances with an action that needs approval.
+    pub held: usize,
 }
 
 /// A revision that can still be undone.
@@ -64,6 +66,7 @@ impl StateMachine {
             can_progress: can_progress(&self.state, stack),
             lost_host: self.state.lost_host(stack),
             drifted: stack.drifted.len(),
+            held: stack.held.len(),
         })
     }
 

@@ -126,11 +126,13 @@ impl Run {
                         return stacks;
                     }
                     for stack in &unconverged {
-                        self.unblock(stack).await;
+                        // Resolve first: retrying a resource clears the error that says what the
+                        // operator must do.
                         if holds == HoldPolicy::Resolve {
                             // Ignore errors, because the next poll retries.
                             let _ = self.resolve_holds(stack).await;
                         }
+                        self.unblock(stack).await;
                     }
                     if began.elapsed() < HANG_GUARD {
                         String::new()

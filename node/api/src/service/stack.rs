@@ -71,6 +71,7 @@ pub(crate) fn snapshot_stack(
         action_ms: view.row.last_action.map_or(0, |last| last.wall_ms),
         paused: view.row.paused,
         drifted: view.drifted as u64,
+        held: view.held as u64,
     };
     Some(StackSnapshot {
         stack,
@@ -188,6 +189,7 @@ pub(crate) fn options_to_proto(options: &StackOptions) -> v1::StackOptions {
         observe_interval_ms: Some(options.observe_interval_ms),
         parallelism: Some(options.parallelism.unwrap_or_default()),
         protect: Some(options.protect),
+        allow_destructive_repair: Some(options.allow_destructive_repair),
     }
 }
 

@@ -286,6 +286,7 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>) -> Policy {
             replace: meta.restricted_actions.contains("replace"),
         },
         always_update: schema.is_some_and(|schema| schema.renewed),
+        ..Policy::default()
     }
 }
 
@@ -323,6 +324,7 @@ fn type_traits(
         replace_only: schema.is_recreated_with_dependencies(),
         outlives_engine: capabilities.outlives_engine,
         realm: 0,
+        stateless: false,
     }
 }
 

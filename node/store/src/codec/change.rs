@@ -8,7 +8,7 @@ use anneal_statemachine::{
     id::{Revision, StackId},
 };
 
-use super::{DecodeError, operation, parts, required};
+use super::{DecodeError, consent, operation, parts, required};
 
 pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
     use change_stack::Change as To;
@@ -156,6 +156,7 @@ pub(super) fn read_commit_staged(commit: proto::CommitStaged) -> Result<CommitSt
 }
 
 fn from_difference(difference: &Difference) -> proto::Difference {
+    let (approval, replace) = consent::plan_lists(&difference.consent);
     proto::Difference {
         set: difference.set.iter().map(set_resource).collect(),
         remove: parts::texts(&difference.remove),
@@ -165,6 +166,9 @@ fn from_difference(difference: &Difference) -> proto::Difference {
         imports: parts::imports(&difference.imports),
         action: operation::action(difference.action),
         goes_on: difference.automatic,
+        consent: consent::scope(difference.consent.scope()),
+        approval,
+        replace,
     }
 }
 
@@ -183,6 +187,11 @@ fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, 
         imports: parts::read_imports(difference.imports),
         action: operation::read_action(difference.action)?,
         automatic: difference.goes_on,
+        consent: consent::read_consent(
+            difference.consent,
+            difference.approval,
+            difference.replace,
+        )?,
     })
 }
 

@@ -8,7 +8,7 @@ use anneal_statemachine::{
 use bytes::Bytes;
 use prost::Message;
 
-use super::{DecodeError, access, change, decode_strict, parts, report, required, signal};
+use super::{DecodeError, access, change, consent, decode_strict, parts, report, required, signal};
 use crate::types::{Entry, EntryPayload};
 
 /// Encodes a command as a log entry payload.
@@ -201,6 +201,15 @@ fn kind(kind: &CommandKind) -> Kind {
             resource: parts::text(resource),
             hook: signal::hook(*hook).into(),
         }),
+        CommandKind::Approve {
+            request,
+            stack,
+            approval,
+        } => Kind::Approve(proto::Approve {
+            request: parts::request(request),
+            stack: stack.0,
+            approval: Some(consent::approval(approval)),
+        }),
         CommandKind::PauseCluster { request, paused } => Kind::PauseCluster(proto::PauseCluster {
             request: parts::request(request),
             paused: *paused,
@@ -341,6 +350,11 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
             stack: StackId(clear.stack),
             resource: clear.resource.into(),
             hook: signal::read_hook(clear.hook)?,
+        },
+        Kind::Approve(approve) => CommandKind::Approve {
+            request: parts::read_request(&approve.request)?,
+            stack: StackId(approve.stack),
+            approval: consent::read_approval(approve.approval),
         },
         Kind::PauseCluster(pause) => CommandKind::PauseCluster {
             request: parts::read_request(&pause.request)?,

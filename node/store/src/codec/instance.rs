@@ -4,12 +4,13 @@ use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     id::{InstanceId, ResourceId, Token},
     row::{
-        Action, AssignmentRow, EffectRow, InstanceRow, ObservedState, Output, ReportedDrift, Role,
+        Action, AssignmentRow, EffectRow, InstanceConsent, InstanceRow, ObservedState, Output,
+        ReportedDrift, Role,
     },
 };
 
 use super::report::{id_scope, read_id_scope};
-use super::{DecodeError, parts, signal};
+use super::{DecodeError, consent, parts, signal};
 
 pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
     let deposed = match row.role {
@@ -49,6 +50,10 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         updated_s: row.updated_s,
         said_well: row.marked_healthy,
         replaced_along: row.cascade_replace,
+        approved_at: row.consent.approved_at,
+        outputs_changed: row.consent.outputs_changed.map(consent::cause),
+        failed_create: row.consent.failed_create,
+        hold: row.consent.hold.as_deref().map(consent::hold),
     }
 }
 
@@ -102,14 +107,20 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
         updated_s: row.updated_s,
         marked_healthy: row.said_well,
         cascade_replace: row.replaced_along,
+        consent: InstanceConsent {
+            approved_at: row.approved_at,
+            outputs_changed: row.outputs_changed.map(consent::read_cause).transpose()?,
+            failed_create: row.failed_create,
+            hold: row.hold.map(consent::read_hold).transpose()?,
+        },
     })
 }
 
-fn instance_ids(ids: &[InstanceId]) -> Vec<u64> {
+pub(super) fn instance_ids(ids: &[InstanceId]) -> Vec<u64> {
     ids.iter().map(|id| id.0).collect()
 }
 
-fn read_instance_ids(ids: Vec<u64>) -> Box<[InstanceId]> {
+pub(super) fn read_instance_ids(ids: Vec<u64>) -> Box<[InstanceId]> {
     ids.into_iter().map(InstanceId).collect()
 }
 

@@ -6,6 +6,7 @@
 mod access;
 mod change;
 mod command;
+mod consent;
 mod event;
 mod instance;
 pub mod key;
@@ -17,6 +18,7 @@ mod report;
 mod request_outcome;
 mod row;
 mod signal;
+mod stack;
 
 pub use command::{decode_command, encode_command, level_raised_by};
 pub use event::{decode_events, encode_events, event_key, event_rows};

@@ -145,6 +145,10 @@ pub(super) fn policy(policy: &Policy) -> proto::Policy {
         no_update: policy.restricted.update,
         no_replace: policy.restricted.replace,
         renewed: policy.always_update,
+        stateful: policy.stateful,
+        allow_destructive_repair: policy.allow_destructive_repair,
+        read_only: policy.read_only,
+        ignore_changes: texts(&policy.ignore_changes),
     }
 }
 
@@ -174,6 +178,10 @@ pub(super) fn read_policy(policy: proto::Policy) -> Result<Policy, DecodeError> 
         },
         timeout_ms: policy.timeout_ms,
         moved_from: read_optional_text(policy.moved_from),
+        stateful: policy.stateful,
+        allow_destructive_repair: policy.allow_destructive_repair,
+        read_only: policy.read_only,
+        ignore_changes: read_texts(policy.ignore_changes),
     })
 }
 
@@ -191,6 +199,7 @@ pub(super) fn traits(traits: &TypeTraits) -> proto::TypeTraits {
         replace_only: made_anew,
         outlives_engine,
         realm,
+        stateless,
     } = *traits;
     proto::TypeTraits {
         host_bound,
@@ -205,6 +214,7 @@ pub(super) fn traits(traits: &TypeTraits) -> proto::TypeTraits {
         made_anew,
         outlives_engine,
         realm,
+        stateless,
     }
 }
 
@@ -223,6 +233,7 @@ pub(super) fn read_traits(traits: Option<proto::TypeTraits>) -> TypeTraits {
         replace_only: traits.made_anew,
         outlives_engine: traits.outlives_engine,
         realm: traits.realm,
+        stateless: traits.stateless,
     }
 }
 
@@ -271,6 +282,7 @@ pub(super) fn options(options: &StackOptions) -> proto::StackOptions {
         protect: options.protect,
         tags: texts(&options.tags),
         suspended: options.suspended,
+        allow_destructive_repair: options.allow_destructive_repair,
     }
 }
 
@@ -289,6 +301,7 @@ pub(super) fn read_options(options: proto::StackOptions) -> Result<StackOptions,
         protect: options.protect,
         tags: read_texts(options.tags),
         suspended: options.suspended,
+        allow_destructive_repair: options.allow_destructive_repair,
     })
 }
 

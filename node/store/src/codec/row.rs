@@ -9,15 +9,17 @@ use anneal_statemachine::{
     row::{
         AttributeRow, ClusterRow, Deadline, DefinitionRow, DesiredRow, EngineRow, LeaseState,
         PendingStep, Predecessor, ResourceRow, RetryRow, RevisionRow, RowKey, RowValue,
-        SettleCursor, StackRow, StageRow, StagedRow, StopReason, TombstoneRow, UnsettleCursor,
+        SettleCursor, StackConsent, StackRow, StageRow, StagedRow, StopReason, TombstoneRow,
+        UnsettleCursor,
     },
 };
 use bytes::Bytes;
 use prost::Message;
 
+use super::stack::{read_stack, stack};
 use super::{
-    DecodeError, access, decode_strict, instance, operation, parts, request_outcome, required,
-    signal,
+    DecodeError, access, consent, decode_strict, instance, operation, parts, request_outcome,
+    required, signal,
 };
 
 /// Encodes a row value for storage.
@@ -137,158 +139,6 @@ fn read_cluster(row: proto::ClusterRow) -> Result<ClusterRow, DecodeError> {
     })
 }
 
-fn stack(row: &StackRow) -> proto::StackRow {
-    use proto::stack_row::Deadline as To;
-    let stop = match row.stop {
-        None => proto::Stop::None,
-        Some(StopReason::Halted) => proto::Stop::Halted,
-        Some(StopReason::TimedOut) => proto::Stop::TimedOut,
-        Some(StopReason::RollbackDue) => proto::Stop::RollbackDue,
-    };
-    proto::StackRow {
-        namespace: parts::text(&row.namespace),
-        name: parts::text(&row.name),
-        named: row.owns_name,
-        revision: row.revision.0,
-        settled_revision: row.settled_revision.0,
-        options: Some(parts::options(&row.options)),
-        head: row.head.as_ref().map(parts::digest),
-        parameters: row.parameters.as_ref().map(parts::digest),
-        paused: row.paused,
-        cancelling: row.cancelling,
-        deleting: row.deleting,
-        stop: stop.into(),
-        rolling_back: row.rolling_back,
-        deadline: row.deadline.map(|deadline| match deadline {
-            Deadline::At(ms) => To::DeadlineAtMs(ms),
-            Deadline::Remaining(ms) => To::DeadlineLeftMs(ms),
-        }),
-        events_from: row.events_from,
-        queue: row.queue.iter().map(pending).collect(),
-        created_wall_ms: row.created_wall_ms,
-        revised_wall_ms: row.revised_wall_ms,
-        telling: row
-            .settling
-            .iter()
-            .map(|telling| proto::Telling {
-                resource: telling.resource.0,
-                through: telling.through.0,
-            })
-            .collect(),
-        unsettling: row
-            .unsettling
-            .iter()
-            .map(|unsettling| proto::Unsettling {
-                resource: unsettling.resource.0,
-                after: unsettling.after.0,
-                through: unsettling.through.0,
-            })
-            .collect(),
-        last_action: row.last_action.as_ref().map(operation::last_action),
-        abandoning: row.abandoning,
-        snapshots: row.snapshots.iter().map(operation::snapshot).collect(),
-    }
-}
-
-fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> {
-    use proto::stack_row::Deadline as From;
-    let stop = match parts::read_enum::<proto::Stop>(row.stop, "stop reason")? {
-        proto::Stop::None => None,
-        proto::Stop::Halted => Some(StopReason::Halted),
-        proto::Stop::TimedOut => Some(StopReason::TimedOut),
-        proto::Stop::RollbackDue => Some(StopReason::RollbackDue),
-    };
-    Ok(StackRow {
-        namespace: row.namespace.into(),
-        name: row.name.into(),
-        owns_name: row.named,
-        revision: Revision(row.revision),
-        settled_revision: Revision(row.settled_revision),
-        options: parts::read_options(required(row.options, "the options of a stack")?)?,
-        head: parts::read_optional_digest(row.head)?,
-        parameters: parts::read_optional_digest(row.parameters)?,
-        paused: row.paused,
-        cancelling: row.cancelling,
-        deleting: row.deleting,
-        stop,
-        rolling_back: row.rolling_back,
-        deadline: row.deadline.map(|deadline| match deadline {
-            From::DeadlineAtMs(ms) => Deadline::At(ms),
-            From::DeadlineLeftMs(ms) => Deadline::Remaining(ms),
-        }),
-        events_from: row.events_from,
-        queue: row
-            .queue
-            .into_iter()
-            .map(read_pending)
-            .collect::<Result<_, _>>()?,
-        created_wall_ms: row.created_wall_ms,
-        revised_wall_ms: row.revised_wall_ms,
-        settling: row
-            .telling
-            .iter()
-            .map(|telling| SettleCursor {
-                resource: ResourceId(telling.resource),
-                through: ResourceId(telling.through),
-            })
-            .collect(),
-        unsettling: row
-            .unsettling
-            .iter()
-            .map(|unsettling| UnsettleCursor {
-                resource: ResourceId(unsettling.resource),
-                after: ResourceId(unsettling.after),
-                through: ResourceId(unsettling.through),
-            })
-            .collect(),
-        last_action: row
-            .last_action
-            .map(operation::read_last_action)
-            .transpose()?,
-        abandoning: row.abandoning,
-        snapshots: row
-            .snapshots
-            .into_iter()
-            .map(operation::read_snapshot)
-            .collect::<Result<_, _>>()?,
-    })
-}
-
-fn pending(pending: &PendingStep) -> proto::Pending {
-    use proto::pending::Step;
-    let step = match pending {
-        PendingStep::ApplyStage { stage, revision } => Step::Switch(proto::SwitchStaged {
-            stage: parts::request(stage),
-            revision: revision.0,
-        }),
-        PendingStep::RemoveAll { revision, after } => Step::Clear(proto::ClearStack {
-            revision: revision.0,
-            after: parts::optional_text(after),
-        }),
-        PendingStep::ResetFailures => Step::Forgive(proto::Nothing {}),
-        PendingStep::Import(items) => Step::Import(proto::ImportObjects {
-            items: parts::imports(items),
-        }),
-    };
-    proto::Pending { step: Some(step) }
-}
-
-fn read_pending(pending: proto::Pending) -> Result<PendingStep, DecodeError> {
-    use proto::pending::Step;
-    Ok(match required(pending.step, "the step of a change")? {
-        Step::Switch(switch) => PendingStep::ApplyStage {
-            stage: parts::read_request(&switch.stage)?,
-            revision: Revision(switch.revision),
-        },
-        Step::Clear(clear) => PendingStep::RemoveAll {
-            revision: Revision(clear.revision),
-            after: parts::read_optional_text(clear.after),
-        },
-        Step::Forgive(proto::Nothing {}) => PendingStep::ResetFailures,
-        Step::Import(import) => PendingStep::Import(parts::read_imports(import.items)),
-    })
-}
-
 fn boxed_policy(policy: Option<proto::Policy>) -> Result<Option<Box<Policy>>, DecodeError> {
     Ok(policy.map(parts::read_policy).transpose()?.map(Box::new))
 }
@@ -328,6 +178,8 @@ fn resource(row: &ResourceRow) -> proto::ResourceRow {
         predecessor: row.predecessor.as_deref().map(predecessor),
         import: row.import.as_deref().map(parts::existing),
         hooks: row.hooks.as_deref().map(signal::hook_row),
+        cause: row.cause.map(consent::cause),
+        repairs: row.repairs.as_deref().map(consent::streak),
     }
 }
 
@@ -351,6 +203,8 @@ fn read_predecessor(row: proto::Predecessor) -> Result<Predecessor, DecodeError>
 
 fn read_resource(row: proto::ResourceRow) -> Result<ResourceRow, DecodeError> {
     Ok(ResourceRow {
+        cause: row.cause.map(consent::read_cause).transpose()?,
+        repairs: row.repairs.map(consent::read_streak),
         stack: StackId(row.stack),
         name: row.name.into(),
         desired: row.desired.map(read_desired).transpose()?,

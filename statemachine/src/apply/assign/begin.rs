@@ -105,6 +105,7 @@ impl ApplyContext<'_> {
             last_change: self.index,
             created_s: 0,
             updated_s: 0,
+            consent: Default::default(),
         };
         self.add_instance(id, row);
         id

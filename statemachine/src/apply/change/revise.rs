@@ -34,6 +34,7 @@ impl ApplyContext<'_> {
         cause: RevisionCause,
         declared: DeclaredCounts,
     ) -> Revision {
+        self.require_consent(id);
         self.state.stack_mut(id).declared = declared;
         let row = &self.state.stack(id).row;
         let revision = row.revision.next();
@@ -67,14 +68,16 @@ impl ApplyContext<'_> {
             if has_changed {
                 self.on_protection_changed(id);
             }
+            self.wake_held(id);
         }
+        self.apply_plan_consent(id, &difference.consent);
         self.clear_failures(id);
         if difference.is_user_submission() {
-            self.arm_all_hooks(id);
+            self.arm_all_hooks(id, difference.consent.scope());
         }
         self.start_timeout(id);
         self.wake_drifted(id);
-        self.schedule_marked_replacements(id);
+        self.schedule_marked_replacements(id, difference.consent.scope());
         self.begin_action(id, self.action);
         let author = self.author.clone();
         let message = match cause {
@@ -128,7 +131,7 @@ impl ApplyContext<'_> {
     /// Resets the stack's failures and clears its stop reason.
     pub(crate) fn clear_failures(&mut self, id: StackId) {
         self.edit_stack(id).stop = None;
-        if !self.reset_failures(id, self.items_per_entry()) {
+        if !self.reset_failures_batch(id, &mut self.items_per_entry()) {
             self.edit_stack(id).queue.push(PendingStep::ResetFailures);
             self.state.queues.insert(id);
         }
@@ -150,12 +153,13 @@ impl ApplyContext<'_> {
         revision: Revision,
         difference: &Difference,
     ) {
+        let consent = difference.consent.scope();
         for item in &difference.set {
             let desired = self.intern_item(item, revision);
-            self.set_desired(id, &item.name, Some(desired), revision);
+            self.set_desired(id, &item.name, Some(desired), revision, consent);
         }
         for name in &difference.remove {
-            self.set_desired(id, name, None, revision);
+            self.set_desired(id, name, None, revision, consent);
         }
     }
 
@@ -169,7 +173,7 @@ impl ApplyContext<'_> {
     ) {
         if !difference.set.is_empty() || !difference.remove.is_empty() {
             self.stage_items(request, &difference.set, &difference.remove);
-            self.commit_stage(id, request, revision);
+            self.commit_stage(id, request, revision, difference.consent.scope());
         }
     }
 }

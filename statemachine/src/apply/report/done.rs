@@ -49,7 +49,13 @@ impl ApplyContext<'_> {
                 Some(applied_fingerprint).filter(|_| !is_import && signal_wait.is_none());
             row.drift = None;
             row.marked_healthy = false;
+            row.consent.hold = None;
         });
+        let is_failed_create = unhealthy
+            && assignment.action == Action::Create
+            && !is_import
+            && self.state.has(Feature::ConsentRequired);
+        self.state.instance_mut(id).row.consent.failed_create |= is_failed_create;
         self.record_present(id, done);
         self.set_requires(id, assignment.requires_after.clone());
         self.track_drift(id, false);
@@ -71,6 +77,7 @@ impl ApplyContext<'_> {
                 false => Message::Applied { remark },
             };
             self.emit_instance(id, kind, message);
+            self.finish_change(id, assignment.token.0);
             self.clear_retry_state(RetrySubject::Resource(owner));
             self.reach_hook_after(owner, hook);
         }
@@ -170,6 +177,7 @@ impl ApplyContext<'_> {
             row.observed = ObservedState::Present { healthy };
             row.seen_present = true;
             row.on_hold = false;
+            row.consent.failed_create &= !healthy;
         });
     }
 
@@ -213,6 +221,9 @@ impl ApplyContext<'_> {
         }
         if let Some(private) = private {
             self.put(RowKey::Private(id), RowValue::Private(private));
+        }
+        if outputs != before {
+            self.record_output_change(id);
         }
         self.edit(id, |row| row.outputs = outputs);
     }

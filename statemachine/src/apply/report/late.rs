@@ -204,6 +204,8 @@ impl ApplyContext<'_> {
             predecessor: None,
             import: None,
             hooks: None,
+            cause: None,
+            repairs: None,
         };
         self.state.resources.insert(id, Resource::new(row));
         let names = &mut self.state.stack_mut(stack).names;
@@ -273,5 +275,6 @@ fn blank_instance_row(resource: ResourceId, origin: InstanceId) -> InstanceRow {
         last_change: 0,
         created_s: 0,
         updated_s: 0,
+        consent: Default::default(),
     }
 }

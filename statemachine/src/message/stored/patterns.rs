@@ -126,4 +126,11 @@ pub(super) const PATTERNS: &[Pattern] = &[
     reported(&[Failed, Retrying], "wait_condition_failed", "Signalled as failed: {reason}"),
     reported(&[Failed, Retrying], "action_restricted", "{action} is restricted for resource."),
     pattern(&[Halted], "stack_timed_out", "the stack's timeout has passed"),
+    pattern(&[ApprovalRequired], "replacement_held", "replace: {reason}"),
+    pattern(&[ApprovalRequired], "replacement_held", "triggered by {trigger}; replace: {reason}"),
+    pattern(&[ApprovalRequired], "deletion_held", "delete"),
+    pattern(&[ApprovalRequired], "cascade_held", "delete before {dependency}"),
+    pattern(&[ApprovalRequired], "recreation_held", "recreate"),
+    pattern(&[ApprovalRequired], "repair_held", "repair"),
+    pattern(&[Approved], "approved", "approved"),
 ];

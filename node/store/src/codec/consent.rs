@@ -1,0 +1,143 @@
+//! Encoding of consent, approvals and held actions.
+
+use anneal_proto::log::v1::{self as proto, instance_row};
+use anneal_statemachine::{
+    command::{Approval, Consent, ConsentScope},
+    row::{Cause, Hold, Origin, RepairStreak, VanishCount},
+};
+
+use super::instance::{instance_ids, read_instance_ids};
+use super::{DecodeError, parts};
+
+pub(super) fn scope(scope: ConsentScope) -> i32 {
+    let scope = match scope {
+        ConsentScope::Submission => proto::ConsentScope::Submission,
+        ConsentScope::Plan => proto::ConsentScope::Plan,
+        ConsentScope::Removals => proto::ConsentScope::Removals,
+        ConsentScope::Withheld => proto::ConsentScope::Withheld,
+    };
+    scope.into()
+}
+
+pub(super) fn read_scope(value: i32) -> Result<ConsentScope, DecodeError> {
+    Ok(match parts::read_enum(value, "consent scope")? {
+        proto::ConsentScope::Submission => ConsentScope::Submission,
+        proto::ConsentScope::Plan => ConsentScope::Plan,
+        proto::ConsentScope::Removals => ConsentScope::Removals,
+        proto::ConsentScope::Withheld => ConsentScope::Withheld,
+    })
+}
+
+/// Returns the approval and the forced replacements of a plan's consent.
+pub(super) fn plan_lists(consent: &Consent) -> (Option<proto::Approval>, Vec<u64>) {
+    match consent {
+        Consent::Plan {
+            approval: listed,
+            replace,
+        } => (Some(approval(listed)), instance_ids(replace)),
+        _ => (None, Vec::new()),
+    }
+}
+
+pub(super) fn read_consent(
+    scope: i32,
+    approval: Option<proto::Approval>,
+    replace: Vec<u64>,
+) -> Result<Consent, DecodeError> {
+    Ok(match read_scope(scope)? {
+        ConsentScope::Submission => Consent::Submission,
+        ConsentScope::Plan => Consent::Plan {
+            approval: read_approval(approval),
+            replace: read_instance_ids(replace).into(),
+        },
+        ConsentScope::Removals => Consent::Removals,
+        ConsentScope::Withheld => Consent::Withheld,
+    })
+}
+
+pub(super) fn approval(approval: &Approval) -> proto::Approval {
+    proto::Approval {
+        destroy: instance_ids(&approval.destroy),
+        repair: instance_ids(&approval.repair),
+    }
+}
+
+pub(super) fn read_approval(approval: Option<proto::Approval>) -> Approval {
+    let approval = approval.unwrap_or_default();
+    Approval {
+        destroy: read_instance_ids(approval.destroy).into(),
+        repair: read_instance_ids(approval.repair).into(),
+    }
+}
+
+pub(super) fn cause(cause: Cause) -> proto::Cause {
+    let origin = match cause.origin() {
+        Origin::Submission => proto::Origin::Submission,
+        Origin::Plan => proto::Origin::Plan,
+        Origin::Automatic => proto::Origin::Automatic,
+    };
+    proto::Cause {
+        origin: origin.into(),
+        index: cause.index(),
+    }
+}
+
+pub(super) fn read_cause(cause: proto::Cause) -> Result<Cause, DecodeError> {
+    let origin = match parts::read_enum(cause.origin, "origin of a change")? {
+        proto::Origin::Submission => Origin::Submission,
+        proto::Origin::Plan => Origin::Plan,
+        proto::Origin::Automatic => Origin::Automatic,
+    };
+    Ok(Cause::new(origin, cause.index))
+}
+
+pub(super) fn hold(hold: &Hold) -> instance_row::Hold {
+    match hold {
+        Hold::Replacement {
+            fingerprint,
+            reason,
+        } => instance_row::Hold::HeldReplacement(proto::HeldReplacement {
+            fingerprint: parts::digest(fingerprint),
+            reason: parts::text(reason),
+        }),
+        Hold::MassVanish => instance_row::Hold::MassVanish(proto::Nothing {}),
+        Hold::RecurringDrift => instance_row::Hold::RecurringDrift(proto::Nothing {}),
+    }
+}
+
+pub(super) fn read_hold(hold: instance_row::Hold) -> Result<Box<Hold>, DecodeError> {
+    Ok(Box::new(match hold {
+        instance_row::Hold::HeldReplacement(held) => Hold::Replacement {
+            fingerprint: parts::read_digest(&held.fingerprint)?,
+            reason: held.reason.into(),
+        },
+        instance_row::Hold::MassVanish(_) => Hold::MassVanish,
+        instance_row::Hold::RecurringDrift(_) => Hold::RecurringDrift,
+    }))
+}
+
+pub(super) fn streak(&RepairStreak { count, last_ms }: &RepairStreak) -> proto::RepairStreak {
+    proto::RepairStreak { count, last_ms }
+}
+
+pub(super) fn read_streak(
+    proto::RepairStreak { count, last_ms }: proto::RepairStreak,
+) -> Box<RepairStreak> {
+    Box::new(RepairStreak { count, last_ms })
+}
+
+pub(super) fn vanish_count(vanished: &VanishCount) -> proto::VanishCount {
+    proto::VanishCount {
+        provider: parts::text(&vanished.provider),
+        count: vanished.count,
+        since_ms: vanished.since_ms,
+    }
+}
+
+pub(super) fn read_vanish_count(vanished: proto::VanishCount) -> VanishCount {
+    VanishCount {
+        provider: vanished.provider.into(),
+        count: vanished.count,
+        since_ms: vanished.since_ms,
+    }
+}

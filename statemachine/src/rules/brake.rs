@@ -1,0 +1,126 @@
+//! Suspends drift repair when repairing is likely to be wrong: many objects of a provider vanish at
+//! once, or the drift returns after every repair.
+//!
+//! All replicas must agree on the limits below, so changing a limit requires a new
+//! [`Feature`](crate::level::Feature).
+
+use crate::command::{DriftObservation, DriftPolicy, ObserveItem};
+use crate::context::ApplyContext;
+use crate::id::{InstanceId, StackId, Text};
+use crate::level::Feature;
+use crate::row::{Hold, RepairStreak, ReportedDrift, VanishCount};
+use crate::rules::consent::is_stateful;
+use crate::rules::drift::drift_policy;
+use crate::state::State;
+
+/// Minimum number of vanished objects that suggests wrong credentials or a faulty service.
+const MIN_MASS_VANISH: u64 = 5;
+/// Large stacks lose objects routinely, so the threshold is at least one in this many resources.
+const MASS_VANISH_DIVISOR: u64 = 1_000;
+/// Minimum length of the window in which vanished objects are counted, in milliseconds. The window
+/// covers at least one drift check of every object.
+const MIN_VANISH_WINDOW_MS: u64 = 60_000;
+/// Number of consecutive repairs after which recurring drift is reported instead of repaired.
+const MAX_REPAIRS: u32 = 3;
+/// Time allowed for the drift check after a repair to run and be committed, in milliseconds.
+const CHECK_SLACK_MS: u64 = 10_000;
+
+/// Returns the provider part of a type name, such as `OS` or `aws`. Each built-in type has its own
+/// provider.
+fn provider_of(type_name: &str) -> &str {
+    match type_name.starts_with("Anneal::") {
+        true => type_name,
+        false => type_name.split([':', '_', '.']).next().unwrap_or(type_name),
+    }
+}
+
+/// Returns whether the object is a local file or process. Its absence is observed directly, and
+/// recreating the object is always safe.
+fn is_disposable(state: &State, id: InstanceId) -> bool {
+    state.instance(id).row.traits.host_bound && !is_stateful(state, id)
+}
+
+fn stack_and_provider(state: &State, id: InstanceId) -> (StackId, Text) {
+    let row = &state.instance(id).row;
+    let type_name = &state.catalogue.definition(row.definition).type_name;
+    let stack = state.resource(row.resource).row.stack;
+    (stack, provider_of(type_name).into())
+}
+
+impl ApplyContext<'_> {
+    /// Counts an object that has newly vanished. All observations of an entry are counted before
+    /// any is applied, so that a batch is held as a whole.
+    pub(crate) fn count_vanished(&mut self, item: &ObserveItem) {
+        let id = item.instance;
+        if !self.state.has(Feature::ConsentRequired)
+            || item.observation != DriftObservation::Vanished
+            || self.state.instance(id).row.drift == Some(ReportedDrift::Vanished)
+            || drift_policy(self.state, id) == DriftPolicy::Report
+            || !self.state.wanted(id)
+            || is_disposable(self.state, id)
+        {
+            return;
+        }
+        let (stack, provider) = stack_and_provider(self.state, id);
+        let (now_ms, threshold) = (self.stamp.state_ms, self.mass_vanish_threshold(stack));
+        let row = self.edit_stack(stack);
+        let window_ms = row.options.observe_interval_ms.max(MIN_VANISH_WINDOW_MS);
+        let counts = &mut row.consent.vanished;
+        counts.retain(|it| now_ms.saturating_sub(it.since_ms) <= window_ms);
+        match counts.iter_mut().find(|it| it.provider == provider) {
+            None => counts.push(VanishCount {
+                provider,
+                count: 1,
+                since_ms: now_ms,
+            }),
+            Some(entry) => {
+                entry.count = entry.count.saturating_add(1);
+                // Keep the brake engaged for as long as objects continue to vanish.
+                if u64::from(entry.count) >= threshold {
+                    entry.since_ms = now_ms;
+                }
+            }
+        }
+    }
+
+    fn mass_vanish_threshold(&self, stack: StackId) -> u64 {
+        MIN_MASS_VANISH.max(self.state.stack(stack).desired / MASS_VANISH_DIVISOR)
+    }
+
+    /// Returns the hold that suspends the repair of `drift`. If the repair may proceed, counts the
+    /// repair and returns `None`.
+    pub(crate) fn check_brakes(&mut self, id: InstanceId, drift: ReportedDrift) -> Option<Hold> {
+        let is_exempt = drift != ReportedDrift::Changed && is_disposable(self.state, id);
+        if !self.state.has(Feature::ConsentRequired) || !self.state.wanted(id) || is_exempt {
+            return None;
+        }
+        let row = &self.state.instance(id).row;
+        let (owner, hold) = (row.resource, row.consent.hold.as_deref());
+        if row.is_repair_held() && row.drift == Some(drift) {
+            return hold.cloned();
+        }
+        let (stack, provider) = stack_and_provider(self.state, id);
+        let threshold = self.mass_vanish_threshold(stack);
+        let stack = &self.state.stack(stack).row;
+        let is_mass =
+            |it: &VanishCount| it.provider == provider && u64::from(it.count) >= threshold;
+        if drift == ReportedDrift::Vanished && stack.consent.vanished.iter().any(is_mass) {
+            return Some(Hold::MassVanish);
+        }
+        let now_ms = self.stamp.state_ms;
+        let interval_ms = stack.options.observe_interval_ms;
+        let window_ms = interval_ms.saturating_add(interval_ms / 2 + CHECK_SLACK_MS);
+        let streak = self.state.resource(owner).row.repairs.as_deref();
+        let recent = streak.filter(|it| now_ms.saturating_sub(it.last_ms) <= window_ms);
+        let count = recent.map_or(0, |streak| streak.count);
+        if count >= MAX_REPAIRS {
+            return Some(Hold::RecurringDrift);
+        }
+        self.state.resource_mut(owner).row.repairs = Some(Box::new(RepairStreak {
+            count: count + 1,
+            last_ms: now_ms,
+        }));
+        self.touch_resource(owner);
+        None
+    }
+}

@@ -1,0 +1,134 @@
+//! Tracks the actions that are held until an operator approves them.
+
+use crate::context::ApplyContext;
+use crate::digest::Digest;
+use crate::event::EventKind;
+use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::outcome::HoldReason;
+use crate::row::Hold;
+use crate::rules::cascade::cascade_source;
+use crate::rules::consent::{automatic_trigger, may_delete, may_replace};
+use crate::rules::current::is_type_change_due;
+use crate::rules::settle::desired_fingerprint;
+use crate::state::State;
+
+/// Returns why an action on the instance needs approval, or `None` if no action is held.
+pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
+    let row = &state.instance(id).row;
+    if !row.is_present() {
+        return None;
+    }
+    let name = |resource: ResourceId| state.resource(resource).row.name.clone();
+    if !state.wanted(id) {
+        return (!may_delete(state, id)).then(|| match cascade_source(state, id) {
+            Some(source) => HoldReason::Cascade(name(source)),
+            None => HoldReason::Deletion,
+        });
+    }
+    let replacement = |reason: Text| HoldReason::Replacement {
+        reason,
+        trigger: automatic_trigger(state, row.resource).map(name),
+    };
+    match row.consent.hold.as_deref() {
+        Some(Hold::Replacement { reason, .. }) => Some(replacement(reason.clone())),
+        Some(Hold::MassVanish) => Some(HoldReason::MassVanish),
+        Some(Hold::RecurringDrift) => Some(HoldReason::RecurringDrift),
+        None => (is_type_change_due(state, row.resource) && !may_replace(state, id))
+            .then(|| replacement("the resource type changed".into())),
+    }
+}
+
+impl ApplyContext<'_> {
+    /// Holds a replacement that the provider requires for the desired `fingerprint`.
+    pub(crate) fn hold_replacement(&mut self, id: InstanceId, fingerprint: Digest, reason: Text) {
+        let hold = Box::new(Hold::Replacement {
+            fingerprint,
+            reason,
+        });
+        self.edit_metadata(id, |row| row.consent.hold = Some(hold));
+    }
+
+    /// Removes an instance's stored hold. The rules then attempt the action again, and hold the
+    /// action again if consent is still missing.
+    pub(crate) fn release_hold(&mut self, id: InstanceId) {
+        let row = &self.state.instance(id).row;
+        let (owner, Some(hold)) = (row.resource, row.consent.hold.as_deref()) else {
+            return;
+        };
+        let stack = self.state.resource(owner).row.stack;
+        match hold {
+            Hold::Replacement { .. } => {}
+            Hold::MassVanish => self.edit_stack(stack).consent.vanished.clear(),
+            Hold::RecurringDrift => {
+                self.state.resource_mut(owner).row.repairs = None;
+                self.touch_resource(owner);
+            }
+        }
+        self.edit_metadata(id, |row| row.consent.hold = None);
+    }
+
+    /// Releases a hold when the operator retries the resource or resubmits the stack. Objects that
+    /// vanished together stay held, because a routine submission does not confirm that they are
+    /// gone.
+    pub(crate) fn retry_held(&mut self, id: InstanceId) {
+        if self.is_retryable(id) {
+            self.release_hold(id);
+        }
+    }
+
+    /// Retries up to `limit` held actions of a stack. Returns how many were retried, and whether
+    /// any remain.
+    pub(crate) fn retry_held_batch(&mut self, stack: StackId, limit: usize) -> (usize, bool) {
+        let held = self.state.stack(stack).held.iter().copied();
+        let mut retryable = held.filter(|id| self.is_retryable(*id));
+        let batch: Vec<InstanceId> = retryable.by_ref().take(limit).collect();
+        let has_more = retryable.next().is_some();
+        batch.iter().for_each(|id| self.release_hold(*id));
+        (batch.len(), has_more)
+    }
+
+    fn is_retryable(&self, id: InstanceId) -> bool {
+        let hold = self.state.instance(id).row.consent.hold.as_deref();
+        hold.is_some_and(|hold| *hold != Hold::MassVanish)
+    }
+
+    /// Re-evaluates a stack's held actions after its options have changed.
+    pub(crate) fn wake_held(&mut self, stack: StackId) {
+        let held = self.state.stack(stack).held.iter();
+        let owners: Vec<_> = held
+            .map(|id| self.state.instance(*id).row.resource)
+            .collect();
+        owners.into_iter().for_each(|owner| self.enqueue(owner));
+    }
+
+    /// Releases a held replacement if the desired state has changed since the provider's decision.
+    pub(crate) fn release_outdated_hold(&mut self, id: ResourceId) {
+        let resource = self.state.resource(id);
+        let Some(current) = resource.current.filter(|_| !self.loading) else {
+            return;
+        };
+        if let Some(Hold::Replacement { fingerprint, .. }) =
+            self.state.instance(current).row.consent.hold.as_deref()
+            && resource.unsettled == 0
+            && desired_fingerprint(self.state, id) != Some(*fingerprint)
+        {
+            self.release_hold(current);
+        }
+    }
+
+    /// Updates the stack's set of held instances, and emits an event for a new hold.
+    pub(crate) fn update_held(&mut self, id: InstanceId) {
+        let reason = hold_reason(self.state, id);
+        let owner = self.state.instance(id).row.resource;
+        let stack = self.state.resource(owner).row.stack;
+        let held = &mut self.state.stack_mut(stack).held;
+        match reason {
+            None => drop(held.remove(&id)),
+            Some(reason) => {
+                if held.insert(id) && !self.loading {
+                    self.emit_instance(id, EventKind::ApprovalRequired, reason.message());
+                }
+            }
+        }
+    }
+}
