@@ -66,14 +66,12 @@ pub(super) fn property_changes(
     let mut changes = Vec::new();
     for property in changed {
         let (old, new) = (before.get(property), after.properties.get(property));
-        let mut unknown = after
-            .unknown
-            .iter()
-            .filter_map(|it| relative_pointer(it, property));
-        let (is_unknown, none_known) = match unknown.next() {
-            Some(first) => (true, first.is_empty()),
-            None => (false, false),
-        };
+        let unknown_paths: Vec<String> = (after.unknown.iter())
+            .filter_map(|it| relative_pointer(it, property))
+            .map(str::to_owned)
+            .collect();
+        let is_unknown = !unknown_paths.is_empty();
+        let none_known = unknown_paths.iter().any(String::is_empty);
         if old == new && !is_unknown {
             continue;
         }
@@ -96,6 +94,8 @@ pub(super) fn property_changes(
             after,
             unknown: is_unknown,
             hidden: hidden_before || hidden_after,
+            unknown_paths,
+            forces_replacement: false,
         });
     }
     changes

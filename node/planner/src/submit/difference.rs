@@ -156,6 +156,9 @@ pub(crate) fn merge_options(given: Option<v1::StackOptions>, before: StackOption
             some => some,
         },
         protect: given.protect.unwrap_or(before.protect),
+        allow_destructive_repair: given
+            .allow_destructive_repair
+            .unwrap_or(before.allow_destructive_repair),
         tags: before.tags,
         suspended: before.suspended,
     }
