@@ -50,6 +50,32 @@ pub struct SubmitOptions {
     pub is_export: bool,
 }
 
+/// Options for [`Client::plan`](crate::Client::plan). Pass the same options to
+/// [`Client::apply`](crate::Client::apply).
+///
+/// Later releases may add fields, so start from [`Default`] or from a [`SubmitOptions`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PlanOptions {
+    /// The options that a submission without a plan also has.
+    pub submit: SubmitOptions,
+    /// Whether to read every object before planning, instead of only the objects that would change.
+    pub refresh: bool,
+    /// Resources to replace even if their definitions are unchanged.
+    pub replace: Vec<String>,
+    /// The revision that a rollback restores. `None` selects the last settled revision.
+    pub to_revision: Option<u64>,
+}
+
+impl From<SubmitOptions> for PlanOptions {
+    fn from(submit: SubmitOptions) -> Self {
+        Self {
+            submit,
+            ..Self::default()
+        }
+    }
+}
+
 /// A change to a stack that can be submitted, previewed or validated.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Submission {
@@ -57,9 +83,9 @@ pub struct Submission {
     pub request_id: RequestId,
     /// The stack to change.
     pub stack: StackName,
-    /// The operation: create, update, up (create or update as needed) or patch.
+    /// The operation: create, update, up (create or update as needed), patch, delete or rollback.
     pub verb: v1::Verb,
-    /// The template, or the patch document.
+    /// The template, or the patch document. Not sent with a delete or a rollback.
     pub document: Text,
     /// Environment files. Later files override earlier files.
     pub environments: Vec<Text>,
@@ -103,7 +129,19 @@ impl Submission {
         Self::new(v1::Verb::Patch, stack, Text::new(path, patch))
     }
 
-    pub(crate) fn header(&self, options: &SubmitOptions, by: &str) -> v1::SubmitHeader {
+    /// Creates a submission that deletes the stack. Unlike
+    /// [`Client::delete_stack`](crate::Client::delete_stack), the submission can be planned first.
+    pub fn delete(stack: StackName) -> Self {
+        Self::new(v1::Verb::Delete, stack, Text::new("", ""))
+    }
+
+    /// Creates a submission that restores the revision [`PlanOptions::to_revision`].
+    pub fn rollback(stack: StackName) -> Self {
+        Self::new(v1::Verb::Rollback, stack, Text::new("", ""))
+    }
+
+    pub(crate) fn header(&self, plan: &PlanOptions, by: &str) -> v1::SubmitHeader {
+        let options = &plan.submit;
         let parameter = |(name, value): &(String, String)| v1::Parameter {
             name: name.clone(),
             value: value.clone(),
@@ -133,17 +171,23 @@ impl Submission {
             in_full: false,
             // Without an explicit timeout, the stack has no timeout.
             usual_timeout_ms: 0,
+            refresh: plan.refresh,
+            replace: plan.replace.clone(),
+            to_revision: plan.to_revision,
         }
     }
 
     /// Encodes the submission as a stream of chunks, without copying the documents.
     pub(crate) fn chunks(
         &self,
-        options: &SubmitOptions,
+        options: &PlanOptions,
         by: &str,
     ) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
         let header = self.header(options, by);
-        let document = match options.is_export {
+        if matches!(self.verb, v1::Verb::Delete | v1::Verb::Rollback) {
+            return self::chunks(header, Vec::new());
+        }
+        let document = match options.submit.is_export {
             true => Kind::Export,
             false => Kind::Template,
         };
@@ -209,7 +253,7 @@ mod tests {
         );
         submission.files.push(Text::new("empty", ""));
         let chunks: Vec<v1::SubmitChunk> = submission
-            .chunks(&SubmitOptions::default(), "me")
+            .chunks(&PlanOptions::default(), "me")
             .collect()
             .await;
         let sizes: Vec<Option<usize>> = chunks

@@ -8,6 +8,7 @@ use crate::{
     call::{ResponseTimeout, SideEffect},
     crash::{self, CompiledBy, CrashGuard},
     stacks::stacks_stub,
+    submission::PlanOptions,
 };
 
 impl Client {
@@ -34,6 +35,21 @@ impl Client {
         &self,
         submission: &Submission,
         options: &SubmitOptions,
+    ) -> Result<v1::SubmitReply, Error> {
+        self.apply(submission, &options.clone().into()).await
+    }
+
+    /// Applies a plan. `submission` and `options` must equal the arguments of [`Client::plan`],
+    /// except that [`Submission::plan_id`] holds the id of the plan.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Client::submit_with`]. Also returns an error if the plan is out
+    /// of date, in which case the stack is unchanged.
+    pub async fn apply(
+        &self,
+        submission: &Submission,
+        options: &PlanOptions,
     ) -> Result<v1::SubmitReply, Error> {
         let effect = SideEffect::Mutation(&submission.request_id);
         let mut may_resend = true;
@@ -90,6 +106,20 @@ impl Client {
         submission: &Submission,
         options: &SubmitOptions,
     ) -> Result<Preview, Error> {
+        self.plan(submission, &options.clone().into()).await
+    }
+
+    /// Like [`Client::preview_with`], but can also refresh every object and force replacements.
+    /// Use [`Client::apply`] to apply the result.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Client::preview`].
+    pub async fn plan(
+        &self,
+        submission: &Submission,
+        options: &PlanOptions,
+    ) -> Result<Preview, Error> {
         let guard = &CrashGuard::new(CompiledBy::Receiver);
         let send = |channel| async move {
             let mut items = stacks_stub(channel)
@@ -117,7 +147,7 @@ impl Client {
     pub async fn validate(&self, submission: &Submission) -> Result<Vec<v1::Problem>, Error> {
         let guard = &CrashGuard::new(CompiledBy::Receiver);
         let send = |channel| async move {
-            let chunks = guard.watch(submission.chunks(&SubmitOptions::default(), &self.by));
+            let chunks = guard.watch(submission.chunks(&PlanOptions::default(), &self.by));
             stacks_stub(channel).validate(chunks).await
         };
         let response = self
