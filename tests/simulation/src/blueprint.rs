@@ -481,6 +481,7 @@ pub fn definition(declared: &ResourceSpec, kinds: &[ProviderCapabilities]) -> De
             replace_only: capabilities.replace_only,
             outlives_engine: capabilities.outlives_engine,
             realm: 0,
+            stateless: false,
         },
     }
 }

@@ -12,8 +12,8 @@ use anneal_statemachine::{
 use bytes::Bytes;
 
 use super::{
-    ENGINE, Sample, access, digest, extended_options, first_release_settings, imports, options,
-    policy, references, request, sample, settings, traits,
+    ENGINE, Sample, access, consent, digest, extended_options, first_release_settings, imports,
+    options, policy, references, request, sample, settings, traits,
 };
 
 pub(crate) fn all() -> Vec<Sample<Command>> {
@@ -21,6 +21,7 @@ pub(crate) fn all() -> Vec<Sample<Command>> {
         .into_iter()
         .chain(changes())
         .chain(access::commands())
+        .chain(consent::commands())
         .map(|(name, kind)| {
             let stamp = Stamp {
                 state_ms: 11,
@@ -296,7 +297,7 @@ fn renamed() -> Difference {
     difference
 }
 
-fn change(change: Change) -> ChangeStack {
+pub(super) fn change(change: Change) -> ChangeStack {
     ChangeStack {
         request: request(),
         namespace: "default".into(),
@@ -416,7 +417,7 @@ fn stage_part(stack: Option<StackId>) -> CommandKind {
     })
 }
 
-fn set_resource() -> SetResource {
+pub(super) fn set_resource() -> SetResource {
     SetResource {
         name: "web".into(),
         definition: Some(Definition {
@@ -448,6 +449,7 @@ fn difference() -> Difference {
         imports: Vec::new(),
         action: None,
         automatic: false,
+        consent: Default::default(),
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod access;
 pub(crate) mod commands;
+mod consent;
 pub(crate) mod entries;
 pub(crate) mod events;
 pub(crate) mod rows;
@@ -54,7 +55,7 @@ pub(crate) fn policy() -> Policy {
         moved_from: None,
         hooks: Hooks::default(),
         restricted: RestrictedActions::default(),
-        always_update: false,
+        ..Policy::default()
     }
 }
 
@@ -72,6 +73,7 @@ pub(crate) fn traits() -> TypeTraits {
         replace_only: false,
         outlives_engine: false,
         realm: 0,
+        stateless: false,
     }
 }
 

@@ -15,8 +15,8 @@ use anneal_statemachine::{
 use bytes::Bytes;
 
 use super::{
-    ENGINE, Sample, access, digest, extended_options, first_release_settings, imports, options,
-    policy, references, request, sample, settings, traits,
+    ENGINE, Sample, access, consent, digest, extended_options, first_release_settings, imports,
+    options, policy, references, request, sample, settings, traits,
 };
 
 const STACK: StackId = StackId(9);
@@ -58,6 +58,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
     all.extend(instances());
     all.extend(stacks());
     all.extend(outcomes());
+    all.extend(consent::rows());
     // This exhaustive match fails to compile when a row kind is added, as a reminder to add a
     // sample.
     for Sample {
@@ -375,7 +376,7 @@ fn desired() -> DesiredRow {
     }
 }
 
-fn resource() -> ResourceRow {
+pub(super) fn resource() -> ResourceRow {
     ResourceRow {
         stack: STACK,
         name: "web/3/server".into(),
@@ -386,6 +387,8 @@ fn resource() -> ResourceRow {
         predecessor: None,
         import: None,
         hooks: None,
+        cause: None,
+        repairs: None,
     }
 }
 
@@ -410,7 +413,7 @@ fn resource_at_hook() -> ResourceRow {
     }
 }
 
-fn instance() -> InstanceRow {
+pub(super) fn instance() -> InstanceRow {
     InstanceRow {
         resource: RESOURCE,
         role: Role::Current,
@@ -448,6 +451,7 @@ fn instance() -> InstanceRow {
         last_change: 70,
         created_s: 0,
         updated_s: 0,
+        consent: Default::default(),
     }
 }
 
@@ -594,8 +598,8 @@ fn instances() -> Vec<Sample<Row>> {
     .into()
 }
 
-fn stacks() -> Vec<Sample<Row>> {
-    let stack = |stop, deadline| StackRow {
+pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> StackRow {
+    StackRow {
         namespace: "default".into(),
         name: "shop".into(),
         owns_name: true,
@@ -615,6 +619,7 @@ fn stacks() -> Vec<Sample<Row>> {
             PendingStep::ApplyStage {
                 stage: request(),
                 revision: Revision(4),
+                consent: Default::default(),
             },
             PendingStep::RemoveAll {
                 revision: Revision(5),
@@ -629,7 +634,11 @@ fn stacks() -> Vec<Sample<Row>> {
         last_action: None,
         abandoning: false,
         snapshots: Vec::new(),
-    };
+        consent: Default::default(),
+    }
+}
+
+fn stacks() -> Vec<Sample<Row>> {
     let operated = StackRow {
         options: extended_options(),
         last_action: Some(LastAction {

@@ -1,0 +1,140 @@
+//! Sample commands and rows for consent, approvals and held actions.
+
+use anneal_statemachine::{
+    command::{
+        Approval, Change, CommandKind, Consent, ConsentScope, Difference, SetResource, StackOptions,
+    },
+    id::{InstanceId, ResourceId, Revision, StackId},
+    row::{
+        Cause, Hold, InstanceConsent, Origin, PendingStep, RepairStreak, RowKey, RowValue,
+        StackConsent, VanishCount,
+    },
+};
+
+use super::commands::{change, set_resource};
+use super::{Sample, digest, options, request, rows, sample};
+
+type Row = (RowKey, RowValue);
+
+fn approval() -> Approval {
+    Approval {
+        destroy: vec![InstanceId(5), InstanceId(300)],
+        repair: vec![InstanceId(6)],
+    }
+}
+
+/// Returns a resource that sets every consent setting. The two overrides have opposite values, so
+/// that `false` is not confused with an absent value.
+fn resource_with_settings() -> SetResource {
+    let mut resource = set_resource();
+    let definition = resource.definition.as_mut().unwrap();
+    definition.traits.stateless = true;
+    definition.policy.stateful = Some(false);
+    definition.policy.allow_destructive_repair = Some(true);
+    definition.policy.read_only = true;
+    definition.policy.ignore_changes = vec!["/size".into(), "".into()];
+    resource
+}
+
+pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
+    let update = |difference| {
+        let base = Revision(4);
+        CommandKind::ChangeStack(change(Change::Update { base, difference }))
+    };
+    let with_consent = |consent| {
+        update(Difference {
+            consent,
+            ..Difference::default()
+        })
+    };
+    let plan = Consent::Plan {
+        approval: approval(),
+        replace: vec![InstanceId(7)],
+    };
+    let settings = Difference {
+        set: vec![resource_with_settings()],
+        options: Some(StackOptions {
+            allow_destructive_repair: true,
+            ..options()
+        }),
+        ..Difference::default()
+    };
+    let approve = CommandKind::Approve {
+        request: request(),
+        stack: StackId(9),
+        approval: approval(),
+    };
+    vec![
+        ("approve", approve),
+        ("change_with_plan", with_consent(plan)),
+        ("change_with_removals", with_consent(Consent::Removals)),
+        ("change_without_consent", with_consent(Consent::Withheld)),
+        ("change_with_consent_settings", update(settings)),
+    ]
+}
+
+fn instance(origin: Origin, hold: Hold) -> Row {
+    let mut row = rows::instance();
+    row.consent = InstanceConsent {
+        approved_at: 71,
+        outputs_changed: Some(Cause::new(origin, 72)),
+        failed_create: true,
+        hold: Some(Box::new(hold)),
+    };
+    let key = RowKey::Instance(InstanceId(5));
+    (key, RowValue::Instance(row.into()))
+}
+
+fn resource() -> Row {
+    let mut row = rows::resource();
+    row.cause = Some(Cause::new(Origin::Automatic, 72));
+    row.repairs = Some(Box::new(RepairStreak {
+        count: 2,
+        last_ms: 900,
+    }));
+    let key = RowKey::Resource(ResourceId(4));
+    (key, RowValue::Resource(row.into()))
+}
+
+fn stack() -> Row {
+    let mut row = rows::stack(None, None);
+    row.queue = vec![PendingStep::ApplyStage {
+        stage: request(),
+        revision: Revision(4),
+        consent: ConsentScope::Plan,
+    }];
+    row.consent = StackConsent {
+        converged_at: 60,
+        planned_at: 70,
+        vanished: vec![VanishCount {
+            provider: "OS".into(),
+            count: 5,
+            since_ms: 900,
+        }],
+    };
+    (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
+}
+
+pub(super) fn rows() -> Vec<Sample<Row>> {
+    let replacement = Hold::Replacement {
+        fingerprint: digest(8),
+        reason: "size".into(),
+    };
+    let rows = [
+        (
+            "instance_replacement_held",
+            instance(Origin::Submission, replacement),
+        ),
+        (
+            "instance_recreation_held",
+            instance(Origin::Plan, Hold::MassVanish),
+        ),
+        (
+            "instance_repair_held",
+            instance(Origin::Automatic, Hold::RecurringDrift),
+        ),
+        ("resource_with_cause", resource()),
+        ("stack_with_consent", stack()),
+    ];
+    rows.map(|(name, row)| sample(name, row)).into()
+}
