@@ -40,6 +40,7 @@
 #![warn(missing_docs)]
 
 mod access;
+mod approvals;
 mod call;
 mod client;
 mod cluster;
@@ -68,7 +69,7 @@ pub use follow::{Ended, Follow, Goal, Step};
 pub use name::{Read, RequestId, ResourceName, StackName};
 pub use pages::Pages;
 pub use stacks::Preview;
-pub use submission::{Submission, SubmitOptions, Text, chunks};
+pub use submission::{PlanOptions, Submission, SubmitOptions, Text, chunks};
 pub use token::{NewToken, TokenError};
 pub use watch::{Cursor, From, Watch, WatchItem};
 

@@ -358,6 +358,24 @@ impl Client {
         Ok(response.into_inner())
     }
 
+    /// Checks every resource of a stack for drift, without recording or repairing the drift. The
+    /// call deadline does not apply.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`Client::check`].
+    pub async fn detect_drift(&self, stack: &StackName) -> Result<v1::CheckReply, Error> {
+        let request = self.verb_request(&RequestId::fresh(), stack);
+        let send = |channel| {
+            let request = request.clone();
+            async move { stacks_stub(channel).detect_drift(request).await }
+        };
+        let call = self
+            .caller
+            .call(ResponseTimeout::Unbounded, SideEffect::None, send);
+        Ok(call.await?.into_inner())
+    }
+
     /// Returns a stack, including its outputs.
     ///
     /// # Errors

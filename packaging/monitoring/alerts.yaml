@@ -20,7 +20,8 @@ groups:
           description: "Restart the member with the same data directory. If the member is permanently lost, start a new member with --join, then run `anneal cluster replace OLD`."
 
       - alert: AnnealAlarm
-        expr: max by (job, instance, alarm) (anneal_alarms) > 0
+        # Held actions have their own alert.
+        expr: max by (job, instance, alarm) (anneal_alarms{alarm!="approval_required"}) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -42,6 +43,22 @@ groups:
         annotations:
           summary: "{{ $value }} stacks of {{ $labels.job }} have failed"
           description: "Run `anneal stack list` to find the failed stacks, and `anneal stack explain STACK` for the cause."
+
+      - alert: AnnealApprovalRequired
+        expr: max by (job) (anneal_actions_held) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} actions in {{ $labels.job }} are held for approval"
+          description: "Anneal stopped before destroying or recreating objects. Run `anneal stack list` to find the stacks, and `anneal stack approve STACK` to review the actions."
+
+      - alert: AnnealDrift
+        expr: max by (job) (anneal_resources_drifted) > 0
+        for: 15m
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $value }} resources of {{ $labels.job }} have drifted and are not being repaired"
+          description: "Run `anneal stack list` to find the stacks, and `anneal stack check --report-only STACK` for the differences."
 
       - alert: AnnealMemberBehind
         expr: min_over_time(anneal_apply_lag_entries[5m]) > 1000

@@ -14,6 +14,7 @@ mod connections;
 mod credentials;
 mod encryption;
 mod health;
+mod held;
 mod identity;
 mod key;
 mod key_command;

@@ -40,6 +40,8 @@ struct StateCounts {
     resources: BTreeMap<&'static str, i64>,
     engines: BTreeMap<&'static str, i64>,
     in_flight: u64,
+    drifted: u64,
+    held: u64,
     capacity: u64,
     level: u64,
     paused: bool,
@@ -92,7 +94,7 @@ fn register_labelled(
 fn register_state(context: &Context, registry: &mut Registry) {
     let replica = &context.replica;
     let cluster = replica.cluster();
-    let held = replica.read(count_state);
+    let counts = replica.read(count_state);
     registry.register(
         "build",
         "Build information of this member",
@@ -157,43 +159,55 @@ fn register_state(context: &Context, registry: &mut Registry) {
         registry,
         "feature_level",
         "The cluster's feature level",
-        held.level,
+        counts.level,
     );
     register_gauge(
         registry,
         "paused",
         "1 if the whole cluster is paused",
-        held.paused.into(),
+        counts.paused.into(),
     );
     register_labelled(
         registry,
         ("stacks", "status"),
         "Number of stacks, by status",
-        held.stacks,
+        counts.stacks,
     );
     register_labelled(
         registry,
         ("resources", "phase"),
         "Number of resources, by phase",
-        held.resources,
+        counts.resources,
     );
     register_labelled(
         registry,
         ("engines", "lease"),
         "Number of engines, by lease state as last recorded by a leader",
-        held.engines,
+        counts.engines,
+    );
+    register_gauge(
+        registry,
+        "resources_drifted",
+        "Number of resources with drift that is reported but not being repaired",
+        counts.drifted,
+    );
+    register_gauge(
+        registry,
+        "actions_held",
+        "Number of actions that are held until an operator approves them",
+        counts.held,
     );
     register_gauge(
         registry,
         "actions_in_flight",
         "Number of running actions across all engines",
-        held.in_flight,
+        counts.in_flight,
     );
     register_gauge(
         registry,
         "actions_capacity",
         "Maximum number of concurrent actions across all live engines",
-        held.capacity,
+        counts.capacity,
     );
     register_seconds(
         registry,
@@ -258,6 +272,8 @@ fn count_state(state: &StateMachine) -> StateCounts {
             *state_counts.resources.entry(phase.as_str()).or_default() += as_gauge(count);
         }
         state_counts.in_flight += stack.running;
+        state_counts.drifted += stack.drifted as u64;
+        state_counts.held += stack.held as u64;
     }
     for engine in state.engines() {
         *state_counts

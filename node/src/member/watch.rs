@@ -1,5 +1,5 @@
 //! Periodic health checks that raise alarms: disk space, clock jumps, certificate expiry,
-//! unreachable members and disagreement between members.
+//! unreachable members, disagreement between members, and actions that need approval.
 
 use std::{
     collections::BTreeMap,
@@ -15,11 +15,11 @@ use anneal_store::{
     network::Tls,
     replica::{LeadershipView, MemberView},
 };
-use anneal_telemetry::{clock::now_ms, metrics::METRICS};
+use anneal_telemetry::{alarms::APPROVAL_REQUIRED, clock::now_ms, metrics::METRICS};
 use futures_util::future::join_all;
 use rustix::fs::statvfs;
 
-use super::{Context, roster_exchange::belongs_to_other_cluster};
+use super::{Context, held::describe_held, roster_exchange::belongs_to_other_cluster};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Free space below which the low-disk alarm is raised, in bytes. For a small disk, the threshold
@@ -69,6 +69,7 @@ pub(crate) async fn run(context: Context, tls: Option<Tls>) {
         check_local_health(&context, tls.as_ref(), &mut clocks);
         check_members(&context, &mut unreachable_since).await;
         compare_keys(&context).await;
+        check_held_actions(&context);
     }
     event_counter.abort();
 }
@@ -142,6 +143,14 @@ async fn check_members(context: &Context, unreachable_since: &mut BTreeMap<u64, 
     let found = join_all(messages).await;
     let found = (!found.is_empty()).then(|| found.join("; "));
     replica.alarms().set("member_silent", found);
+}
+
+/// On the leader, raises an alarm while any action is held for approval.
+fn check_held_actions(context: &Context) {
+    let replica = &context.replica;
+    let is_leader = matches!(*replica.leadership().borrow(), LeadershipView::Leading(_));
+    let text = is_leader.then(|| replica.read(describe_held)).flatten();
+    replica.alarms().set(APPROVAL_REQUIRED, text);
 }
 
 /// On a follower, raises an alarm if its encryption key differs from the leader's. A mismatch is

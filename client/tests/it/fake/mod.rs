@@ -350,6 +350,15 @@ impl stacks_server::Stacks for FakeService {
     ) -> RpcResult<v1::ChangeReply> {
         not_implemented()
     }
+    async fn list_held(&self, _: Request<v1::ListHeldRequest>) -> RpcResult<v1::ListHeldReply> {
+        not_implemented()
+    }
+    async fn approve(&self, _: Request<v1::ApproveRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
+    }
+    async fn detect_drift(&self, _: Request<v1::StackVerbRequest>) -> RpcResult<v1::CheckReply> {
+        not_implemented()
+    }
     async fn delete_snapshot(&self, _: Request<v1::SnapshotRequest>) -> RpcResult<v1::ChangeReply> {
         not_implemented()
     }

@@ -60,6 +60,10 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("Snapshots", InNamespace(Viewer)),
             ("RestoreSnapshot", InNamespace(Operator)),
             ("DeleteSnapshot", InNamespace(Operator)),
+            ("ListHeld", InNamespace(Viewer)),
+            ("Approve", InNamespace(Operator)),
+            // Like a preview, the check reads real objects and returns their values.
+            ("DetectDrift", InNamespace(Operator)),
         ],
     ),
     (

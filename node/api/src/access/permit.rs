@@ -61,6 +61,11 @@ impl Permit {
         }
     }
 
+    /// Whether the caller may view the stacks of every namespace.
+    pub(crate) fn views_all_namespaces(&self) -> bool {
+        self.caller.has_role(Role::Viewer, None)
+    }
+
     /// Checks the caller's role in `namespace`. Used by RPCs that accept either a role or a
     /// resource token, when no token was presented.
     ///

@@ -95,6 +95,7 @@ of_namespace! {
     CancelRequest by by,
     RollbackRequest by by,
     SnapshotRequest by by,
+    ApproveRequest,
     MarkHealthRequest,
     ResourceVerbRequest,
     ResolveRequest,
@@ -106,7 +107,7 @@ of_namespace! {
 
 of_stack! {
     OutputsRequest, ExplainRequest, HistoryRequest, ListResourcesRequest, ResourceRef, LogsRequest, ListEventsRequest,
-    MetadataRequest,
+    MetadataRequest, ListHeldRequest,
 }
 
 impl RequestScope for v1::StackRef {

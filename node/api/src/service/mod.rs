@@ -5,8 +5,10 @@
 //! Raft, on storage internals, or on how changes are computed.
 
 mod access;
+mod approvals;
 mod audit;
 mod backup;
+mod check;
 mod cluster;
 mod coded;
 mod events;

@@ -4,12 +4,10 @@ use std::{pin::Pin, sync::Arc};
 
 use anneal_planner::{
     submit::{StackReader as _, SubmitError, author, namespace, request_id},
-    submitter::{ChangeContext, find_leftovers},
+    submitter::ChangeContext,
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, stacks_server::Stacks};
-use anneal_runtime::observe::{CheckError, DriftReport};
 use anneal_statemachine::{
-    StateMachine,
     command::Change,
     id::{Revision, StackId},
 };
@@ -18,11 +16,10 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     Api,
-    coded::check_failure,
     forward::{CallRoute, route_call},
     history, operations,
     outputs::OutputRenderer,
-    reads::{begin_read, outage_status, retry_if_stack_changed},
+    reads::{begin_read, retry_if_stack_changed},
     submissions::change_reply,
 };
 use crate::{
@@ -30,7 +27,7 @@ use crate::{
         disclosure::{Disclosure, authorize_read},
         permit::{Permit, authorize},
     },
-    status::{status, to_status},
+    status::to_status,
 };
 
 pub(crate) type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -117,98 +114,11 @@ impl Api {
             .await;
         outcome.map(change_reply).map_err(to_status)
     }
-
-    async fn check_on_leader(
-        &self,
-        message: &v1::StackVerbRequest,
-    ) -> Result<v1::CheckReply, Status> {
-        let reference = v1::StackRef {
-            namespace: message.namespace.clone(),
-            name: message.name.clone(),
-            ..Default::default()
-        };
-        let stack = self.find_stack(Some(&reference)).await?;
-        let observer = self.observer.borrow().clone();
-        let Some(observer) = observer else {
-            return Err(outage_status(
-                &self.replica,
-                "this member has just become the leader and is not ready yet",
-            )
-            .await);
-        };
-        match observer.check(stack).await {
-            Ok(checked) => {
-                operations::record_check(self, message, &checked).await;
-                let mut reply = check_reply(checked);
-                // Search for a lost cluster's leftover objects only while the cluster is paused. A
-                // running cluster has already adopted them, or soon will.
-                if self.replica.read(StateMachine::is_paused) {
-                    let found = find_leftovers(&self.submitter, stack, &message.name).await;
-                    let found = found.map_err(to_status)?;
-                    let left = found.physical_ids.into_iter();
-                    let left = left.map(|(resource, physical_id)| v1::Left {
-                        resource,
-                        physical_id,
-                    });
-                    reply.left.extend(left);
-                    let unsure = found.inconclusive.into_iter();
-                    let unsure = unsure.map(|(resource, message)| check_failure(resource, message));
-                    reply.failures.extend(unsure);
-                    let risks = found.may_duplicate.into_iter();
-                    let risks = risks.map(|(resource, message)| v1::CheckFailure {
-                        resource,
-                        message,
-                        ..Default::default()
-                    });
-                    reply.may_duplicate.extend(risks);
-                    reply.unsearched = found.unsearched;
-                }
-                Ok(reply)
-            }
-            Err(error @ CheckError::LeadershipLost) => {
-                Err(outage_status(&self.replica, &error.to_string()).await)
-            }
-            Err(error @ CheckError::Busy) => Err(status(
-                tonic::Code::ResourceExhausted,
-                "busy",
-                &error.to_string(),
-            )),
-        }
-    }
 }
 
 pub(crate) fn stack_not_found(name: &str) -> Status {
     let name = name.into();
     to_status(anneal_statemachine::outcome::Rejection::StackNotFound { name }.into())
-}
-
-fn check_reply(checked: DriftReport) -> v1::CheckReply {
-    let drifts = checked.drifts.into_iter().map(|drift| v1::Drift {
-        resource: drift.resource.to_string(),
-        vanished: drift.vanished,
-        differences: drift
-            .differences
-            .into_iter()
-            .map(|difference| v1::PropertyDifference {
-                path: difference.path,
-                desired: difference.desired,
-                found: difference.found,
-            })
-            .collect(),
-    });
-    let failures = checked
-        .failures
-        .into_iter()
-        .map(|failure| check_failure(failure.resource.to_string(), failure.message));
-    v1::CheckReply {
-        read: checked.read,
-        index: checked.index,
-        drifts: drifts.collect(),
-        failures: failures.collect(),
-        left: Vec::new(),
-        may_duplicate: Vec::new(),
-        unsearched: Vec::new(),
-    }
 }
 
 /// Authorizes a request. On the leader, the macro evaluates to the request's message. On any other
@@ -533,5 +443,39 @@ impl Stacks for Api {
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, StacksClient, delete_snapshot);
         operations::delete_snapshot(self, &message).await
+    }
+
+    async fn list_held(
+        &self,
+        request: Request<v1::ListHeldRequest>,
+    ) -> Result<Response<v1::ListHeldReply>, Status> {
+        let (message, disclosure) = authorize_read(request)?;
+        self.held_page(&message, disclosure)
+            .await
+            .map(Response::new)
+    }
+
+    async fn approve(
+        &self,
+        request: Request<v1::ApproveRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = on_leader!(self, request, StacksClient, approve);
+        self.approve_held(&message).await
+    }
+
+    async fn detect_drift(
+        &self,
+        request: Request<v1::StackVerbRequest>,
+    ) -> Result<Response<v1::CheckReply>, Status> {
+        let message = on_leader!(
+            self,
+            request,
+            StacksClient,
+            detect_drift,
+            forward_without_timeout
+        );
+        self.detect_drift_on_leader(&message)
+            .await
+            .map(Response::new)
     }
 }

@@ -11,10 +11,10 @@ use anneal_definition::{
 };
 use anneal_proto::v1;
 use anneal_statemachine::{
-    command::{Difference, StackAction},
+    command::{Consent, Difference, StackAction},
     id::{RequestId, StackId, Text},
     outcome::Rejection,
-    row::StopReason,
+    row::{Origin, StopReason},
     view::Phase,
 };
 use anneal_store::replica::Replica;
@@ -135,7 +135,11 @@ fn next_expansion(
     if !known.is_empty() && current.stop.is_none() {
         let prepared = compile_with_known(compiler, replica, current, with_known, &known, header)?;
         let cause = "a value that says which resources there are".to_owned();
-        return Ok(Some((prepared.difference, cause)));
+        let difference = Difference {
+            consent: expansion_consent(replica, current, &known),
+            ..prepared.difference
+        };
+        return Ok(Some((difference, cause)));
     }
     // As in Heat, ignore scaling signals while the stack is suspended. Suspended servers look idle,
     // so a monitor would otherwise scale the group down.
@@ -163,7 +167,34 @@ fn next_expansion(
             let cause = format!("{cause}, which changes nothing: {}", first_problem(&error));
             Ok(Some((difference, cause)))
         }
-        prepared => Ok(Some((prepared?.difference, cause))),
+        prepared => {
+            let difference = Difference {
+                consent: Consent::Removals,
+                ..prepared?.difference
+            };
+            Ok(Some((difference, cause)))
+        }
+    }
+}
+
+/// Returns the consent of an expansion with the `known` values. The expansion continues a user's
+/// submission only if every value follows from that submission.
+fn expansion_consent(
+    replica: &Replica,
+    current: &CurrentStack,
+    known: &[(Text, Value)],
+) -> Consent {
+    let is_submitted = replica.read(|state| {
+        known.iter().all(|(name, _)| {
+            let resolver = state.resource_named(current.id, name);
+            let instance = resolver.and_then(|id| state.resource(id)?.current);
+            let cause = instance.and_then(|it| it.row.consent.outputs_changed);
+            cause.is_some_and(|cause| cause.origin() == Origin::Submission)
+        })
+    });
+    match is_submitted {
+        true => Consent::Submission,
+        false => Consent::Withheld,
     }
 }
 

@@ -1,6 +1,9 @@
 //! Proposes the revision that suspends or resumes a stack.
 
-use anneal_statemachine::level::Feature;
+use anneal_statemachine::{
+    command::{Consent, Difference},
+    level::Feature,
+};
 
 use super::{ChangeContext, MAX_ATTEMPTS, SubmitOutcome, Submitter, propose::ChangeKind};
 use crate::submit::{SubmitError, suspend::suspension_difference};
@@ -39,6 +42,11 @@ impl Submitter {
                     suspension_difference(&compiler.registry, replica, &current, suspended)
                 })
                 .await?;
+            // Suspending or resuming a server is never meant to replace it.
+            let difference = Difference {
+                consent: Consent::Withheld,
+                ..difference
+            };
             let proposed = self.propose(context, ChangeKind::Update(base), difference);
             match proposed.await {
                 Err(error) if context.base.is_none() && error.is_conflict() => {}

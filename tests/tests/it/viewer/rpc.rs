@@ -25,7 +25,7 @@ const DENIED: [(&str, &str); 10] = [
     (
         "anneal.v1.Stacks",
         "Submit Preview Validate Delete Pause Resume Cancel Rollback Check Suspend BeginCheck \
-         Abandon TakeSnapshot RestoreSnapshot DeleteSnapshot",
+         Abandon TakeSnapshot RestoreSnapshot DeleteSnapshot Approve DetectDrift",
     ),
     (
         "anneal.v1.Resources",
@@ -75,7 +75,7 @@ fn reads(method: &str, fixture: &Fixture) -> Option<Vec<Value>> {
             let revisions = [1, 2].map(|it| json!({ "name": STACK, "revision": it }));
             stacks.into_iter().chain(revisions).collect()
         }
-        "Stacks.Outputs" | "Stacks.History" => of_stacks.collect(),
+        "Stacks.Outputs" | "Stacks.History" | "Stacks.ListHeld" => of_stacks.collect(),
         "Stacks.Explain" => of_stacks.chain(per_resource("resource")).collect(),
         "Resources.List" => {
             let levels = NESTED.iter().chain(&[""]);

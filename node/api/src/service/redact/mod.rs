@@ -12,6 +12,7 @@
 
 mod documents;
 mod external_types;
+mod held;
 mod logs;
 mod messages;
 mod responses;

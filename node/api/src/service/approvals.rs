@@ -1,0 +1,136 @@
+//! Lists the actions that are held for approval, and releases them.
+
+use anneal_planner::submit::SubmitError;
+use anneal_proto::v1;
+use anneal_provider::shown_id;
+use anneal_statemachine::{
+    StateMachine,
+    command::{Approval, CommandKind, MAX_APPROVALS_PER_ENTRY},
+    id::{InstanceId, StackId},
+    outcome::HoldReason,
+};
+use anneal_telemetry::alarms::APPROVAL_REQUIRED;
+use tonic::{Code, Status};
+
+use super::{
+    Api, coded::coded, mask::MASK, page_token, resource::is_secret_id, stacks::parse_target,
+    submissions::change_reply,
+};
+use crate::{
+    access::{disclosure::Disclosure, permit::Permit},
+    status::{status, storage_error_status, to_status},
+};
+
+impl Api {
+    /// Returns a page of a stack's held actions, in the order in which their objects were created.
+    pub(super) async fn held_page(
+        &self,
+        message: &v1::ListHeldRequest,
+        disclosure: Disclosure,
+    ) -> Result<v1::ListHeldReply, Status> {
+        let stack = self.find_stack(message.stack.as_ref()).await?;
+        let limit = page_token::page_items(message.page_size);
+        let after = match page_token::decode::<1>(&message.page_token)? {
+            None => 0,
+            Some([after]) => after
+                .parse()
+                .map_err(|_| status(Code::InvalidArgument, "page_token", "invalid page token"))?,
+        };
+        let actions = self.replica.read_then(
+            |state| {
+                let held = state.held_after(stack, InstanceId(after)).take(limit + 1);
+                Vec::from_iter(held.filter_map(|(id, reason)| held_action(state, id, &reason)))
+            },
+            |mut actions, rows| {
+                for action in actions.iter_mut().filter(|_| !disclosure.shows_derived()) {
+                    if is_secret_id(rows, InstanceId(action.instance), &action.physical_id)? {
+                        MASK.clone_into(&mut action.physical_id);
+                    }
+                }
+                std::io::Result::Ok(actions)
+            },
+        );
+        let mut actions = actions.map_err(storage_error_status)?;
+        let next_page_token = match actions.len() > limit {
+            true => page_token::encode(&[&actions[limit - 1].instance.to_string()]),
+            false => String::new(),
+        };
+        actions.truncate(limit);
+        if let Some(redactor) = self.redactor(stack, disclosure) {
+            actions.iter_mut().for_each(|it| redactor.held_action(it));
+        }
+        Ok(v1::ListHeldReply {
+            actions,
+            next_page_token,
+        })
+    }
+
+    /// Commits an approval of the listed actions. Must be called on the leader.
+    pub(super) async fn approve_held(
+        &self,
+        message: &v1::ApproveRequest,
+    ) -> Result<tonic::Response<v1::ChangeReply>, Status> {
+        let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
+        if !(1..=MAX_APPROVALS_PER_ENTRY).contains(&message.actions.len()) {
+            return Err(to_status(SubmitError::Argument(format!(
+                "an approval must list 1 to {MAX_APPROVALS_PER_ENTRY} actions, but this one lists {}",
+                message.actions.len()
+            ))));
+        }
+        let command = |request, stack| CommandKind::Approve {
+            request,
+            stack,
+            approval: self
+                .replica
+                .read(|state| still_held(state, stack, &message.actions)),
+        };
+        let outcome = self.submitter.commit_stack_command(&target, command).await;
+        outcome.map(change_reply).map_err(to_status)
+    }
+}
+
+/// Removes the names of stacks and resources from the `approval_required` alarm, unless the caller
+/// may view every namespace.
+pub(super) fn redact_alarms(permit: &Permit, alarms: &mut [v1::Alarm]) {
+    let is_restricted =
+        |alarm: &&mut v1::Alarm| alarm.name == APPROVAL_REQUIRED && !permit.views_all_namespaces();
+    for alarm in alarms.iter_mut().filter(is_restricted) {
+        "actions are held for approval: run `anneal stack list` to see whether your stacks are affected".clone_into(&mut alarm.text);
+    }
+}
+
+fn held_action(
+    state: &StateMachine,
+    id: InstanceId,
+    reason: &HoldReason,
+) -> Option<v1::HeldAction> {
+    let row = state.instance(id)?.row;
+    Some(v1::HeldAction {
+        resource: state.resource_brief(row.resource)?.name.to_string(),
+        r#type: state.definition(row.definition)?.0.to_string(),
+        instance: id.0,
+        physical_id: shown_id(row.physical_id.as_deref().unwrap_or_default()).to_owned(),
+        action: reason.action().to_owned(),
+        reason: Some(coded(&reason.message())),
+    })
+}
+
+/// Selects the reviewed actions that are still held unchanged. In particular, approving a repair
+/// must not approve a replacement that was held after the operator's review.
+fn still_held(state: &StateMachine, stack: StackId, reviewed: &[v1::HeldAction]) -> Approval {
+    let mut approval = Approval::default();
+    for action in reviewed {
+        let id = InstanceId(action.instance);
+        let owner = state.instance(id).map(|instance| instance.row.resource);
+        let owner = owner.and_then(|owner| state.resource(owner));
+        let reason = state
+            .hold_reason(id)
+            .filter(|_| owner.is_some_and(|it| it.stack == stack));
+        match reason.filter(|reason| reason.action() == action.action) {
+            Some(reason) if reason.is_destructive() => approval.destroy.push(id),
+            Some(_) => approval.repair.push(id),
+            None => {}
+        }
+    }
+    approval
+}
