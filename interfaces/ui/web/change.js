@@ -1,21 +1,20 @@
 // The form for creating or updating a stack: edit the template, preview the plan, and apply it.
 
-import { mutate, CallError, call, stream, errorMessage } from "./api.js";
+import { CallError, call, stream, errorMessage } from "./api.js";
 import { documents } from "./documents.js";
 import { el, render } from "./dom.js";
 import { retry } from "./live.js";
-import { notice, withProgressNotice } from "./notice.js";
+import { notice } from "./notice.js";
 import { declaredParameters, parameterFields } from "./parameters.js";
 import { renderPlan } from "./plan.js";
+import { applyPlan, fetchPlan, isStale, STALE_MESSAGE, withRefresh } from "./planning.js";
 import { problemList } from "./problems.js";
 import { fetchExport } from "./revisions.js";
 import { navigate, toStack } from "./route.js";
-import { author, hasRole, ownNamespaces } from "./session.js";
+import { hasRole, ownNamespaces } from "./session.js";
 import { submission, downloadText } from "./submission.js";
-import { parse } from "./words.js";
 
-/** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
-/** @typedef {import("./types.js").PreviewResource} PreviewResource */
+/** @typedef {import("./planning.js").PlanRequest} PlanRequest */
 /** @typedef {import("./types.js").Problem} Problem */
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {{namespace: string, name: string}} Ref */
@@ -24,8 +23,6 @@ import { parse } from "./words.js";
 const DEBOUNCE_MS = 700;
 /** Stacks with more resources than this open in patch mode. */
 const LARGE_STACK_RESOURCES = 3000;
-/** Maximum number of planned changes to keep for display. */
-const MAX_PLAN_ITEMS = 2000;
 
 /**
  * Unsubmitted drafts, preserved while the user visits other pages.
@@ -73,30 +70,6 @@ export function changePage(signal) {
 }
 
 /**
- * Adds property values to the planned creations. Only an `in_full` preview includes the values, and that
- * preview cannot serve as the plan because it counts groups as resources.
- * @param {PreviewResource[]} items
- * @param {object[]} messages
- * @param {AbortSignal} signal
- */
-async function addValues(items, messages, signal) {
-  const created = new Map(items.filter((it) => it.action === "create").map((it) => [it.name, it]));
-  for await (const { resource } of stream("Stacks/Preview", messages, signal)) {
-    const item = created.get(resource?.name);
-    if (!item || !resource.values_json) continue;
-    item.changes = Object.entries(parse(resource.values_json))
-      .filter(([, it]) => it !== null)
-      .map(([property, it]) => ({
-        property,
-        before: "",
-        after: JSON.stringify(it),
-        unknown: false,
-        hidden: false,
-      }));
-  }
-}
-
-/**
  * @param {Ref | null} existing the stack to update, or `null` to create a stack
  * @param {AbortSignal} signal
  */
@@ -107,7 +80,7 @@ function form(existing, signal) {
   let loads = 0;
   /** Incremented on each edit, so that responses for an older version are ignored. */
   let edits = 0;
-  /** @type {{summary: PreviewSummary, messages: (request_id: string) => object[]} | null} */
+  /** @type {import("./planning.js").Plan | null} */
   let plan = null;
 
   const namespace = ownNamespaces()?.find((it) => hasRole("operator", it)) ?? "default";
@@ -145,20 +118,18 @@ function form(existing, signal) {
   const problems = el("div", { class: "found", role: "status" });
   const preview = el(
     "button",
-    { type: "button", class: "main", disabled: true, click: runPreview },
-    "Preview",
+    { type: "button", class: "main", disabled: true, click: () => showPlan(planRequest()) },
+    "Show plan",
   );
   const result = el("section", { class: "plan", "aria-label": "Plan", tabindex: "-1" });
 
   /**
    * Builds the submission header and documents from the form.
-   * @param {string} request_id
+   * @returns {PlanRequest}
    */
-  function messages(request_id) {
+  function planRequest() {
     const { parameters, clear_parameters } = fields.changed();
     const header = {
-      request_id,
-      by: author(),
       namespace: namespaceInput.value.trim(),
       name: nameInput.value.trim(),
       verb: isPatch ? "VERB_PATCH" : existing ? "VERB_UPDATE" : "VERB_CREATE",
@@ -206,7 +177,7 @@ function form(existing, signal) {
 
   /** @returns {Promise<Problem[]>} */
   async function fetchProblems() {
-    const { header, texts: sources } = messages("");
+    const { header, texts: sources } = planRequest();
     const request = submission({ ...header, name: header.name || "new" }, sources);
     if (!existing) return (await call("Stacks/Validate", request, signal)).problems;
     // Validate with a preview, which includes the stack's stored parameters and environments.
@@ -225,40 +196,32 @@ function form(existing, signal) {
     render(problems, problemList(diagnostics, texts));
   }
 
-  async function runPreview() {
-    clearTimeout(timer);
+  /**
+   * @param {PlanRequest} request
+   * @param {string} [warning] shown beside the apply button
+   */
+  async function showPlan(request, warning = "") {
     if (!nameInput.value.trim()) return void nameInput.reportValidity();
+    clearPlan();
     preview.disabled = true;
     render(result, el("p", { class: "hint" }, "Planning…"));
     const generation = edits;
-    const { header, texts: sources } = messages("");
-    /** @type {PreviewSummary | null} */
-    let summary = null;
-    /** @type {PreviewResource[]} */
-    const items = [];
     try {
-      for await (const { summary: receivedSummary, resource } of stream(
-        "Stacks/Preview",
-        submission(header, sources),
-        signal,
-      )) {
-        if (receivedSummary) summary = receivedSummary;
-        if (resource && resource.action !== "unchanged" && items.length < MAX_PLAN_ITEMS)
-          items.push(resource);
-      }
-      if (!summary) return;
-      const all = summary.create + summary.update + summary.replace + summary.delete + summary.unchanged;
-      if (summary.create > 0 && all <= LARGE_STACK_RESOURCES && !isPatch)
-        await addValues(items, submission({ ...header, in_full: true }, sources), signal);
+      const fetched = await fetchPlan(request, signal);
       if (generation !== edits) return;
-      const { plan_id, base_revision } = summary;
-      plan = {
-        summary,
-        messages: (request_id) =>
-          submission({ ...header, request_id, plan_id, ...(existing ? { base_revision } : {}) }, sources),
-      };
-      showProblems(summary.warnings);
-      render(result, ...renderPlan(summary, items, !existing, submit));
+      plan = fetched;
+      showProblems(plan.summary.warnings);
+      const apply = el(
+        "button",
+        { type: "button", class: plan.destructive > 0 ? "grave" : "main", click: submit },
+        existing ? "Apply plan" : "Create stack",
+      );
+      render(
+        result,
+        el("h2", {}, "Plan"),
+        ...renderPlan(plan, () => showPlan(withRefresh(request))),
+        el("div", { class: "buttons approve" }, apply, el("p", { class: "problem", role: "alert" }, warning)),
+      );
       result.focus();
     } catch (error) {
       if (generation !== edits) return;
@@ -280,23 +243,19 @@ function form(existing, signal) {
 
   async function submit() {
     if (!plan) return;
-    const { messages } = plan;
+    const approved = plan;
     plan = null;
-    const [key, stack] = [
-      draftKey(),
-      { namespace: namespaceInput.value.trim(), name: nameInput.value.trim() },
-    ];
+    const [key, stack, generation] = [draftKey(), approved.request.header, edits];
     try {
-      const { changed } = await withProgressNotice(mutate("Stacks/Submit", messages));
+      await applyPlan(approved);
       drafts.delete(key);
-      notice(changed ? "Plan submitted. Applying changes." : "No changes.");
+      notice(approved.summary.has_changes ? "Plan submitted. Applying changes." : "No changes.");
       // Do not redirect a user who has already navigated away.
       if (!signal.aborted) navigate(toStack(stack));
     } catch (error) {
       if (signal.aborted) return notice(`${stack.name}: ${errorMessage(error)}`, true);
-      const isStale = error instanceof CallError && ["plan_stale", "base_moved"].includes(error.reason);
-      if (isStale) await runPreview();
-      else clearPlan();
+      if (isStale(error) && generation === edits) return showPlan(approved.request, STALE_MESSAGE);
+      clearPlan();
       showError(error);
     }
   }

@@ -229,7 +229,9 @@ function memberTable(status, members) {
 function engineTable(engines) {
   const row = (/** @type {Engine} */ it) => {
     const member = () => ({ member: it.member_id });
-    const isDraining = it.lease === "draining";
+    // Only a leader expires leases, so without a quorum the lease of a dead engine still reads "live".
+    const lease = it.unreachable ? "unreachable" : it.lease;
+    const isDraining = lease === "draining";
     const meter = el(
       "span",
       { class: "bar", "aria-hidden": "true" },
@@ -247,11 +249,13 @@ function engineTable(engines) {
       el(
         "th",
         { scope: "row" },
-        icon(it.lease === "live" ? "settled" : isDraining ? "paused" : "failed"),
+        icon(lease === "live" ? "settled" : isDraining ? "paused" : "failed"),
         ` ${it.member_id}`,
       ),
-      el("td", {}, it.lease),
-      el("td", {}, meter, ` ${number(it.in_flight)} of ${number(it.capacity)}`),
+      el("td", {}, lease),
+      it.unreachable
+        ? el("td", { class: "absent" }, "unknown")
+        : el("td", {}, meter, ` ${number(it.in_flight)} of ${number(it.capacity)}`),
       el(
         "td",
         {},

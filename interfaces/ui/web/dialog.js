@@ -18,9 +18,14 @@ export function closeDialog() {
  * @param {string} options.verb label of the confirm button
  * @param {boolean} [options.isDestructive]
  * @param {string} [options.type] text that the user must type to confirm
+ * @param {boolean} [options.isWide] whether the body is a list that needs more room
  * @param {() => Promise<void>} options.act
+ * @param {() => void} [options.next] called when the dialog has closed after `act` succeeded
  */
-export function confirmDialog({ title, body, verb, isDestructive, type, act }) {
+export function confirmDialog({ title, body, verb, isDestructive, type, isWide, act, next }) {
+  const button = { verb, isDestructive, isEnabled: true };
+  const controller = new AbortController();
+  let [isRunning, isDone] = [false, false];
   const opener = document.activeElement;
   const heading = nearestHeading(opener);
   const problem = el("p", { class: "problem", role: "alert" });
@@ -31,51 +36,64 @@ export function confirmDialog({ title, body, verb, isDestructive, type, act }) {
     spellcheck: "false",
     input: updateButton,
   });
-  const confirmButton = el("button", { class: isDestructive ? "grave" : "main" }, verb);
+  const confirmButton = el("button");
   const close = () => dialog.close();
   /** @type {HTMLDialogElement} */
   const dialog = el(
     "dialog",
-    { "aria-labelledby": "question", close: closed },
+    { "aria-labelledby": "question", class: isWide && "is-wide", close: closed },
     el(
       "form",
       { submit },
       el("h2", { id: "question" }, title),
       ...body,
-      type
-        ? el("label", { for: "typed" }, "Type ", el("strong", {}, el("bdi", {}, type)), " to confirm")
-        : null,
-      type ? confirmInput : null,
-      problem,
       el(
         "div",
-        { class: "buttons" },
-        el("button", { type: "button", click: close }, "Dismiss"),
-        confirmButton,
+        { class: "footer" },
+        type
+          ? el("label", { for: "typed" }, "Type ", el("strong", {}, el("bdi", {}, type)), " to confirm")
+          : null,
+        type ? confirmInput : null,
+        problem,
+        el(
+          "div",
+          { class: "buttons" },
+          el("button", { type: "button", click: close }, "Dismiss"),
+          confirmButton,
+        ),
       ),
     ),
   );
 
   function closed() {
+    controller.abort();
     dialog.remove();
     if (!opener?.isConnected) heading?.focus({ preventScroll: true });
+    if (isDone) next?.();
   }
 
   function updateButton() {
-    confirmButton.disabled = type !== undefined && confirmInput.value !== type;
+    render(confirmButton, button.verb);
+    confirmButton.className = button.isDestructive ? "grave" : "main";
+    confirmButton.disabled =
+      isRunning || !button.isEnabled || (type !== undefined && confirmInput.value !== type);
   }
 
   /** @param {Event} event */
   async function submit(event) {
     event.preventDefault();
-    confirmButton.disabled = true;
+    isRunning = true;
+    updateButton();
+    render(problem);
     try {
       await act();
+      isDone = true;
       dialog.close();
     } catch (error) {
       // The user may have closed the dialog while the request was in flight.
       if (!dialog.open) return notice(errorMessage(error), true);
       render(problem, errorMessage(error));
+      isRunning = false;
       updateButton();
       // Disabling the button removed its focus.
       if (!dialog.contains(document.activeElement)) confirmButton.focus();
@@ -85,4 +103,13 @@ export function confirmDialog({ title, body, verb, isDestructive, type, act }) {
   updateButton();
   document.body.append(dialog);
   dialog.showModal();
+  return {
+    /** Aborted when the dialog closes. */
+    signal: controller.signal,
+    /** @param {Partial<typeof button>} state the new state of the confirm button */
+    update(state) {
+      Object.assign(button, state);
+      updateButton();
+    },
+  };
 }

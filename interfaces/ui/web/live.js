@@ -6,7 +6,7 @@ import { el, render } from "./dom.js";
 const MIN_BACKOFF_MS = 250;
 const MAX_BACKOFF_MS = 4000;
 /**
- * A hidden tab controller its stream after this delay, because all tabs share the browser's six connections per
+ * A hidden tab closes its stream after this delay, because all tabs share the browser's six connections per
  * host.
  */
 const HIDDEN_TIMEOUT_MS = 5000;

@@ -150,6 +150,7 @@ export function outputsView({ ref, signal }) {
 const describeOptions = (it) => [
   ["On failure", displayLabel(it.on_failure.replace("ON_FAILURE_", "").toLowerCase())],
   ["Drift policy", it.drift === "DRIFT_POLICY_REPORT" ? "report only" : "repair"],
+  ["Destructive repair", it.allow_destructive_repair ? "allowed without approval" : "needs approval"],
   ["Drift check", it.observe_interval_ms ? `every ${duration(it.observe_interval_ms)}` : "manual only"],
   ["Timeout", it.timeout_ms ? duration(it.timeout_ms) : "none"],
   ["Parallelism", it.parallelism ? `${it.parallelism} actions` : "limited only by engine capacity"],

@@ -15,7 +15,7 @@ export const PHASES = ["failed", "on_hold", "in_flight", "unwanted", "ready", "w
 /** @type {Record<Phase, string>} */
 export const PHASE_DESCRIPTIONS = {
   failed: "retries exhausted",
-  on_hold: "outcome unknown, needs an operator",
+  on_hold: "needs an operator's decision",
   in_flight: "action in progress",
   unwanted: "pending deletion",
   ready: "ready to start",

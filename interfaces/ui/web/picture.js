@@ -175,7 +175,7 @@ export function graphView({ ref, stack, checked, signal }, route) {
     move(next) {
       const before = open?.name ?? "";
       select(next.resource);
-      // When the resource panel controller, return the focus to the resource's node.
+      // When the resource panel closes, return the focus to the resource's node.
       const key = CSS.escape(before);
       const back = /** @type {HTMLElement | null} */ (element.querySelector(`li[data-key^="${key} "] a`));
       const heading = /** @type {HTMLElement | null} */ (side.querySelector("h2"));

@@ -126,6 +126,8 @@ function renderSummary(details, isChecked) {
   const fields = /** @type {[string, import("./dom.js").Child][]} */ ([
     ["Type", el("code", {}, details.type)],
     ["Physical ID", details.physical_id ? el("code", {}, el("bdi", {}, details.physical_id)) : null],
+    ["Stateful", details.stateful ? "yes (destroying the object needs consent)" : null],
+    ["Held action", details.held_action ? `${details.held_action} (needs approval)` : null],
     ["Created", time(details.created_ms)],
     ["Updated", time(details.updated_ms)],
     ["Attempts", details.attempts > 0 ? number(details.attempts) : null],

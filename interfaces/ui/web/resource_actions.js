@@ -3,7 +3,9 @@
 import { mutate } from "./api.js";
 import { confirmDialog } from "./dialog.js";
 import { el } from "./dom.js";
+import { reviewResource } from "./held.js";
 import { notice, perform } from "./notice.js";
+import { planReplacement } from "./plan_dialog.js";
 import { hasRole } from "./session.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
@@ -14,7 +16,7 @@ import { hasRole } from "./session.js";
  */
 export function resourceActions(stack, resource) {
   if (!hasRole("operator", stack.namespace)) return null;
-  const { name, phase, type, hook, physical_id } = resource;
+  const { name, phase, type, hook, physical_id, held_action } = resource;
   const target = { namespace: stack.namespace, stack: stack.name, name };
   const send = (/** @type {string} */ method, /** @type {object} */ fields = {}) =>
     mutate(method, (request_id) => ({ request_id, ...target, ...fields }));
@@ -26,32 +28,29 @@ export function resourceActions(stack, resource) {
     const click = () => perform(action, successMessage);
     return el("button", { type: "button", "data-key": text, click }, text);
   };
+  const dialogButton = (/** @type {string} */ text, /** @type {() => void} */ click, isMain = false) =>
+    el("button", { type: "button", "data-key": text, class: isMain && "main", click }, text);
   const restart = () => mutate("Resources/Restart", () => ({ stack, name }));
   const buttons = [
     phase === "failed" || (phase === "waiting" && resource.attempts > 0)
       ? actionButton("Retry now", () => send("Resources/Retry"), `Retrying ${name}.`)
       : null,
-    phase === "on_hold" || (phase === "unwanted" && resource.attempts > 0)
-      ? el(
-          "button",
-          {
-            type: "button",
-            "data-key": "resolve",
-            class: "main",
-            click: () => resolve(name, physical_id, send),
-          },
-          "Resolve…",
-        )
+    held_action ? dialogButton("Approve…", () => reviewResource(stack, name), true) : null,
+    !held_action && (phase === "on_hold" || (phase === "unwanted" && resource.attempts > 0))
+      ? dialogButton("Resolve…", () => resolve(name, physical_id, send), true)
       : null,
     hook
       ? actionButton("Clear hook", () => send("Signals/ClearHook", { hook }), `Cleared the hook on ${name}.`)
       : null,
     // A wait condition receives signals through its handle.
     (resource.awaits_signal && !type.endsWith("WaitCondition")) || type.endsWith("WaitConditionHandle")
-      ? el("button", { type: "button", "data-key": "signal", click: () => signal(name, send) }, "Signal…")
+      ? dialogButton("Signal…", () => signal(name, send))
       : null,
     type === "Anneal::Process" && phase === "settled"
       ? actionButton("Restart", restart, `Restarted ${name}.`)
+      : null,
+    !held_action && resource.instance > 0 && (phase === "settled" || phase === "failed")
+      ? dialogButton("Replace…", () => planReplacement(stack, name))
       : null,
   ].filter(Boolean);
   return buttons.length > 0 ? el("div", { class: "buttons" }, ...buttons) : null;

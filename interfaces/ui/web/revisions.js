@@ -1,13 +1,12 @@
 // The Revisions tab: revision history, diffs against the current revision, and rollback.
 
-import { call, mutate } from "./api.js";
+import { call } from "./api.js";
 import { changes } from "./changes.js";
-import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
 import { retry } from "./live.js";
-import { notice, errorView } from "./notice.js";
-import { navigate, toStack } from "./route.js";
-import { author, hasRole } from "./session.js";
+import { errorView } from "./notice.js";
+import { planRollback } from "./plan_dialog.js";
+import { hasRole } from "./session.js";
 import { downloadText } from "./submission.js";
 import { pastTense, name, parse, time } from "./words.js";
 
@@ -21,7 +20,7 @@ import { pastTense, name, parse, time } from "./words.js";
  * @param {import("./stack.js").Context} context
  * @returns {import("./stack.js").StackView}
  */
-export function revisionsView({ ref, stack, signal }) {
+export function revisionsView({ ref, signal }) {
   let newest = -1;
   let settled = -1;
   const list = el("ol", { class: "revisions", "aria-label": "Revisions, newest first" });
@@ -80,37 +79,11 @@ export function revisionsView({ ref, stack, signal }) {
         entry.settled ? el("span", { class: "mark" }, "last settled") : null,
         isOld ? el("button", { type: "button", click: compare }, "Show diff") : null,
         isOld && hasRole("operator", ref.namespace)
-          ? el("button", { type: "button", click: () => confirmRollback(entry.revision) }, "Roll back…")
+          ? el("button", { type: "button", click: () => planRollback(ref, entry.revision) }, "Roll back…")
           : null,
       ),
       el("div", { "aria-live": "polite" }),
     );
-  }
-
-  /** @param {number} to_revision */
-  function confirmRollback(to_revision) {
-    const diffContainer = el("div", { class: "scrolls" }, el("p", { class: "hint" }, "Comparing…"));
-    const base_revision = stack()?.revision;
-    comparison(ref, to_revision, "Changes:", signal).then(
-      (elements) => render(diffContainer, ...elements),
-      (error) => render(diffContainer, errorView(error)),
-    );
-    confirmDialog({
-      title: `Roll back to revision ${to_revision}?`,
-      body: [el("p", {}, "The rollback creates a new revision with the earlier definition."), diffContainer],
-      verb: "Roll back",
-      act: async () => {
-        await mutate("Stacks/Rollback", (request_id) => ({
-          ...ref,
-          request_id,
-          by: author(),
-          to_revision,
-          base_revision,
-        }));
-        notice(`Rolling back ${ref.name} to revision ${to_revision}.`);
-        navigate(toStack(ref));
-      },
-    });
   }
 
   return {

@@ -5,6 +5,7 @@ import { actions, isPaused } from "./actions.js";
 import { changeView } from "./change.js";
 import { el, render } from "./dom.js";
 import { eventsView } from "./events_view.js";
+import { heldBadge, heldPanel } from "./held.js";
 import { retry } from "./live.js";
 import { notice, errorView } from "./notice.js";
 import { outputsView } from "./outputs.js";
@@ -29,7 +30,7 @@ import { count, pastTense, name, number, displayLabel, time } from "./words.js";
  * @property {{namespace: string, name: string}} ref
  * @property {() => Stack | null} stack returns the latest state
  * @property {() => Checked | null} checked returns the result of the latest drift check
- * @property {AbortSignal} signal aborted when the view controller
+ * @property {AbortSignal} signal aborted when the view closes
  */
 /**
  * @typedef {object} StackView
@@ -72,7 +73,8 @@ export function stackPage(first, signal) {
   const liveRegion = el("p", { class: "unseen", role: "status" });
   const tabs = el("nav", { class: "tabs", "aria-label": `Views of ${ref.name}` });
   const body = el("div", { class: "body" });
-  const element = el("div", { class: "page" }, head, liveRegion, tabs, body);
+  const held = heldPanel(ref, () => stack, signal);
+  const element = el("div", { class: "page" }, head, liveRegion, held, tabs, body);
 
   function open() {
     view?.controller.abort();
@@ -120,6 +122,7 @@ export function stackPage(first, signal) {
         badge(stack.status),
         stack.status !== "paused" && isPaused(stack) ? badge("paused") : null,
         stack.drifted > 0 ? badge("drifted", `${number(stack.drifted)} drifted`) : null,
+        heldBadge(stack),
         el("div", { class: "buttons", "data-key": "actions" }, ...actions(stack, check)),
       ),
       stack.description.trim()
@@ -131,12 +134,16 @@ export function stackPage(first, signal) {
   }
 
   /**
-   * Announces changes in the status or failure count to screen readers. Other updates are not announced.
+   * Announces changes in the status, failures and held actions to screen readers.
    * @param {Stack} now
    */
-  function announce({ status, counts }) {
+  function announce({ status, counts, held }) {
     const failed = status === "deleted" ? 0 : counts.failed;
-    const text = `${ref.name} is ${displayLabel(status)}${failed > 0 ? `, ${count(failed, "resource")} failed` : ""}`;
+    const text = [
+      `${ref.name} is ${displayLabel(status)}`,
+      ...(failed > 0 ? [`${count(failed, "resource")} failed`] : []),
+      ...(held > 0 ? [`${count(held, "action")} to approve`] : []),
+    ].join(", ");
     if (text === announced) return;
     if (announced) liveRegion.textContent = text;
     announced = text;

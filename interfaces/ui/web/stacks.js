@@ -4,6 +4,7 @@
 import { call } from "./api.js";
 import { authors } from "./authors.js";
 import { el, render } from "./dom.js";
+import { heldBadge } from "./held.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
 import { badge, bar } from "./phases.js";
@@ -122,7 +123,7 @@ export function stacksPage(signal) {
     const { settled, total } = stack.counts;
     const isDone = stack.status === "converged";
     return [
-      el("span", { class: "status" }, badge(stack.status)),
+      el("span", { class: "status" }, badge(stack.status), heldBadge(stack)),
       el(
         "span",
         { class: "what" },
@@ -291,8 +292,8 @@ export function stacksPage(signal) {
  * Returns whether any part of the stack needs an operator, even if the rest is still progressing.
  * @param {Stack} stack
  */
-const needsAttention = ({ status, stuck, counts, drifted }) =>
-  status === "failed" || stuck || counts.failed + counts.on_hold + drifted > 0;
+const needsAttention = ({ status, stuck, counts, drifted, held }) =>
+  status === "failed" || stuck || counts.failed + counts.on_hold + drifted + held > 0;
 
 /** @param {AuditEntry | undefined} change */
 const by = (change) => (change?.by ? [" by ", name(change.by, "by")] : []);

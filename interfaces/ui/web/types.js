@@ -8,7 +8,7 @@
 /** @typedef {{messages: CodedMessage[], is_about_stack: boolean, resource: string, replaced_instance: number}} Reason */
 /** @typedef {{name: string, json: string, description: string, sensitive: boolean, hidden: boolean, error: string}} Output */
 /** @typedef {{name: string, json: string, hidden: boolean, given: boolean}} ParameterValue */
-/** @typedef {{on_failure: string, timeout_ms: number, drift: string, observe_interval_ms: number, parallelism: number, protect: boolean}} Options */
+/** @typedef {{on_failure: string, timeout_ms: number, drift: string, observe_interval_ms: number, parallelism: number, protect: boolean, allow_destructive_repair: boolean}} Options */
 /**
  * @typedef {object} Stack
  * @property {Options} options
@@ -27,6 +27,7 @@
  * @property {boolean} stuck
  * @property {boolean} paused
  * @property {number} drifted
+ * @property {number} held
  * @property {string} action
  * @property {string} action_status
  * @property {number} action_ms
@@ -68,18 +69,21 @@
  * @property {boolean} nests
  * @property {boolean} drifted
  * @property {string} properties_json
+ * @property {boolean} stateful
+ * @property {string} held_action
  */
 
 /** @typedef {{index: number, sequence: number, time_ms: number, namespace: string, stack: string, resource: string, kind: string, text: string, code: string, arguments: Record<string, string>, revision: number}} StackEvent */
 /** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean}} Revision */
-/** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean}} PropertyChange */
-/** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], values_json: string}} PreviewResource */
-/** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, unchanged: number, warnings: Problem[]}} PreviewSummary */
+/** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean, unknown_paths?: string[], forces_replacement?: boolean}} PropertyChange */
+/** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], may_be_replaced: boolean, may_be_deleted: boolean, stateful: boolean, drifted: boolean, delete_replaced: number}} PreviewResource */
+/** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, import: number, unchanged: number, warnings: Problem[], may_replace: number, may_delete: number, drifted: number, refreshed: boolean, observed_ms: number, unknown_groups: string[], has_changes: boolean}} PreviewSummary */
+/** @typedef {{resource: string, type: string, instance: number, physical_id: string, action: string, reason: CodedMessage | null}} HeldAction */
 /** @typedef {{path: string, desired: string, found: string}} Difference */
 /** @typedef {{read: number, index: number, drifts: {resource: string, vanished: boolean, differences: Difference[]}[], failures: {resource: string, message: string}[]}} Checked */
 
 /** @typedef {{id: number, address: string, role: string, last_log_index: number, applied_index: number, reachable: boolean, becomes_voter: boolean}} Member */
-/** @typedef {{member_id: number, incarnation: number, address: string, host_id: string, lease: string, capacity: number, in_flight: number, labels: string[]}} Engine */
+/** @typedef {{member_id: number, incarnation: number, address: string, host_id: string, lease: string, capacity: number, in_flight: number, labels: string[], unreachable: boolean}} Engine */
 /** @typedef {{member: number, name: string, since_ms: number, text: string}} Alarm */
 /** @typedef {{id: number, address: string, version: string, holds_back: boolean, differs_at: number}} MemberRelease */
 /** @typedef {{cluster_id: string, leader: number, term: number, answered_by: number, last_log_index: number, applied_index: number, voters: number, learners: number, stacks: number, resources: number, in_flight: number, feature_level: number, version: string, healthy: boolean, paused: boolean, alarms: Alarm[], releases: MemberRelease[]}} ClusterStatus */

@@ -96,6 +96,8 @@ export function renderStackBlockers(stack, explanation, overview) {
   const listed = new Set(blockers.map((it) => it.resource));
   const isRedundant = (/** @type {import("./types.js").CodedMessage} */ part) => {
     const { names, more } = part.arguments;
+    // The stack page lists held actions above the graph.
+    if (part.code === "approvals_pending") return true;
     if (part.code !== "resources_failed" && part.code !== "resources_on_hold")
       return part.code === "resources_drifted";
     if (!names) return part.code === "resources_failed";
