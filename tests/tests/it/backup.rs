@@ -1,7 +1,11 @@
 //! Tests for recovering a lost cluster from a backup or from a single surviving member. The
 //! recovered cluster stays paused until the operator resumes it.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    os::unix::fs::{PermissionsExt as _, symlink},
+    path::Path,
+};
 
 use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::Value;
@@ -262,6 +266,20 @@ fn cluster_recovers_from_single_survivor() {
     // With an empty data directory, the old member can join as a new member.
     cluster.restart_as_new_member(0);
     cluster.wait_for_voters(2);
+}
+
+#[test]
+fn backup_is_private_even_if_a_temporary_file_was_left_behind() {
+    let cluster = Cluster::start(1, &[]);
+    let (backup, other) = (cluster.dir().join("b"), cluster.dir().join("other"));
+    fs::write(&other, "unrelated").unwrap();
+    symlink(&other, cluster.dir().join("b.unfinished")).unwrap();
+    cluster
+        .anneal()
+        .ok(&["cluster", "backup", backup.to_str().unwrap()]);
+    let mode = fs::symlink_metadata(&backup).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+    assert_eq!(fs::read_to_string(&other).unwrap(), "unrelated");
 }
 
 #[test]

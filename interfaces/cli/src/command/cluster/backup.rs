@@ -172,8 +172,11 @@ impl Backup {
         temp_path.push(".unfinished");
         let temp_path = PathBuf::from(temp_path);
         let saved = async {
+            // A file left by an interrupted run may be readable by others, or may be a symbolic
+            // link. If the file cannot be removed, `create_new` reports the error.
+            let _ = std::fs::remove_file(&temp_path);
             let mut options = tokio::fs::OpenOptions::new();
-            options.write(true).create(true).truncate(true).mode(0o600);
+            options.write(true).create_new(true).mode(0o600);
             let io = |error| write_error(&temp_path, &error);
             let mut file = options.open(&temp_path).await.map_err(io)?;
             while let Some(data) = backup.next().await.map_err(failure)? {
