@@ -14,7 +14,9 @@ mod stack;
 pub use crate::action::Action;
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
-pub use consent::{Cause, Hold, InstanceConsent, Origin, RepairStreak, StackConsent, VanishCount};
+pub use consent::{
+    AutomaticChanges, Cause, Hold, InstanceConsent, Origin, RepairStreak, StackConsent, VanishCount,
+};
 pub(crate) use engine::is_plugin_type;
 pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
 pub use stack::{
@@ -184,8 +186,9 @@ pub struct ResourceRow {
     pub import: Option<Box<ExistingObject>>,
     /// The resource's pending hooks, if any.
     pub hooks: Option<Box<HookRow>>,
-    /// The cause of the last change to the resource itself, as opposed to its dependencies.
+    /// The cause of a user's last change to the resource itself, as opposed to its dependencies.
     pub cause: Option<Cause>,
+    pub automatic: AutomaticChanges,
     /// The resource's recent drift repairs, if any.
     pub repairs: Option<Box<RepairStreak>>,
 }

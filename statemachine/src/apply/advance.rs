@@ -165,6 +165,9 @@ impl ApplyContext<'_> {
             let stack = self.state.stack(id);
             let converged = settled && stack.unwanted == 0;
             let was_converged = stack.converged;
+            if !converged {
+                self.require_consent(id);
+            }
             self.state.stack_mut(id).converged = converged;
             let completes = self.conclude_action(id, converged, was_converged);
             if converged {

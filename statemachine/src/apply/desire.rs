@@ -5,6 +5,7 @@ use crate::command::{ConsentScope, Policy, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Revision, StackId, Text};
 use crate::row::{DesiredRow, ResourceRow, RowKey, RowValue};
+use crate::rules::cause::automatic_trigger;
 use crate::rules::moved::move_targets;
 use crate::state::Resource;
 use std::collections::btree_map::Entry;
@@ -62,6 +63,7 @@ impl ApplyContext<'_> {
         if resource.row.desired.is_none() && desired.is_none() {
             return 0;
         }
+        let had_trigger = automatic_trigger(self.state, id).is_some();
         self.unsettle(id);
         let is_wanted = |desired: &DesiredRow| desired.definition.is_some();
         self.end_fallback(id, desired.as_ref().is_some_and(is_wanted));
@@ -84,15 +86,25 @@ impl ApplyContext<'_> {
         if resource.definition().is_none() {
             resource.row.import = None;
         }
-        if resource.definition() != before.as_ref().and_then(|before| before.definition) {
-            self.record_revision_cause(id, consent);
-        }
+        let is_changed =
+            resource.definition() != before.as_ref().and_then(|before| before.definition);
         self.record_undo(stack, name, before, revision);
         self.link(id);
         let added = match keeps_edges {
             true => 0,
             false => self.add_edges(id),
         };
+        if is_changed {
+            if !had_trigger {
+                // A new reference must not inherit the earlier drift of its target.
+                self.finish_automatic_changes(id, self.index - 1);
+            }
+            if consent == ConsentScope::Submission {
+                // An approval was given for the previous definition.
+                self.withdraw_approvals(id, self.index);
+            }
+            self.record_revision_cause(id, consent);
+        }
         self.arm_hooks(id, consent);
         self.touch_resource(id);
         self.enqueue(id);
@@ -159,6 +171,7 @@ impl ApplyContext<'_> {
             hooks: None,
             cause: None,
             repairs: None,
+            automatic: Default::default(),
         };
         self.state.resources.insert(id, Resource::new(row));
         self.state.stack_mut(stack).names.insert(name.clone(), id);

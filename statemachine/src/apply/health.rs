@@ -127,7 +127,6 @@ impl ApplyContext<'_> {
         self.edit_metadata(id, |row| {
             row.drift = None;
             row.marked_healthy = true;
-            row.consent.approved_at = 0;
         });
         self.track_drift(id, false);
         let reason = given(reason);
@@ -137,10 +136,10 @@ impl ApplyContext<'_> {
     /// Schedules the instance for replacement as soon as its dependencies are settled.
     fn schedule_replacement(&mut self, id: InstanceId) {
         if self.state.has(Feature::ConsentRequired) {
-            self.approve_destruction(id);
+            let owner = self.state.instance(id).row.resource;
+            self.require_consent(self.state.resource(owner).row.stack);
             self.release_hold(id);
             // Earlier failures concern the old object and must not delay its replacement.
-            let owner = self.state.instance(id).row.resource;
             self.clear_retry_state(RetrySubject::Resource(owner));
         }
         self.edit(id, |row| {

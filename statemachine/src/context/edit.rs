@@ -442,7 +442,9 @@ impl ApplyContext<'_> {
             stance.can_transition_to(LifecycleState::None),
             "nothing is forgotten from {stance:?}"
         );
-        if self.state.wanted(id) && self.state.instance(id).row.seen_present {
+        let has_vanished =
+            self.state.wanted_unless_cascaded(id) && self.state.instance(id).row.seen_present;
+        if has_vanished {
             // No user asked for this object to disappear.
             self.set_cause(instance_owner(self, id), Origin::Automatic);
         }
@@ -461,7 +463,7 @@ impl ApplyContext<'_> {
         self.count_unwanted(id, false);
         self.wake_neighbours(id);
         if self.state.instance(id).row.had_lost_call {
-            self.write_tombstone(id);
+            self.write_tombstone(id, has_vanished);
         }
         let requirers: Vec<InstanceId> = self.state.requirers_of(id).collect();
         self.detach(id, &requirers);
@@ -507,8 +509,11 @@ impl ApplyContext<'_> {
     }
 
     /// Writes a tombstone, so that a late report can still be attributed to the instance.
-    fn write_tombstone(&mut self, id: InstanceId) {
+    fn write_tombstone(&mut self, id: InstanceId, has_vanished: bool) {
         let row = &self.state.instance(id).row;
+        // The provider may be wrong about a vanished object. A late report of the same id must then
+        // not turn the object into an orphan, which would be deleted.
+        let is_spared = has_vanished && self.needs_consent(id);
         let resource = &self.state.resource(row.resource).row;
         let stack = &self.state.stack(resource.stack).row;
         let tombstone = TombstoneRow {
@@ -521,7 +526,7 @@ impl ApplyContext<'_> {
             host: row.host.clone(),
             token: crate::id::Token(self.index),
             wall_ms: self.stamp.wall_ms,
-            retained: None,
+            retained: row.physical_id.clone().filter(|_| is_spared),
         };
         self.hold_definition(tombstone.definition);
         self.state.tombstones.insert(id, tombstone);

@@ -350,6 +350,14 @@ messages! {
             "repair needs approval: the drift returned after 3 repairs in a row; if another system \
              manages the property, list the property in ignore_changes"
         );
+        /// No engine accepts work, although no member is drained.
+        EnginesStopped { stack: Text } = "engines_stopped" => (
+            "no engine is running: start a member or, with local state, run \
+             `anneal stack resume {stack} --wait`"
+        );
+        /// A replaced instance still exists; the following messages give the reason.
+        ReplacedInstanceRemains { instance: u64 } = "replaced_instance_remains"
+            => ("replaced instance {instance} is not deleted yet");
         /// The replacement failed, and the previous definition is being recreated.
         Restoring = "restoring" => ("restoring the previous definition");
         /// The resource matches the template.
@@ -380,6 +388,10 @@ messages! {
             "{} held for approval: run `anneal stack approve {stack}`",
             plural(*count, "action")
         );
+        /// A replaced instance cannot be deleted; `cause` is the code of its wait reason.
+        ReplacedInstanceBlocked { resource: Text, instance: u64, cause: Text, reason: Text }
+            = "replaced_instance_blocked"
+            => ("{resource}: cannot delete replaced instance {instance}: {reason}");
         /// The stack cannot progress; `cause` is the code of the resource's wait reason.
         ResourceBlocked { resource: Text, cause: Text, reason: Text } = "resource_blocked"
             => ("{resource}: {reason}");

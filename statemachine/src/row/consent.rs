@@ -51,9 +51,9 @@ pub struct StackConsent {
     /// Causes and approvals up to this index have expired, because the stack converged.
     ///
     /// Zero if the stack has not been converged since the cluster began to require consent. Work
-    /// that an earlier release started then finishes under that release's rules.
+    /// that an earlier release started then counts as a submission of every resource.
     pub converged_at: u64,
-    /// Index of the last applied plan, which ends the consent of earlier submissions.
+    /// Index of the last applied plan, which ends earlier submissions' consent and approvals.
     pub planned_at: u64,
     /// Recent disappearances of objects, with at most one entry per provider.
     pub vanished: Vec<VanishCount>,
@@ -66,6 +66,15 @@ pub struct VanishCount {
     pub count: u32,
     /// Start of the window, in milliseconds on the state machine's clock.
     pub since_ms: u64,
+}
+
+/// The progress of a resource with changes that no user asked for, as log indexes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AutomaticChanges {
+    /// The start of an unfinished automatic change of the resource itself, or 0.
+    pub started_at: u64,
+    /// The resource has caught up with the automatic changes of its inputs up to this index.
+    pub applied_through: u64,
 }
 
 /// Consecutive drift repairs of a resource, each of which was undone by the next drift check.
@@ -81,6 +90,8 @@ pub struct RepairStreak {
 pub struct InstanceConsent {
     /// Log index at which the destruction of the object was approved, or 0.
     pub approved_at: u64,
+    /// Set while a cascade or an automatic removal has consent to delete the object.
+    pub deletion_admitted: bool,
     /// The cause of the last change to the instance's attribute values, which dependents inherit.
     pub outputs_changed: Option<Cause>,
     /// Set if the create reported an unhealthy object, and the object has never been healthy.

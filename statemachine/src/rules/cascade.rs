@@ -192,14 +192,7 @@ impl ApplyContext<'_> {
     /// Recomputes whether an instance is part of a cascading delete, and whether its own deletion
     /// cascades to dependents.
     pub(crate) fn update_cascade(&mut self, id: InstanceId) {
-        let source = cascade_source(self.state, id);
-        let cascades = source.is_some();
-        if let Some(source) = source
-            && !self.state.instance(id).cascade_delete
-            && !self.loading
-        {
-            self.inherit_cascade_consent(id, source);
-        }
+        let cascades = cascade_source(self.state, id).is_some();
         let instance = self.state.instance_mut(id);
         if instance.cascade_delete != cascades {
             instance.cascade_delete = cascades;

@@ -1,24 +1,23 @@
 //! Decides whether a stateful object may be deleted or replaced.
 //!
-//! Consent is either an *approval* of one instance, or the *cause* of a change. A revision records
-//! its origin on each resource that the revision changes, and drift records
-//! [`Origin::Automatic`]. When an action changes an instance's attribute values, the instance
-//! stores the origin, and its dependents inherit that origin. Consent therefore follows the values
-//! that actually changed, and needs no graph traversal.
+//! Consent is either an *approval* of one instance, or the origin of a change
+//! ([`cause`](super::cause)).
 //!
-//! A replacement is checked when it starts, and the replaced instance is approved at that moment.
-//! [`may_delete`] can then depend on the instance's and resource's own rows only, which keeps the
-//! work lists valid without extra notifications.
+//! A replacement is checked before the old instance is deposed, so a deposed instance may always be
+//! deleted. Other consent for a deletion is copied to the instance's row when its resource is
+//! evaluated. [`may_delete`] then depends on the instance's and resource's own rows only, which
+//! keeps the work lists valid without extra notifications.
 
-use crate::command::{Approval, Consent, ConsentScope, DeletionPolicy};
+use crate::command::{Approval, Consent, DeletionPolicy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{Cause, Origin, StackConsent};
-use crate::rules::cascade::refers_to;
+use crate::row::{Cause, Origin, ReportedDrift};
+use crate::rules::cascade::cascade_source;
+use crate::rules::cause::{has_automatic_change, pending_origin, stack_consent};
 use crate::state::State;
 
 /// Returns whether deleting the instance's object could lose data.
@@ -40,55 +39,6 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
     row.traits.is_stateful() && !is_declared_stateless
 }
 
-fn stack_consent(state: &State, id: ResourceId) -> &StackConsent {
-    &state.stack(state.resource(id).row.stack).row.consent
-}
-
-/// Returns the origin of `cause`, unless the cause has expired.
-fn live_origin(stack: &StackConsent, cause: Option<Cause>) -> Option<Origin> {
-    let cause = cause.filter(|cause| cause.index() > stack.converged_at)?;
-    let is_superseded = cause.origin() == Origin::Submission && cause.index() < stack.planned_at;
-    (!is_superseded).then(|| cause.origin())
-}
-
-/// Returns the origin of the last change to the attribute values of a resource.
-fn output_origin(state: &State, stack: &StackConsent, id: ResourceId) -> Option<Origin> {
-    let current = state.instance(state.resource(id).current?);
-    live_origin(stack, current.row.consent.outputs_changed)
-}
-
-/// Returns the resource whose automatic change affects `id`: either `id` itself or a dependency
-/// that `id` references.
-pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
-    let (resource, stack) = (state.resource(id), stack_consent(state, id));
-    if live_origin(stack, resource.row.cause) == Some(Origin::Automatic) {
-        return Some(id);
-    }
-    resource.row.requires.iter().copied().find(|required| {
-        output_origin(state, stack, *required) == Some(Origin::Automatic)
-            && resource
-                .current
-                .is_none_or(|current| refers_to(state, current, *required))
-    })
-}
-
-/// Returns the origin of the resource's pending change, or `None` if only an approval can permit a
-/// replacement.
-///
-/// If both a submission and an automatic change affect the resource, either might be the reason for
-/// a replacement, so the automatic change takes precedence.
-pub(crate) fn pending_origin(state: &State, id: ResourceId) -> Option<Origin> {
-    if automatic_trigger(state, id).is_some() {
-        return Some(Origin::Automatic);
-    }
-    let (row, stack) = (&state.resource(id).row, stack_consent(state, id));
-    let inherited = row.requires.iter();
-    let inherited = inherited.map(|required| output_origin(state, stack, *required));
-    std::iter::once(live_origin(stack, row.cause))
-        .chain(inherited)
-        .find(|origin| *origin == Some(Origin::Submission))?
-}
-
 /// Returns whether a change of the given origin may destroy the objects of resource `id`.
 fn origin_permits(state: &State, id: ResourceId, origin: Option<Origin>) -> bool {
     let resource = state.resource(id);
@@ -103,119 +53,115 @@ fn origin_permits(state: &State, id: ResourceId, origin: Option<Origin>) -> bool
     }
 }
 
-/// Returns whether the instance is approved for destruction or needs no approval.
-fn is_approved_or_exempt(state: &State, id: InstanceId) -> bool {
+/// Returns whether the instance can be destroyed without consent.
+fn is_exempt(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
-    let converged_at = stack_consent(state, row.resource).converged_at;
-    converged_at == 0
-        || row.consent.approved_at > converged_at
-        || row.tainted
-        || row.consent.failed_create
-        || !is_stateful(state, id)
+    row.tainted || row.consent.failed_create || !is_stateful(state, id)
+}
+
+/// Returns whether an operator has approved or requested the destruction of the instance. A plan
+/// lists everything that may still happen, and therefore supersedes earlier approvals.
+fn is_approved(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let (stack, approved_at) = (stack_consent(state, row.resource), row.consent.approved_at);
+    (approved_at > stack.converged_at && approved_at >= stack.planned_at)
+        || row.drift == Some(ReportedDrift::Replaced)
 }
 
 /// Returns whether the replacement of a current instance may start.
 pub(crate) fn may_replace(state: &State, id: InstanceId) -> bool {
     let owner = state.instance(id).row.resource;
-    is_approved_or_exempt(state, id) || origin_permits(state, owner, pending_origin(state, owner))
+    is_exempt(state, id)
+        || is_approved(state, id)
+        || origin_permits(state, owner, pending_origin(state, owner))
 }
 
 /// Returns whether an obsolete instance may be deleted.
 pub(crate) fn may_delete(state: &State, id: InstanceId) -> bool {
+    state.instance(id).row.consent.deletion_admitted || !needs_admission(state, id)
+}
+
+/// Returns whether the deletion of an obsolete instance needs consent that the rows of the instance
+/// and its resource do not already imply.
+fn needs_admission(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
     let converged_at = stack_consent(state, row.resource).converged_at;
-    let is_consented =
-        |cause: Cause| cause.index() > converged_at && cause.origin() != Origin::Automatic;
-    let is_retained = |deletion| deletion == DeletionPolicy::Retain;
-    (resource.definition().is_none() && resource.row.cause.is_some_and(is_consented))
-        || row.delete_begun
-        || resource.policy().is_some_and(|it| is_retained(it.deletion))
-        || is_approved_or_exempt(state, id)
+    let is_live = |cause: Cause| cause.index() > converged_at;
+    let is_removed = resource.definition().is_none() && resource.row.cause.is_some_and(is_live);
+    let is_untracked = converged_at == 0 && resource.row.automatic.started_at == 0;
+    let deletion = resource.policy().map(|policy| policy.deletion);
+    row.is_current()
+        && !row.delete_begun
+        && !is_removed
+        && !is_untracked
+        && deletion != Some(DeletionPolicy::Retain)
+        && !is_exempt(state, id)
+}
+
+/// Returns the origin of the change that makes a current instance obsolete.
+fn deletion_origin(state: &State, id: InstanceId) -> Option<Origin> {
+    match state.resource(state.instance(id).row.resource).definition() {
+        Some(_) => pending_origin(state, cascade_source(state, id)?),
+        // A removal that a user asked for needs no admission.
+        None => Some(Origin::Automatic),
+    }
 }
 
 impl ApplyContext<'_> {
-    /// Starts enforcing consent in a stack that has no work left from an earlier release.
-    pub(crate) fn require_consent(&mut self, id: StackId) {
-        let stack = self.state.stack(id);
-        let is_at_rest = stack.converged || stack.row.revision == Default::default();
-        if self.state.has(Feature::ConsentRequired)
-            && stack.row.consent.converged_at == 0
-            && is_at_rest
-        {
-            // The causes that the current entry records must not count as expired.
-            self.edit_stack(id).consent.converged_at = self.index - 1;
+    /// Returns whether destroying the instance's object needs consent.
+    pub(crate) fn needs_consent(&self, id: InstanceId) -> bool {
+        self.state.has(Feature::ConsentRequired) && !is_exempt(self.state, id)
+    }
+
+    /// Records whether an instance that is removed or deleted by a cascade has consent. The record
+    /// ends with the reason for the deletion, so that it cannot permit a later, unrelated deletion.
+    pub(crate) fn update_admission(&mut self, id: InstanceId) {
+        if self.loading || !self.state.has(Feature::ConsentRequired) {
+            return;
+        }
+        if self.state.instance(id).cascade_delete && self.state.wanted_unless_cascaded(id) {
+            self.inherit_cascade_origin(id);
+        }
+        let state = &*self.state;
+        let row = &state.instance(id).row;
+        let is_admitted = !state.wanted(id)
+            && needs_admission(state, id)
+            && (is_approved(state, id)
+                || origin_permits(state, row.resource, deletion_origin(state, id)));
+        if row.consent.deletion_admitted != is_admitted {
+            self.edit_metadata(id, |row| row.consent.deletion_admitted = is_admitted);
         }
     }
 
-    /// Expires all causes and unused approvals of a converged stack.
-    pub(crate) fn expire_consent(&mut self, id: StackId) {
-        if self.state.has(Feature::ConsentRequired) {
-            self.edit_stack(id).consent.converged_at = self.index;
-        }
-    }
-
-    /// Records why the resource is changing.
-    pub(crate) fn set_cause(&mut self, id: ResourceId, origin: Origin) {
-        if self.state.has(Feature::ConsentRequired) {
-            self.require_consent(self.state.resource(id).row.stack);
-            self.state.resource_mut(id).row.cause = Some(Cause::new(origin, self.index));
-            self.touch_resource(id);
-            self.enqueue(id);
-        }
-    }
-
-    /// Like `set_cause`, but an unfinished automatic change keeps its cause. Otherwise an unrelated
-    /// edit of a drifted resource would consent to the consequences of the drift.
-    pub(crate) fn add_cause(&mut self, id: ResourceId, origin: Origin) {
-        if automatic_trigger(self.state, id) != Some(id) {
-            self.set_cause(id, origin);
-        }
-    }
-
-    /// Records the cause of a resource whose definition a revision has changed or removed.
-    pub(crate) fn record_revision_cause(&mut self, id: ResourceId, scope: ConsentScope) {
-        let is_removed = self.state.resource(id).definition().is_none();
-        let origin = match scope {
-            ConsentScope::Submission => Origin::Submission,
-            ConsentScope::Plan => Origin::Plan,
-            ConsentScope::Removals if is_removed => Origin::Plan,
-            _ if is_removed && origin_permits(self.state, id, Some(Origin::Automatic)) => {
-                Origin::Plan
-            }
-            ConsentScope::Removals | ConsentScope::Withheld => Origin::Automatic,
+    /// Gives a resource the origin of the cascade that deletes its instance, for the resource's own
+    /// dependents to inherit.
+    fn inherit_cascade_origin(&mut self, id: InstanceId) {
+        let owner = self.state.instance(id).row.resource;
+        let Some(origin) = deletion_origin(self.state, id) else {
+            return;
         };
-        match is_removed {
-            true => self.set_cause(id, origin),
-            false => self.add_cause(id, origin),
-        }
-    }
-
-    /// Records the origin of an instance's new attribute values, for its dependents to inherit.
-    pub(crate) fn record_output_change(&mut self, id: InstanceId) {
-        if self.state.has(Feature::ConsentRequired) {
-            let origin = pending_origin(self.state, self.state.instance(id).row.resource);
-            let cause = origin.map(|origin| Cause::new(origin, self.index));
-            self.edit_metadata(id, |row| row.consent.outputs_changed = cause);
-        }
-    }
-
-    /// Ends the resource's automatic change, and the approvals that the finished action did not
-    /// need. `started_at` is the log index of the action's assignment.
-    pub(crate) fn finish_change(&mut self, id: InstanceId, started_at: u64) {
-        let row = &mut self.state.instance_mut(id).row;
-        if row.is_current() && row.consent.approved_at < started_at {
-            row.consent.approved_at = 0;
-        }
-        let (owner, now_ms) = (row.resource, self.stamp.state_ms);
-        let row = &mut self.state.resource_mut(owner).row;
-        let is_finished =
-            |cause: &mut Cause| cause.origin() == Origin::Automatic && cause.index() < started_at;
-        if row.cause.take_if(is_finished).is_some() {
-            if let Some(streak) = &mut row.repairs {
-                streak.last_ms = now_ms;
+        let is_new = match origin {
+            Origin::Automatic => {
+                let started_at = self.state.resource(owner).row.automatic.started_at;
+                started_at != self.index && !has_automatic_change(self.state, owner)
             }
-            self.touch_resource(owner);
+            _ => pending_origin(self.state, owner).is_none(),
+        };
+        if is_new {
+            self.set_cause(owner, origin);
+            self.wake_cascade_dependents(id);
+        }
+    }
+
+    /// Withdraws the approvals that a resource's instances received before log index `before`.
+    pub(crate) fn withdraw_approvals(&mut self, id: ResourceId, before: u64) {
+        let is_older = |id: &InstanceId| {
+            (1..before).contains(&self.state.instance(*id).row.consent.approved_at)
+        };
+        let approved: Vec<InstanceId> = self.state.instances_of(id).filter(is_older).collect();
+        for id in approved {
+            self.edit_metadata(id, |row| row.consent.approved_at = 0);
         }
     }
 
@@ -226,20 +172,6 @@ impl ApplyContext<'_> {
             self.require_consent(self.state.resource(owner).row.stack);
             let index = self.index;
             self.edit_metadata(id, |row| row.consent.approved_at = index);
-        }
-    }
-
-    /// Extends the consent for replacing `source` to an instance that must be deleted first.
-    pub(crate) fn inherit_cascade_consent(&mut self, id: InstanceId, source: ResourceId) {
-        let Some(origin) = pending_origin(self.state, source) else {
-            return;
-        };
-        let owner = self.state.instance(id).row.resource;
-        if origin_permits(self.state, owner, Some(origin)) {
-            self.approve_destruction(id);
-        }
-        if self.state.resource(owner).definition().is_some() {
-            self.add_cause(owner, origin);
         }
     }
 

@@ -30,6 +30,11 @@ pub(crate) fn apply_readiness(
     if let Some(wait) = dependency_wait(state, id, covered) {
         return Readiness::Blocked(wait);
     }
+    let held = resource.current.filter(|current| state.wanted(*current));
+    let held = held.and_then(|current| hold_reason(state, current));
+    if let Some(reason) = held.filter(HoldReason::is_destructive) {
+        return Readiness::Blocked(WaitReason::Held(reason));
+    }
     if let Err((first, second)) = required_host(state, id) {
         return Readiness::Blocked(WaitReason::HostsDiffer(first, second));
     }
@@ -103,9 +108,6 @@ fn required_action(state: &State, id: ResourceId) -> Result<Action, WaitReason> 
         let instance = state.instance(current);
         if instance.row.is_present() && !state.wanted(current) {
             return Err(WaitReason::UnwantedFirst(current));
-        }
-        if let Some(reason) = hold_reason(state, current).filter(HoldReason::is_destructive) {
-            return Err(WaitReason::Held(reason));
         }
         let count = instance.busy_requirers;
         if count > 0 {

@@ -54,6 +54,16 @@ impl ApplyContext<'_> {
         let Some(deposed) = instance_to_restore(self.state, id) else {
             return false;
         };
+        // Going back to the old object replaces the current object. Without consent, the provider
+        // is asked for an update instead. Loading must not act on consent that arrived since the
+        // resource was last evaluated.
+        let is_kept = |current| {
+            !self.state.instance(current).row.is_absent()
+                && (self.loading || !may_replace(self.state, current))
+        };
+        if self.state.resource(id).current.is_some_and(is_kept) {
+            return false;
+        }
         let mut pending = BTreeSet::from([deposed]);
         while let Some(deposed) = pending.pop_first() {
             self.restore_instance(deposed);
@@ -76,7 +86,6 @@ impl ApplyContext<'_> {
             }
         }
         self.set_role(deposed, Role::Current);
-        self.state.instance_mut(deposed).row.consent.approved_at = 0;
         self.record_output_change(deposed);
         self.clear_delete_first(id);
         self.enqueue(id);
@@ -142,12 +151,9 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Marks a current instance as replaced. Any consent for the replacement is transferred to the
-    /// instance, and permits its deletion later.
+    /// Marks a current instance as replaced. This permits its deletion, so the caller must have
+    /// checked that the replacement has consent.
     pub(crate) fn depose(&mut self, id: InstanceId, before_successor: bool) {
-        if may_replace(self.state, id) {
-            self.approve_destruction(id);
-        }
         self.release_hold(id);
         let role = Role::Deposed {
             since: self.index,
@@ -167,6 +173,7 @@ pub(crate) fn is_type_change_due(state: &State, id: ResourceId) -> bool {
     let type_name = |digest| &state.catalogue.definition(digest).type_name;
     resource.unsettled == 0
         && row.definition != definition
+        && !state.unsettling.contains_key(&id)
         && row.is_present()
         && state.wanted(current)
         && type_name(row.definition) != type_name(definition)

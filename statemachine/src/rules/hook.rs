@@ -83,11 +83,12 @@ impl ApplyContext<'_> {
         let Some(current) = current.filter(|id| self.state.instance(*id).row.is_present()) else {
             return;
         };
+        let row = &self.state.instance(current).row;
         match resource.definition() {
             None => {}
             Some(_) if !read_only => self.record_revision_cause(id, consent),
-            // If the definition is unchanged, a new result comes from outside the submission.
-            Some(desired) if desired == self.state.instance(current).row.definition => {
+            // Unless an update is already due, a new result comes from outside the submission.
+            Some(desired) if desired == row.definition && row.fingerprint.is_some() => {
                 self.set_cause(id, Origin::Automatic)
             }
             Some(_) => {}

@@ -26,6 +26,7 @@ impl ApplyContext<'_> {
         }
         let replacing = self.state.resource_mut(from).row.replacing.take();
         self.state.resource_mut(to).row.replacing = replacing;
+        self.move_automatic_changes(from, to);
         self.touch_resource(from);
         self.touch_resource(to);
         let previous_name = self.state.resource(from).row.name.clone();

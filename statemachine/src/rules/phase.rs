@@ -82,7 +82,11 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
         if ready(current.slot) || ready(resource.slot) {
             return Some(Phase::Ready);
         }
-        let is_held = |id| hold_reason(state, id).is_some_and(|reason| reason.is_destructive());
+        // A held replacement is reconsidered once the dependencies have settled.
+        let is_held = |id| {
+            (resource.unsettled == 0 || !state.wanted(id))
+                && hold_reason(state, id).is_some_and(|reason| reason.is_destructive())
+        };
         if resource.current.is_some_and(is_held)
             || (current.row.is_unknown() && (current.row.on_hold || !current.row.traits.can_probe))
         {

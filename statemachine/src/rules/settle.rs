@@ -37,6 +37,7 @@ impl ApplyContext<'_> {
         }
         self.set_requires(current, dependencies);
         self.set_cascade_replace(current, false);
+        self.finish_automatic_changes(id, self.index);
         self.clear_retry_state(RetrySubject::Resource(id));
         let resource = self.state.resource_mut(id);
         resource.settled = true;

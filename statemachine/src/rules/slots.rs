@@ -24,6 +24,7 @@ impl ApplyContext<'_> {
             self.update_cascade(instance);
             let unwanted = !self.state.wanted(instance);
             self.count_unwanted(instance, unwanted);
+            self.update_admission(instance);
             self.update_held(instance);
             self.update_instance_slot(instance);
         }

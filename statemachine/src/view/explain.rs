@@ -241,9 +241,12 @@ impl StateMachine {
             .copied()
             .filter(|_| stack.counts.on_hold > 0);
         let fallback = stack.fallbacks.iter().copied();
+        let held = stack.held.iter();
+        let held = held.map(|id| self.state.instance(*id).row.resource);
         let explained = retrying
             .chain(fallback)
             .chain(work)
+            .chain(held)
             .chain(on_hold)
             .filter_map(|id| Some((id, self.explain(id)?)));
         let mut stuck = explained.filter(|(_, reason)| {

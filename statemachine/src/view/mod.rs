@@ -10,6 +10,7 @@ mod engine;
 mod explain;
 mod graph;
 mod holders;
+mod queued;
 mod ready;
 mod running;
 mod stack;

@@ -51,6 +51,7 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         said_well: row.marked_healthy,
         replaced_along: row.cascade_replace,
         approved_at: row.consent.approved_at,
+        deletion_admitted: row.consent.deletion_admitted,
         outputs_changed: row.consent.outputs_changed.map(consent::cause),
         failed_create: row.consent.failed_create,
         hold: row.consent.hold.as_deref().map(consent::hold),
@@ -109,6 +110,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
         cascade_replace: row.replaced_along,
         consent: InstanceConsent {
             approved_at: row.approved_at,
+            deletion_admitted: row.deletion_admitted,
             outputs_changed: row.outputs_changed.map(consent::read_cause).transpose()?,
             failed_create: row.failed_create,
             hold: row.hold.map(consent::read_hold).transpose()?,

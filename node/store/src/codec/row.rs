@@ -7,10 +7,9 @@ use anneal_statemachine::{
     command::{Policy, Reference, Settings},
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
-        AttributeRow, ClusterRow, Deadline, DefinitionRow, DesiredRow, EngineRow, LeaseState,
-        PendingStep, Predecessor, ResourceRow, RetryRow, RevisionRow, RowKey, RowValue,
-        SettleCursor, StackConsent, StackRow, StageRow, StagedRow, StopReason, TombstoneRow,
-        UnsettleCursor,
+        AttributeRow, AutomaticChanges, ClusterRow, DefinitionRow, DesiredRow, EngineRow,
+        LeaseState, Predecessor, ResourceRow, RetryRow, RevisionRow, RowKey, RowValue, StageRow,
+        StagedRow, TombstoneRow,
     },
 };
 use bytes::Bytes;
@@ -180,6 +179,8 @@ fn resource(row: &ResourceRow) -> proto::ResourceRow {
         hooks: row.hooks.as_deref().map(signal::hook_row),
         cause: row.cause.map(consent::cause),
         repairs: row.repairs.as_deref().map(consent::streak),
+        automatic_started_at: row.automatic.started_at,
+        automatic_applied_through: row.automatic.applied_through,
     }
 }
 
@@ -205,6 +206,10 @@ fn read_resource(row: proto::ResourceRow) -> Result<ResourceRow, DecodeError> {
     Ok(ResourceRow {
         cause: row.cause.map(consent::read_cause).transpose()?,
         repairs: row.repairs.map(consent::read_streak),
+        automatic: AutomaticChanges {
+            started_at: row.automatic_started_at,
+            applied_through: row.automatic_applied_through,
+        },
         stack: StackId(row.stack),
         name: row.name.into(),
         desired: row.desired.map(read_desired).transpose()?,

@@ -6,8 +6,8 @@ use anneal_statemachine::{
     },
     id::{InstanceId, ResourceId, Revision, StackId},
     row::{
-        Cause, Hold, InstanceConsent, Origin, PendingStep, RepairStreak, RowKey, RowValue,
-        StackConsent, VanishCount,
+        AutomaticChanges, Cause, Hold, InstanceConsent, Origin, PendingStep, RepairStreak, RowKey,
+        RowValue, StackConsent, VanishCount,
     },
 };
 
@@ -77,6 +77,7 @@ fn instance(origin: Origin, hold: Hold) -> Row {
     let mut row = rows::instance();
     row.consent = InstanceConsent {
         approved_at: 71,
+        deletion_admitted: true,
         outputs_changed: Some(Cause::new(origin, 72)),
         failed_create: true,
         hold: Some(Box::new(hold)),
@@ -87,7 +88,11 @@ fn instance(origin: Origin, hold: Hold) -> Row {
 
 fn resource() -> Row {
     let mut row = rows::resource();
-    row.cause = Some(Cause::new(Origin::Automatic, 72));
+    row.cause = Some(Cause::new(Origin::Plan, 72));
+    row.automatic = AutomaticChanges {
+        started_at: 73,
+        applied_through: 74,
+    };
     row.repairs = Some(Box::new(RepairStreak {
         count: 2,
         last_ms: 900,

@@ -389,6 +389,7 @@ pub(super) fn resource() -> ResourceRow {
         hooks: None,
         cause: None,
         repairs: None,
+        automatic: Default::default(),
     }
 }
 

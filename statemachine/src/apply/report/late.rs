@@ -206,6 +206,7 @@ impl ApplyContext<'_> {
             hooks: None,
             cause: None,
             repairs: None,
+            automatic: Default::default(),
         };
         self.state.resources.insert(id, Resource::new(row));
         let names = &mut self.state.stack_mut(stack).names;

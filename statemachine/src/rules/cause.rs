@@ -1,0 +1,172 @@
+//! Tracks why a resource is changing, which determines the consent that the change has.
+//!
+//! A revision records its origin on each resource that the revision changes, and drift records an
+//! automatic change. When an action changes an instance's attribute values, the instance stores the
+//! origin, and the dependents that reference the instance inherit that origin. Consent therefore
+//! follows the values that actually changed, and needs no graph traversal.
+
+use crate::command::ConsentScope;
+use crate::context::ApplyContext;
+use crate::id::{InstanceId, ResourceId, StackId};
+use crate::level::Feature;
+use crate::row::{Cause, Origin, StackConsent};
+use crate::rules::cascade::refers_to;
+use crate::state::State;
+
+pub(crate) fn stack_consent(state: &State, id: ResourceId) -> &StackConsent {
+    &state.stack(state.resource(id).row.stack).row.consent
+}
+
+/// Returns the dependencies that the resource references and whose attribute values last changed
+/// after log index `since`, for a cause of the given origin.
+fn changed_inputs(
+    state: &State,
+    id: ResourceId,
+    origin: Origin,
+    since: u64,
+) -> impl Iterator<Item = ResourceId> {
+    let resource = state.resource(id);
+    resource.row.requires.iter().filter_map(move |required| {
+        let instance = state.instance(state.resource(*required).current?);
+        let cause = instance.row.consent.outputs_changed?;
+        let is_referenced = |current| refers_to(state, current, *required);
+        (cause.origin() == origin
+            && cause.index() > since
+            && resource.current.is_none_or(is_referenced))
+        .then_some(*required)
+    })
+}
+
+/// Returns whether a submission that is still in effect has changed the resource or its inputs
+/// after log index `since`.
+fn is_submitted(state: &State, id: ResourceId, since: u64) -> bool {
+    let stack = stack_consent(state, id);
+    let since = since
+        .max(stack.converged_at)
+        .max(stack.planned_at.saturating_sub(1));
+    let is_live = |cause: Cause| cause.origin() == Origin::Submission && cause.index() > since;
+    let mut inputs = changed_inputs(state, id, Origin::Submission, since);
+    state.resource(id).row.cause.is_some_and(is_live) || inputs.next().is_some()
+}
+
+/// Returns whether an automatic change of the resource itself is unfinished.
+pub(crate) fn has_automatic_change(state: &State, id: ResourceId) -> bool {
+    let resource = state.resource(id);
+    let started_at = resource.row.automatic.started_at;
+    // If a submission changes what a read-only resource reads, the new result belongs to that
+    // submission.
+    let is_read_only = || resource.policy().is_some_and(|policy| policy.read_only);
+    started_at > stack_consent(state, id).converged_at
+        && !(is_read_only() && is_submitted(state, id, started_at - 1))
+}
+
+/// Returns the resource whose automatic change `id` has not caught up with: either `id` itself or a
+/// dependency that `id` references.
+pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
+    if has_automatic_change(state, id) {
+        return Some(id);
+    }
+    let applied_through = state.resource(id).row.automatic.applied_through;
+    let since = applied_through.max(stack_consent(state, id).converged_at);
+    changed_inputs(state, id, Origin::Automatic, since).next()
+}
+
+/// Returns the origin of the resource's pending change, or `None` if only an approval can permit a
+/// replacement.
+///
+/// If both a submission and an automatic change affect the resource, either might be the reason for
+/// a replacement, so the automatic change takes precedence.
+pub(crate) fn pending_origin(state: &State, id: ResourceId) -> Option<Origin> {
+    if automatic_trigger(state, id).is_some() {
+        return Some(Origin::Automatic);
+    }
+    // A change that an earlier release started has no recorded causes, and counts as a submission.
+    let stack = stack_consent(state, id);
+    let is_untracked = stack.converged_at == 0 && stack.planned_at == 0;
+    (is_untracked || is_submitted(state, id, 0)).then_some(Origin::Submission)
+}
+
+impl ApplyContext<'_> {
+    /// Ends the implicit consent of a stack that has no work left from an earlier release.
+    pub(crate) fn require_consent(&mut self, id: StackId) {
+        let stack = self.state.stack(id);
+        let is_at_rest = stack.converged || stack.row.revision == Default::default();
+        if self.state.has(Feature::ConsentRequired)
+            && stack.row.consent.converged_at == 0
+            && is_at_rest
+        {
+            // The causes that the current entry records must not count as expired.
+            self.edit_stack(id).consent.converged_at = self.index - 1;
+        }
+    }
+
+    /// Expires all causes and unused approvals of a converged stack.
+    pub(crate) fn expire_consent(&mut self, id: StackId) {
+        if self.state.has(Feature::ConsentRequired) {
+            self.edit_stack(id).consent.converged_at = self.index;
+        }
+    }
+
+    /// Records why the resource is changing. A user's change does not end an unfinished automatic
+    /// change, or an unrelated edit of a drifted resource would consent to the effects of the drift.
+    pub(crate) fn set_cause(&mut self, id: ResourceId, origin: Origin) {
+        if !self.state.has(Feature::ConsentRequired) {
+            return;
+        }
+        self.require_consent(self.state.resource(id).row.stack);
+        let row = &mut self.state.resource_mut(id).row;
+        match origin {
+            Origin::Automatic => row.automatic.started_at = self.index,
+            _ => row.cause = Some(Cause::new(origin, self.index)),
+        }
+        self.touch_resource(id);
+        self.enqueue(id);
+    }
+
+    /// Records the cause of a resource whose definition a revision has changed or removed.
+    pub(crate) fn record_revision_cause(&mut self, id: ResourceId, scope: ConsentScope) {
+        let resource = self.state.resource_mut(id);
+        resource.row.cause = None;
+        let origin = match scope {
+            ConsentScope::Submission => Origin::Submission,
+            ConsentScope::Plan => Origin::Plan,
+            ConsentScope::Removals if resource.definition().is_none() => Origin::Plan,
+            ConsentScope::Removals | ConsentScope::Withheld => Origin::Automatic,
+        };
+        self.set_cause(id, origin);
+    }
+
+    /// Records the origin of an instance's new attribute values, for its dependents to inherit.
+    pub(crate) fn record_output_change(&mut self, id: InstanceId) {
+        if self.state.has(Feature::ConsentRequired) {
+            let origin = pending_origin(self.state, self.state.instance(id).row.resource);
+            let cause = origin.map(|origin| Cause::new(origin, self.index));
+            self.edit_metadata(id, |row| row.consent.outputs_changed = cause);
+        }
+    }
+
+    /// Ends the automatic changes up to log index `through`, which the resource has caught up with.
+    /// They then no longer take precedence over a submission.
+    pub(crate) fn finish_automatic_changes(&mut self, id: ResourceId, through: u64) {
+        let started_at = self.state.resource(id).row.automatic.started_at;
+        if self.loading || (started_at == 0 && automatic_trigger(self.state, id).is_none()) {
+            return;
+        }
+        let row = &mut self.state.resource_mut(id).row;
+        row.automatic.applied_through = through.max(row.automatic.applied_through);
+        if (1..=through).contains(&started_at) {
+            row.automatic.started_at = 0;
+            if let Some(streak) = &mut row.repairs {
+                streak.last_ms = self.stamp.state_ms;
+            }
+        }
+        self.touch_resource(id);
+    }
+
+    /// Passes the unfinished automatic changes of a renamed resource on to its new name.
+    pub(crate) fn move_automatic_changes(&mut self, from: ResourceId, to: ResourceId) {
+        let moved = self.state.resource(from).row.automatic;
+        let automatic = &mut self.state.resource_mut(to).row.automatic;
+        automatic.started_at = automatic.started_at.max(moved.started_at);
+    }
+}

@@ -1,0 +1,73 @@
+//! Identifies the actions that are assigned but have not started, for display.
+//!
+//! An engine runs the actions of a chunk in order. The rules treat all of them as in flight, because
+//! any of them may have started if the engine is lost.
+
+use crate::StateMachine;
+use crate::id::{InstanceId, ResourceId, StackId};
+use crate::outcome::WaitReason;
+use crate::row::Action;
+use crate::view::{Phase, PhaseCounts};
+
+impl StateMachine {
+    /// Returns the reason to wait if the instance's action follows an unfinished action of its chunk.
+    pub fn queued_behind(&self, id: InstanceId) -> Option<WaitReason> {
+        let state = &self.state;
+        let row = &state.instances.get(&id)?.row;
+        let flight = row.in_flight()?;
+        let (number, position) = flight.chunk.filter(|(_, position)| *position > 0)?;
+        let earlier_step = |other: InstanceId| {
+            let row = &state.instances.get(&other)?.row;
+            let other = row.in_flight().filter(|it| it.token == flight.token)?;
+            let is_earlier = other
+                .chunk
+                .is_some_and(|it| it.0 == number && it.1 < position);
+            is_earlier.then(|| state.resource(row.resource).row.name.clone())
+        };
+        match (flight.action, state.resource(row.resource).unsettled) {
+            (Action::Delete, _) => {
+                let first = state.requirers_of(id).find_map(earlier_step)?;
+                Some(WaitReason::StillRequired { first })
+            }
+            (_, 0) => None,
+            (_, count) => {
+                let first = row.requires.iter().copied().find_map(earlier_step)?;
+                Some(WaitReason::Requires { first, count })
+            }
+        }
+    }
+
+    /// Converts a resource's phase to the phase that users see: a queued create is still waiting.
+    pub fn displayed_phase(&self, id: ResourceId, phase: Phase) -> Phase {
+        let queued = || self.queued_behind(self.state.resources.get(&id)?.current?);
+        match phase == Phase::InFlight && queued().is_some() {
+            true => Phase::Waiting,
+            false => phase,
+        }
+    }
+
+    /// Counts a stack's resources by [displayed phase](Self::displayed_phase).
+    pub fn displayed_counts(&self, stack: StackId) -> PhaseCounts {
+        let state = &self.state;
+        let mut counts = state
+            .stacks
+            .get(&stack)
+            .map(|it| it.counts)
+            .unwrap_or_default();
+        if counts.in_flight == 0 {
+            return counts;
+        }
+        let assigned = state.engines.values().flat_map(|engine| &engine.assigned);
+        for id in assigned.filter(|id| self.queued_behind(**id).is_some()) {
+            let resource = state.resource(state.instance(*id).row.resource);
+            if resource.row.stack == stack
+                && resource.current == Some(*id)
+                && resource.phase == Some(Phase::InFlight)
+            {
+                counts.in_flight -= 1;
+                counts.waiting += 1;
+            }
+        }
+        counts
+    }
+}
