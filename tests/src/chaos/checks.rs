@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     checker::{
-        AcknowledgedRevision, Change, End, LocalRead, all_events, duplicate_creates,
-        events_without_calls, fencing_violations, is_covered,
+        AcknowledgedRevision, Change, End, LocalRead, all_events, audit_deletions,
+        duplicate_creates, events_without_calls, fencing_violations, is_covered,
         linear::{Budget, Entry, Linearizability, check, minimal_counterexample},
         missing_history, non_monotonic_reads, out_of_order, raft_state_regressions,
         records_between, revisions, stale_assignments, two_leaders, uncommitted_reads,
@@ -52,6 +52,9 @@ pub struct CheckResults {
     pub unarchived_eras: usize,
     /// Number of member status samples.
     pub samples: usize,
+    /// Number of deletions that the consent check accepted, by justification.
+    #[serde(default)]
+    pub deletions: BTreeMap<String, u64>,
     /// All violations, as pairs of checker name and finding.
     pub guilty: Vec<(String, String)>,
 }
@@ -141,6 +144,13 @@ fn check_era(evidence: &Evidence, journal: &[Record], results: &mut CheckResults
             results.add_violations("incomplete history", missing);
         }
         None => results.unarchived_eras += 1,
+    }
+    if evidence.consent.is_required {
+        let audit = audit_deletions(journal, &evidence.consent.given, events.values().copied());
+        for (reason, count) in audit.justified {
+            *results.deletions.entry(reason.to_owned()).or_default() += count;
+        }
+        results.add_violations("deleted without consent", audit.violations);
     }
     let (committed, revision_gaps) = revisions(&evidence.watches);
     let changes = changes(&evidence.operations, &committed);

@@ -28,8 +28,8 @@ use crate::{
 /// The client name under which the harness records its own operations.
 const HARNESS_CLIENT: &str = "run";
 
-/// Margin added around each restart interval, in nanoseconds, because a process may exit shortly
-/// before the harness records the fault.
+/// Margin for times that are converted between the wall clock and the monotonic clock, in
+/// nanoseconds. Also covers a process that exits shortly before the harness records the fault.
 const SLACK_NS: u64 = 100_000_000;
 
 impl Run {
@@ -107,7 +107,19 @@ impl Run {
             self.evidence
                 .add_stack_history(&history.stack, &history.writes);
         }
+        self.record_client_consent();
         Ok(())
+    }
+
+    /// Adds the consent that the clients' operations gave to the evidence.
+    fn record_client_consent(&mut self) {
+        let (now_us, now_ns) = (now_us(), now_ns());
+        let wall_us =
+            |ns: u64| now_us.saturating_sub((now_ns.saturating_sub(ns) + SLACK_NS) / 1000);
+        let operations = self.evidence.operations.iter();
+        let given = operations.filter_map(|op| op.consent(wall_us(op.called_ns)));
+        self.evidence.consent.given.extend(given);
+        self.evidence.consent.is_required = self.settings.released.is_none();
     }
 
     /// Returns the intervals in which members may have restarted, on the monotonic clock.

@@ -15,7 +15,7 @@ use super::{
     record::{ClientAction, ClientOperation},
 };
 use crate::{
-    checker::{Archive, LocalRead, Recording, Restart, Sample},
+    checker::{Archive, Consent, LocalRead, Recording, Restart, Sample},
     cloud::{Record, read_journal},
 };
 
@@ -27,7 +27,18 @@ const WATCHES: &str = "watches.jsonl";
 const RESTARTS: &str = "restarts.jsonl";
 const JOURNAL: &str = "cloud.jsonl";
 const ARCHIVE: &str = "archive.jsonl";
+const CONSENT: &str = "consent.jsonl";
 const REBOOTSTRAP: &str = "rebootstrap.jsonl";
+
+/// The requests that permitted deletions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConsentEvidence {
+    /// Whether every deletion needs consent. A cluster that starts on the released build repairs
+    /// drift without consent.
+    pub is_required: bool,
+    /// The changes and approvals of all clients, including the harness.
+    pub given: Vec<Consent>,
+}
 
 /// All recordings of a run, which are the input to the checkers.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +56,8 @@ pub struct Evidence {
     pub archive: Option<Archive>,
     /// Intervals in which members may have restarted.
     pub restarts: Vec<Restart>,
+    /// The requests that permitted deletions.
+    pub consent: ConsentEvidence,
     /// The journal of the simulated cloud.
     pub journal: Vec<Record>,
     /// The evidence from each earlier cluster of this run, paired with the re-bootstrap that
@@ -81,6 +94,7 @@ impl Evidence {
         write(&dir.join(WATCHES), &self.watches)?;
         write(&dir.join(ARCHIVE), self.archive.as_slice())?;
         write(&dir.join(RESTARTS), &self.restarts)?;
+        write(&dir.join(CONSENT), std::slice::from_ref(&self.consent))?;
         for (number, (evidence, rebootstrap)) in self.ended.iter().enumerate() {
             let dir = era_dir(dir, number);
             fs::create_dir_all(&dir)?;
@@ -112,14 +126,9 @@ impl Evidence {
     }
 
     fn read_era(dir: &Path) -> Result<Self, String> {
-        let archive = dir.join(ARCHIVE);
         Ok(Self {
-            // Runs saved by older versions of the harness have no archive file.
-            archive: if archive.exists() {
-                read(&archive)?.pop()
-            } else {
-                None
-            },
+            archive: read_optional(&dir.join(ARCHIVE))?,
+            consent: read_optional(&dir.join(CONSENT))?.unwrap_or_default(),
             operations: read(&dir.join(OPERATIONS))?,
             local: read(&dir.join(LOCAL))?,
             samples: read(&dir.join(SAMPLES))?,
@@ -142,6 +151,14 @@ fn write<T: Serialize>(path: &Path, records: &[T]) -> std::io::Result<()> {
         file.write_all(b"\n")?;
     }
     file.flush()
+}
+
+/// Reads a file with at most one record. Runs saved by older versions of the harness lack the file.
+fn read_optional<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
+    match path.exists() {
+        true => Ok(read(path)?.pop()),
+        false => Ok(None),
+    }
 }
 
 fn read<T>(path: &Path) -> Result<Vec<T>, String>
@@ -202,6 +219,10 @@ mod tests {
             watches: vec![recording],
             archive: Some(Archive::default()),
             restarts: vec![(5, 6)],
+            consent: ConsentEvidence {
+                is_required: true,
+                given: Vec::new(),
+            },
             ended: vec![(
                 Evidence::default(),
                 Rebootstrap {
@@ -223,6 +244,7 @@ mod tests {
         assert_eq!(loaded.watches, evidence.watches);
         assert_eq!(loaded.archive, evidence.archive);
         assert_eq!(loaded.restarts, evidence.restarts);
+        assert_eq!(loaded.consent, evidence.consent);
         assert_eq!(loaded.ended[0].1, evidence.ended[0].1);
     }
 }

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_client::{Client, Ended, Error, Goal, Read, RequestId, ResourceName, StackName, v1};
+use anneal_client::{Client, Ended, Error, Goal, Read, RequestId, StackName, v1};
 use tokio::time::sleep;
 
 use super::{
@@ -15,9 +15,11 @@ use super::{
     faults::PlannedFault,
     load::{StackHistory, submit_once},
     openstack::NAMESPACE,
+    operator::Situation,
     progress::SLOW_POLL_INTERVAL,
     report::Report,
     run::{HANG_GUARD, Run},
+    supervision::is_in_sync,
 };
 use crate::cloud::Record;
 
@@ -30,17 +32,6 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum number of attempts at a drift check if its reads keep timing out.
 const CHECK_ATTEMPTS: u32 = 3;
 
-/// How to treat resources that are on hold for an operator.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum HoldPolicy {
-    /// Report a hold as a violation. No host or cluster was lost, so Anneal should be able to
-    /// determine the resource's state without an operator.
-    Forbid,
-    /// Resolve holds as an operator would. After a disaster, Anneal may be unable to tell whether a
-    /// provider created an object.
-    Resolve,
-}
-
 pub(super) fn lock(history: &Mutex<StackHistory>) -> MutexGuard<'_, StackHistory> {
     history.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -51,7 +42,7 @@ impl Run {
         self.log("faults off");
         self.grant_load();
         self.await_healthy().await;
-        let mut stacks = self.check_all(HoldPolicy::Forbid).await;
+        let mut stacks = self.check_all(Situation::Routine).await;
         let converged_ms = u64::try_from(self.faults_off.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.log("converged");
         self.collect_evidence().await?;
@@ -76,23 +67,24 @@ impl Run {
 
     /// Waits for convergence, runs a drift check on every stack, and waits again. The check finds
     /// recent out-of-band changes that background refreshes have not seen yet.
-    pub(super) async fn check_all(&mut self, holds: HoldPolicy) -> Vec<v1::Stack> {
-        for stack in self.converge(holds).await {
+    pub(super) async fn check_all(&mut self, situation: Situation) -> Vec<v1::Stack> {
+        for stack in self.converge(situation).await {
             let name = StackName::within(&stack.namespace, &stack.name);
             let checked = self.check(&name).await;
             if let Err(error) = checked {
                 self.violation(&format!("drift check of {name} failed: {error}"));
             }
         }
-        self.converge(holds).await
+        self.converge(situation).await
     }
 
-    /// Checks a stack for drift. In runs with bounded load, repeats the check if it reports only
-    /// timeouts, because reads can exceed the resource's request timeout on an overloaded machine.
+    /// Checks a stack for drift, and returns the drift that any attempt found. In runs with bounded
+    /// load, repeats the check while reads time out, which happens on an overloaded machine.
     pub(super) async fn check(&self, stack: &StackName) -> Result<v1::CheckReply, Error> {
-        let mut attempts = 1;
+        let (mut attempts, mut drifts) = (1, Vec::new());
         loop {
-            let reply = self.client.check(&RequestId::fresh(), stack).await?;
+            let mut reply = self.client.check(&RequestId::fresh(), stack).await?;
+            drifts.append(&mut reply.drifts);
             let timed_out = |failure: &v1::CheckFailure| match failure.code.as_str() {
                 // Members before 0.2.0 send no error codes, so match on the message.
                 "" => failure.message.contains("timed out"),
@@ -100,101 +92,25 @@ impl Run {
             };
             let retry = self.settings.writes_per_step.is_some()
                 && attempts < CHECK_ATTEMPTS
-                && reply.drifts.is_empty()
-                && !reply.failures.is_empty()
-                && reply.failures.iter().all(timed_out);
+                && reply.failures.iter().any(timed_out);
             if !retry {
-                return Ok(reply);
+                return Ok(v1::CheckReply { drifts, ..reply });
             }
             attempts += 1;
         }
     }
 
-    /// Resumes paused stacks, retries failed resources, and waits until every stack is converged or
-    /// deleted.
-    async fn converge(&mut self, holds: HoldPolicy) -> Vec<v1::Stack> {
-        let began = Instant::now();
-        loop {
-            let listed = self.client.list_stacks(None, false).all().await;
-            let seen = match listed {
-                Ok(stacks) => {
-                    let unconverged: Vec<_> = stacks
-                        .iter()
-                        .filter(|stack| stack.status != "converged")
-                        .collect();
-                    if unconverged.is_empty() {
-                        return stacks;
-                    }
-                    for stack in &unconverged {
-                        // Resolve first: retrying a resource clears the error that says what the
-                        // operator must do.
-                        if holds == HoldPolicy::Resolve {
-                            // Ignore errors, because the next poll retries.
-                            let _ = self.resolve_holds(stack).await;
-                        }
-                        self.unblock(stack).await;
-                    }
-                    if began.elapsed() < HANG_GUARD {
-                        String::new()
-                    } else {
-                        self.explain_unconverged(&unconverged).await
-                    }
-                }
-                Err(error) => error.to_string(),
-            };
-            if began.elapsed() > HANG_GUARD {
-                self.violation(&format!("not converged after {HANG_GUARD:?}: {seen}"));
+    /// Waits until every stack is in sync or deleted, and returns the stacks.
+    async fn converge(&mut self, situation: Situation) -> Vec<v1::Stack> {
+        let synced = self.await_stacks(situation, |stack| !is_in_sync(stack));
+        match synced.await {
+            Ok(stacks) => stacks,
+            Err(pending) => {
+                self.violation(&format!("not converged after {HANG_GUARD:?}: {pending}"));
                 let listed = self.client.list_stacks(None, false).all().await;
-                return listed.unwrap_or_default();
-            }
-            sleep(SLOW_POLL_INTERVAL).await;
-        }
-    }
-
-    async fn unblock(&mut self, stack: &v1::Stack) {
-        let name = StackName::within(&stack.namespace, &stack.name);
-        // A paused deletion has the status "deleting", and is reported as stuck.
-        if stack.status == "paused" || (stack.status == "deleting" && stack.stuck) {
-            // If this fails, the next poll retries.
-            self.resume(&name).await;
-        }
-        if stack.status == "failed" || (stack.stuck && stack.status != "paused") {
-            let all = self.client.list_resources(&name, Read::default(), true);
-            for resource in all.all().await.unwrap_or_default() {
-                if resource.phase == "failed" {
-                    let resource = ResourceName::new(name.clone(), resource.name);
-                    let request = RequestId::fresh();
-                    let retried = self.client.retry_resource(&request, &resource).await;
-                    self.retried += u64::from(retried.is_ok());
-                }
+                listed.unwrap_or_default()
             }
         }
-    }
-
-    async fn explain_unconverged(&self, unconverged: &[&v1::Stack]) -> String {
-        let mut details = Vec::new();
-        for stack in unconverged {
-            let name = StackName::within(&stack.namespace, &stack.name);
-            let reason = self.client.explain(&name, None, Read::default()).await;
-            details.push(format!(
-                "{} {} {} {:?} {:?}",
-                stack.name,
-                stack.status,
-                stack.reason,
-                stack.counts,
-                reason.map(|reason| reason.reasons)
-            ));
-            let all = self.client.list_resources(&name, Read::default(), false);
-            for resource in all.all().await.unwrap_or_default() {
-                if resource.phase != "settled" {
-                    details.push(format!(
-                        "{} {} {}",
-                        resource.name, resource.phase, resource.reason
-                    ));
-                }
-            }
-        }
-        details.join("; ")
     }
 
     /// Checks that a new stack can be created, converges, and can be deleted.
@@ -209,9 +125,8 @@ impl Run {
             };
             let mut follow = self.client.follow(&name, goal, reply.index);
             let created = follow.to_end(Some(limit)).await?;
-            let request = RequestId::fresh();
-            let reply = self.client.delete_stack(&request, &name, None).await?;
-            let mut follow = self.client.follow(&name, Goal::Deleted, reply.index);
+            let index = self.delete_stack(&name).await?.unwrap_or(reply.index);
+            let mut follow = self.client.follow(&name, Goal::Deleted, index);
             let deleted = follow.to_end(Some(limit)).await?;
             Ok::<_, Error>((created, deleted))
         };

@@ -4,17 +4,17 @@
 //! These stacks have their own namespace, because the other checkers know only the simulated cloud.
 //! The expected content of each stack is its final stored template.
 
-use std::{net::IpAddr, process, time::Instant};
+use std::{net::IpAddr, process};
 
 use anneal_client::{Client, Error, Read, RequestId, StackName, Submission};
 use anneal_openstack_fake::FakeOpenStack;
 use serde_json::{Map, Value, json};
-use tokio::{task::JoinHandle, time::sleep};
+use tokio::task::JoinHandle;
 
 use super::{
     load::{LONG_TIMEOUT, pause},
+    operator::Situation,
     pacer::{Pacer, Quota},
-    progress::SLOW_POLL_INTERVAL,
     run::{HANG_GUARD, Run},
 };
 use crate::{SeededRng, openstack::OpenStack};
@@ -221,33 +221,19 @@ impl Run {
     async fn begin_deletion(&mut self) {
         for stack in self.openstack.stacks() {
             let name = StackName::within(NAMESPACE, &stack);
-            match self
-                .client
-                .delete_stack(&RequestId::fresh(), &name, None)
-                .await
-            {
-                Ok(_) | Err(Error::NotFound(_)) => {}
-                Err(error) => self.violation(&format!("failed to delete {name}: {error}")),
+            if let Err(error) = self.delete_stack(&name).await {
+                self.violation(&format!("failed to delete {name}: {error}"));
             }
         }
     }
 
     async fn delete_openstack(&mut self) {
         self.begin_deletion().await;
-        let began = Instant::now();
-        loop {
-            let left = match self.client.list_stacks(Some(NAMESPACE), false).all().await {
-                Ok(stacks) if stacks.is_empty() => return,
-                Ok(stacks) => format!("{stacks:?}"),
-                Err(error) => error.to_string(),
-            };
-            if began.elapsed() > HANG_GUARD {
-                self.violation(&format!(
-                    "stacks still exist {HANG_GUARD:?} after deletion: {left}"
-                ));
-                return;
-            }
-            sleep(SLOW_POLL_INTERVAL).await;
+        let gone = self.await_stacks(Situation::Routine, |stack| stack.namespace == NAMESPACE);
+        if let Err(left) = gone.await {
+            self.violation(&format!(
+                "stacks still exist {HANG_GUARD:?} after deletion: {left}"
+            ));
         }
     }
 

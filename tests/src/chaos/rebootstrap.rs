@@ -9,9 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_client::{
-    Error, Read, RequestId, ResourceName, StackName, Submission, SubmitOptions, v1,
-};
+use anneal_client::{Error, Read, StackName, Submission, SubmitOptions};
 use tokio::time::sleep;
 
 use super::{
@@ -19,19 +17,17 @@ use super::{
     era::{Rebootstrap, without_pause_status},
     evidence::Evidence,
     failure::Failure,
-    finish::{HoldPolicy, lock},
+    finish::lock,
     history::{Outcome, StackRequest},
     inventory_checks::expected_objects,
     load::OBSERVE_MS,
+    operator::Situation,
     record::{ClientAction, ClientOperation, now_ns, summarize, values},
     run::{HANG_GUARD, POLL_INTERVAL, Run},
     shared::STACKS,
 };
 use crate::{
-    checker::{
-        diff_against_declared, effects_while_paused, group_inventory, is_by_provider,
-        wrongly_untracked,
-    },
+    checker::{diff_against_declared, effects_while_paused, group_inventory, wrongly_untracked},
     cloud::{Behaviour, Object, now_us},
 };
 
@@ -71,6 +67,9 @@ impl Run {
         // references.
         self.cloud.set_behaviour(&Behaviour::reliable()).await?;
         self.command(&["cluster", "resume", "--preview"]).await?;
+        // If many objects have vanished, the cluster keeps their ids until the operator approves
+        // their recreation. Resuming first would pass these ids to new dependents.
+        self.approve_all().await.map_err(Failure::Product)?;
         let journal = self.cloud.journal()?;
         let premature = effects_while_paused(&journal, rebootstrap.at_us, now_us());
         self.report_violations(
@@ -88,7 +87,7 @@ impl Run {
         let late = Duration::from_millis(Behaviour::reliable().late_ms);
         let since = Duration::from_micros(now_us().saturating_sub(rebootstrap.at_us));
         sleep(late.saturating_sub(since)).await;
-        self.check_all(HoldPolicy::Resolve).await;
+        self.check_all(Situation::AfterDisaster).await;
         self.check_recovery(&desired, &rebootstrap).await?;
         self.delete_all().await?;
         self.check_replicas_agree().await;
@@ -98,59 +97,6 @@ impl Run {
         self.begin_load().await?;
         self.await_progress().await;
         Ok(())
-    }
-
-    /// Resolves resources that are on hold by following the advice of `stack explain`: looks in the
-    /// cloud, and reports to the cluster whether the object was created.
-    pub(super) async fn resolve_holds(&mut self, stack: &v1::Stack) -> Result<(), Failure> {
-        if stack.counts.is_none_or(|it| it.on_hold == 0) && !stack.stuck && stack.status != "failed"
-        {
-            return Ok(());
-        }
-        let name = StackName::within(&stack.namespace, &stack.name);
-        let all = self.client.list_resources(&name, Read::default(), true);
-        let all = all.all().await.map_err(|error| error.to_string())?;
-        self.replace_adopted(&name, &all).await;
-        let inventory = self.cloud.inventory().await?;
-        // Obsolete resources can be on hold too. The cluster rejects `resolve` for any resource
-        // that is not on hold.
-        for held in all
-            .iter()
-            .filter(|it| matches!(&*it.phase, "on_hold" | "unwanted"))
-        {
-            let existing = inventory.iter().find(|object| {
-                let place = (&object.body.stack, &object.body.name);
-                is_by_provider(&object.instance) && place == (&stack.name, &held.name)
-            });
-            // `--present` is rejected if the object belongs to another instance.
-            let present = existing.map(|it| format!("--present={}", it.id));
-            for resolution in present.into_iter().chain(["--absent".to_owned()]) {
-                let args = ["resource", "resolve", &stack.name, &held.name, &resolution];
-                if self.command_once(&args).await?.code == 0 {
-                    self.log(&args.join(" "));
-                    break;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Approves the replacement of adopted objects, as their error message instructs.
-    ///
-    /// If a dependency of an adopted object was recreated, the object may have to be replaced
-    /// before its first update. The engine never does that without the operator's approval.
-    async fn replace_adopted(&self, stack: &StackName, resources: &[v1::Resource]) {
-        for resource in resources {
-            if resource.reason.contains("`anneal resource mark`") {
-                let name = ResourceName::new(stack.clone(), resource.name.clone());
-                let (request, reason) = (RequestId::fresh(), "replacement approved");
-                // If this fails, the caller's next poll retries.
-                let marked = self.client.mark_resource(&request, &name, true, reason);
-                if marked.await.is_ok() {
-                    self.log(&format!("resource mark {stack} {}", resource.name));
-                }
-            }
-        }
     }
 
     async fn await_pause(&self) -> Result<(), Failure> {
@@ -242,7 +188,7 @@ impl Run {
     }
 
     /// Resubmits the desired content of every stack, adopting existing objects.
-    async fn resubmit_and_adopt(&self, desired: &DesiredStacks) -> Result<(), Failure> {
+    async fn resubmit_and_adopt(&mut self, desired: &DesiredStacks) -> Result<(), Failure> {
         for (stack, desired_content) in desired {
             let name = StackName::new(stack);
             let done = match desired_content {
@@ -254,22 +200,15 @@ impl Run {
                         adopt: true,
                         ..SubmitOptions::default()
                     };
+                    let at_us = now_us();
                     let done = self.client.submit_with(&submission, &more).await;
-                    done.map(drop)
+                    done.map(|reply| self.record_stack_consent(stack, at_us, reply.index))
                 }
-                None => self.delete(&name).await,
+                None => self.delete_stack(&name).await.map(drop),
             };
             done.map_err(|error| Failure::Product(format!("failed to resubmit {stack}: {error}")))?;
         }
         Ok(())
-    }
-
-    async fn delete(&self, name: &StackName) -> Result<(), Error> {
-        let request = RequestId::fresh();
-        match self.client.delete_stack(&request, name, None).await {
-            Ok(_) | Err(Error::NotFound(_)) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 
     /// Checks that each desired object exists exactly once. Leftover objects that the new cluster
@@ -324,22 +263,15 @@ impl Run {
     /// Deletes all stacks, so that the load on the new cluster starts with an empty cloud.
     async fn delete_all(&mut self) -> Result<(), Failure> {
         for stack in self.all_stacks() {
-            let deleted = self.delete(&StackName::new(&stack)).await;
+            let deleted = self.delete_stack(&StackName::new(&stack)).await;
             deleted.map_err(|error| Failure::Product(format!("{stack}: {error}")))?;
         }
-        let began = Instant::now();
-        loop {
-            let listed = self.client.list_stacks(None, false).all().await;
-            match listed {
-                Ok(stacks) if stacks.is_empty() => break,
-                other if began.elapsed() > HANG_GUARD => {
-                    let reason =
-                        format!("stacks still exist {HANG_GUARD:?} after deletion: {other:?}");
-                    return Err(Failure::Product(reason));
-                }
-                _ => sleep(POLL_INTERVAL).await,
-            }
-        }
+        let gone = self.await_stacks(Situation::AfterDisaster, |_| true).await;
+        gone.map_err(|left| {
+            Failure::Product(format!(
+                "stacks still exist {HANG_GUARD:?} after deletion: {left}"
+            ))
+        })?;
         let left = self.cloud.inventory().await?;
         let left = left.iter().map(|object| format!("{object:?}")).collect();
         self.report_violations("object still exists after all stacks were deleted", left);

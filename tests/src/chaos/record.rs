@@ -11,7 +11,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::history::{Outcome, StackRequest};
-use crate::checker::{LocalRead, Sample, StackSummary};
+use crate::checker::{Consent, ConsentScope, LocalRead, Sample, StackSummary};
 
 /// Returns the monotonic clock in nanoseconds. The clock is shared by all processes on the machine.
 pub(super) fn now_ns() -> u64 {
@@ -53,6 +53,36 @@ pub struct ClientOperation {
     pub returned_ns: u64,
     /// The request and its result.
     pub did: ClientAction,
+}
+
+impl ClientOperation {
+    /// Returns the deletions that the operation permits. `at_us` is `called_ns` on the wall clock.
+    pub(super) fn consent(&self, at_us: u64) -> Option<Consent> {
+        let ClientAction::Changed { asked, outcome, .. } = &self.did else {
+            return None;
+        };
+        let scope = match asked {
+            StackRequest::Pause | StackRequest::Resume => return None,
+            StackRequest::Patch(patch) => {
+                ConsentScope::Resources(patch.set.keys().chain(&patch.remove).cloned().collect())
+            }
+            StackRequest::Create(_)
+            | StackRequest::Up(_)
+            | StackRequest::Rollback { .. }
+            | StackRequest::Delete => ConsentScope::Stack,
+        };
+        let index = match outcome {
+            Outcome::Ok { index, .. } => Some(*index),
+            Outcome::Unknown(_) => None,
+            Outcome::Refused(_) => return None,
+        };
+        Some(Consent {
+            stack: self.stack.clone(),
+            scope,
+            at_us,
+            index,
+        })
+    }
 }
 
 /// Operations, reads and samples recorded by all clients, which append to them concurrently.

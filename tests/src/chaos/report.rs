@@ -73,6 +73,12 @@ pub struct Report {
     pub converged_ms: u64,
     /// Number of failed resources that the harness retried, as an operator would.
     pub retried: u64,
+    /// Number of the operator's other requests, such as approvals, by kind.
+    #[serde(default)]
+    pub interventions: BTreeMap<String, u64>,
+    /// Number of actions that stayed held in witness stacks until the harness approved, by action.
+    #[serde(default)]
+    pub witness_holds: BTreeMap<String, u64>,
     /// Number of stacks that were resubmitted unchanged.
     pub resubmitted: u64,
     /// The results of checking the recorded history.
@@ -201,6 +207,8 @@ impl Run {
             recoveries: self.recoveries(calls.values()),
             converged_ms,
             retried: self.retried,
+            interventions: self.interventions.clone(),
+            witness_holds: self.witness_holds.clone(),
             resubmitted: self.resubmitted,
             ruling: self.check_results.clone(),
             guilty: self.violation.clone(),
@@ -357,6 +365,9 @@ impl fmt::Display for Report {
              stacks resubmitted",
             self.converged_ms, self.retried, self.resubmitted
         )?;
+        writeln!(f, "operator          {}", list(&self.interventions))?;
+        writeln!(f, "witness holds     {}", list(&self.witness_holds))?;
+        writeln!(f, "deletions         {}", list(&self.ruling.deletions))?;
         writeln!(f, "{}", self.ruling)?;
         for item in &self.guilty {
             writeln!(f, "guilty            {item}")?;

@@ -5,6 +5,7 @@ mod settings;
 
 use std::{
     any::Any,
+    collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
     process::ExitStatus,
     sync::{Arc, Mutex},
@@ -23,7 +24,7 @@ use super::{
     content::CloudConfig,
     evidence::Evidence,
     failure::Failure,
-    faults::{GROWN_VOTERS, InjectedFault, check_failpoints},
+    faults::{GROWN_VOTERS, InjectedFault, Witness, check_failpoints},
     large::LARGE,
     leaks::children_using,
     load::{Load, StackHistories, StackHistory},
@@ -87,6 +88,10 @@ pub(super) struct Run {
     /// The writers' tasks, and the pacer that stops them.
     pub(super) load: Option<(Pacer, Vec<JoinHandle<()>>)>,
     pub(super) injected: Vec<InjectedFault>,
+    /// The stacks about which a provider is currently lying.
+    pub(super) witnesses: Vec<Witness>,
+    /// Number of actions that were still held when their witness stack was retired, by action.
+    pub(super) witness_holds: BTreeMap<String, u64>,
     /// Tasks that track the interrupted actions of lost members.
     watches: Vec<JoinHandle<Loss>>,
     /// The results of the finished tracking tasks.
@@ -99,6 +104,8 @@ pub(super) struct Run {
     pub(super) check_results: CheckResults,
     pub(super) violation: Vec<String>,
     pub(super) retried: u64,
+    /// Number of the operator's requests other than retries, by kind.
+    pub(super) interventions: BTreeMap<String, u64>,
     pub(super) resubmitted: u64,
     /// When faults were turned off.
     pub(super) faults_off: Instant,
@@ -124,6 +131,7 @@ pub async fn run(settings: Settings, stop: Stop) -> Result<Report, Failure> {
         for fault in &planned {
             run.inject(fault).await?;
         }
+        run.retire_witnesses().await?;
         run.await_call_faults().await?;
         run.cloud.set_behaviour(&Behaviour::reliable()).await?;
         Ok::<(), Failure>(())
@@ -200,6 +208,8 @@ impl Run {
             past_histories: Vec::new(),
             load: None,
             injected: Vec::new(),
+            witnesses: Vec::new(),
+            witness_holds: BTreeMap::new(),
             watches: Vec::new(),
             losses: Vec::new(),
             auxiliary_clients: None,
@@ -208,6 +218,7 @@ impl Run {
             check_results: CheckResults::default(),
             violation: Vec::new(),
             retried: 0,
+            interventions: BTreeMap::new(),
             resubmitted: 0,
             faults_off: Instant::now(),
             began: Instant::now(),

@@ -245,11 +245,12 @@ impl Writer {
             },
         };
         let mut violation = None;
-        if matches!(outcome, Outcome::Ok { .. }) && self.chance.per_mille(100) {
+        // A no-op rollback is answered without a log entry, so resending the request could create a
+        // revision that the history does not record.
+        let is_rollback = matches!(stack_request, StackRequest::Rollback { .. });
+        let may_resend = matches!(outcome, Outcome::Ok { changed, .. } if changed || !is_rollback);
+        if may_resend && self.chance.per_mille(100) {
             let second = send_unless_aborted(quota, self.timeout, sent()).await;
-            // A no-op rollback is answered without a log entry, so a retry may legitimately have an
-            // effect.
-            let is_rollback = matches!(stack_request, StackRequest::Rollback { .. });
             if !is_rollback && contradicts(&outcome, &second) {
                 let verb = stack_request.name();
                 violation = Some(format!(

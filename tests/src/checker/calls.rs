@@ -29,6 +29,8 @@ pub struct Call {
     pub fault: Option<Fault>,
     /// The call's effect, or `None` if the call was never applied.
     pub effect: Option<CallEffect>,
+    /// When the call was applied, if ever.
+    pub effect_us: Option<u64>,
 }
 
 /// Returns whether an ownership tag comes from a Terraform provider. Providers receive neither
@@ -65,12 +67,14 @@ pub fn calls(journal: &[Record]) -> BTreeMap<u64, Call> {
                     out_us: None,
                     fault: *fault,
                     effect: None,
+                    effect_us: None,
                 };
                 calls.insert(record.call, call);
             }
             JournalEvent::Effect(effect) => {
                 if let Some(call) = calls.get_mut(&record.call) {
                     call.effect = Some(effect.clone());
+                    call.effect_us = Some(record.at_us);
                 }
             }
             JournalEvent::Out { .. } => {

@@ -1,12 +1,13 @@
 //! Checkers for chaos runs. They examine the cloud's journal and inventory (duplicate creates,
-//! ordering, fencing, lost and orphaned objects), client histories, watch streams and member status
-//! samples.
+//! ordering, fencing, consent, lost and orphaned objects), client histories, watch streams and
+//! member status samples.
 //!
 //! Each checker is a pure function that depends on neither Anneal nor the harness, and has a test
 //! that feeds it a violation.
 
 mod archive;
 mod calls;
+mod consent;
 mod duplicates;
 mod inventory;
 pub mod linear;
@@ -21,6 +22,7 @@ mod watches;
 
 pub use archive::{Archive, ArchivedStack, missing_history};
 pub use calls::{Call, calls, is_by_provider};
+pub use consent::{Consent, ConsentScope, DeletionAudit, audit_deletions};
 pub use duplicates::duplicate_creates;
 pub use inventory::{ObjectSpec, StackObjects, diff_against_declared, group_inventory};
 pub use local::{

@@ -110,6 +110,16 @@ impl CloudProcess {
         self.control("inventory", Value::Null).await
     }
 
+    /// Makes the cloud start or stop reporting an existing object as missing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the control request fails.
+    pub async fn set_hidden(&self, id: &str, is_hidden: bool) -> Result<(), String> {
+        self.control("hide", json!({ "id": id, "hidden": is_hidden }))
+            .await
+    }
+
     /// Deletes an object out of band, and returns whether the object existed.
     ///
     /// # Errors

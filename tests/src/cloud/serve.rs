@@ -274,6 +274,10 @@ async fn control(State(cloud): State<Shared>, uri: Uri, body: Bytes) -> Response
             Err(error) => (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
         },
         "inventory" => (StatusCode::OK, json!(cloud.world.inventory()).to_string()).into_response(),
+        "hide" => {
+            cloud.world.set_hidden(&id, payload["hidden"] == true);
+            StatusCode::OK.into_response()
+        }
         "remove" => {
             let done = cloud.world.remove_by_hand(&id);
             if done {

@@ -1,7 +1,7 @@
 //! The cloud's object store. It uses neither the clock nor the network, and returns each call's
 //! effect as a value.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +38,8 @@ pub(crate) struct Call {
 #[derive(Debug, Default)]
 pub struct World {
     objects: BTreeMap<String, Object>,
+    /// Ids of existing objects that reads falsely report as missing.
+    hidden: HashSet<String>,
     created_count: u64,
     /// The first response for each idempotency key.
     responses: HashMap<String, Object>,
@@ -83,7 +85,9 @@ impl World {
                     true => object.body.stack == *stack && object.body.name == *name,
                     false => object.instance == call.instance,
                 };
-                let found: Vec<_> = self.objects.values().filter(is_match).cloned().collect();
+                let visible = self.objects.values();
+                let visible = visible.filter(|object| !self.hidden.contains(&object.id));
+                let found: Vec<_> = visible.filter(is_match).cloned().collect();
                 (CallEffect::Looked { found: found.len() }, found)
             }
             Operation::Read => match self.named(call) {
@@ -103,7 +107,8 @@ impl World {
     }
 
     fn named(&self, call: &Call) -> Option<Object> {
-        self.objects.get(call.id.as_ref()?).cloned()
+        let id = call.id.as_ref().filter(|id| !self.hidden.contains(*id))?;
+        self.objects.get(id).cloned()
     }
 
     fn create(&mut self, call: &Call, honours_keys: bool) -> (CallEffect, Vec<Object>) {
@@ -141,6 +146,14 @@ impl World {
             }
             None => (CallEffect::Missing, Vec::new()),
         }
+    }
+
+    /// Starts or stops reporting an object as missing in reads and lookups. Writes are unaffected.
+    pub fn set_hidden(&mut self, id: &str, is_hidden: bool) {
+        match is_hidden {
+            true => self.hidden.insert(id.to_owned()),
+            false => self.hidden.remove(id),
+        };
     }
 
     /// Deletes an object out of band, and returns whether the object existed.

@@ -1,10 +1,11 @@
 //! Short chaos runs with fixed seeds. Each run injects faults and checks that no object is lost,
-//! duplicated or leaked. Use `make chaos` or `make chaos-long` for longer runs.
+//! duplicated, leaked or deleted without consent. Use `make chaos` or `make chaos-long` for longer
+//! runs.
 
 use std::{path::Path, time::Duration};
 
 use anneal_tests::{
-    chaos::{Settings, Stop, run},
+    chaos::{Report, Settings, Stop, run},
     provider,
 };
 use rustix::process::geteuid;
@@ -24,7 +25,7 @@ async fn short_run(
     (members, learners): (usize, usize),
     faults: &[&str],
     as_root: &[&str],
-) {
+) -> Report {
     let _permit = CONCURRENT_RUNS
         .acquire()
         .await
@@ -72,6 +73,8 @@ async fn short_run(
     // times.
     assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
+    let deletions = &report.ruling.deletions;
+    assert!(deletions.contains_key("requested"), "{report}");
     assert_eq!(
         report.leaked_processes, [""; 0],
         "processes are left behind"
@@ -80,6 +83,7 @@ async fn short_run(
     // zombies.
     let children = std::fs::read_to_string("/proc/thread-self/children").unwrap_or_default();
     assert_eq!(children, "", "child processes are left behind");
+    report
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,8 +98,14 @@ async fn kills_freezes_and_rotations_lose_and_duplicate_nothing() {
         "remove_leader",
         "new_certificate",
         "new_encryption_key",
+        "false_not_found",
+        "mass_not_found",
+        "always_replace",
     ];
-    short_run(11, (3, 0), &faults, &["cut_off_leader", "flap"]).await;
+    let report = short_run(11, (3, 0), &faults, &["cut_off_leader", "flap"]).await;
+    assert_eq!(report.witness_holds.get("replace"), Some(&2), "{report}");
+    assert!(report.witness_holds.contains_key("recreate"), "{report}");
+    assert!(report.ruling.deletions.contains_key("approved"), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

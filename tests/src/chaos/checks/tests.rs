@@ -9,7 +9,7 @@ use crate::{
     },
     checker::{
         Archive, ArchivedStack, Event, LocalRead, Recording, Sample, Scope, StackSummary, Start,
-        WatchMessage,
+        WatchMessage, fixtures::JournalBuilder,
     },
 };
 
@@ -119,6 +119,25 @@ fn valid_evidence_passes_and_missing_evidence_is_inconclusive() {
         ..valid_evidence()
     };
     assert_eq!(check_evidence(&unwatched).exit_code(), 2);
+}
+
+#[test]
+fn deletion_is_reported_unless_a_client_gave_consent() {
+    let builder = JournalBuilder::default().creates("i", "k", 3, "o1");
+    let mut evidence = Evidence {
+        journal: builder.deletes("i", 10, "o1").build(),
+        ..valid_evidence()
+    };
+    assert_eq!(failed_checks(&evidence), [""; 0], "consent is not required");
+    evidence.consent.is_required = true;
+    assert_eq!(failed_checks(&evidence), ["deleted without consent"]);
+
+    let pause = changed(40, StackRequest::Pause, 2, 9);
+    assert_eq!(pause.consent(0), None);
+    let update = evidence.operations[2].consent(0);
+    evidence.consent.given.extend(update);
+    let ruling = check_evidence(&evidence);
+    assert_eq!((ruling.exit_code(), ruling.deletions["requested"]), (0, 1));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use super::{
     super::run::{HANG_GUARD, POLL_INTERVAL, Run},
     Failure, FaultEvidence, FaultKind,
+    lies::WITNESS_PREFIX,
 };
 
 /// Maximum number of objects changed by one fault.
@@ -35,7 +36,9 @@ impl Run {
 
     /// Removes or changes random objects, and returns how many.
     async fn tamper(&mut self) -> Result<u32, Failure> {
-        let inventory = self.cloud.inventory().await?;
+        let mut inventory = self.cloud.inventory().await?;
+        // Removing an object of a witness stack would end the hold that the stack must keep.
+        inventory.retain(|object| !object.body.stack.starts_with(WITNESS_PREFIX));
         let mut done = 0;
         for _ in 0..MAX_OBJECTS {
             let Some(object) = self.chance.choose(&inventory) else {

@@ -6,8 +6,8 @@
 use std::{borrow::Cow, fmt, pin::Pin, sync::Arc, time::Duration};
 
 use super::{
-    super::run::Run, Failure, builds, clock, copies, credentials, disasters, disks, hand, members,
-    network, openstack, operator, points, processes,
+    super::run::Run, Failure, builds, clock, copies, credentials, disasters, disks, hand, lies,
+    members, network, openstack, operator, points, processes,
 };
 
 /// Describes what the harness observed to confirm that a fault took effect.
@@ -113,6 +113,7 @@ pub fn all() -> Vec<FaultKind> {
         builds::kinds(),
         openstack::kinds(),
         operator::kinds(),
+        lies::kinds(),
         disasters::kinds(),
     ]
     .concat()

@@ -11,6 +11,7 @@ mod disasters;
 mod disks;
 mod hand;
 mod kind;
+mod lies;
 mod members;
 mod network;
 mod openstack;
@@ -28,6 +29,7 @@ use builds::{DOWNGRADE, RAISE_LEVEL, TOO_OLD, UPGRADE};
 use kind::FaultEvidence;
 
 pub use kind::{FaultKind, Requirement, all};
+pub(super) use lies::Witness;
 use operator::GROW_AND_SHRINK;
 pub(super) use operator::GROWN_VOTERS;
 pub(super) use points::check_failpoints;
@@ -159,6 +161,10 @@ impl Run {
         if self.stop.is_requested() {
             return Ok(());
         }
+        let is_disaster = disasters::kinds().contains(&planned.kind);
+        if is_disaster {
+            self.retire_witnesses().await?;
+        }
         let at_us = now_us();
         let name = planned.kind.name();
         self.log(name);
@@ -166,7 +172,7 @@ impl Run {
         self.grant_load();
         let evidence = planned.kind.act(self, hold).await;
         if let Err(failure) = &evidence
-            && disasters::kinds().contains(&planned.kind)
+            && is_disaster
         {
             return Err(failure.with_context(name));
         }

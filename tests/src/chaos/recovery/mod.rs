@@ -246,6 +246,7 @@ mod tests {
             out_us: None,
             fault: None,
             effect: None,
+            effect_us: None,
         }
     }
 

@@ -1,0 +1,209 @@
+//! The steps that an operator takes when a stack cannot converge without help.
+
+use anneal_client::{
+    Client, Error, Read, RequestId, ResourceName, StackName,
+    v1::{self, resolve_request::Verdict},
+};
+
+use crate::{
+    checker::{Consent, ConsentScope, is_by_provider},
+    cloud::{CloudProcess, now_us},
+};
+
+/// Maximum number of actions that the API accepts in an approval.
+const MAX_APPROVED_ACTIONS: usize = 1_000;
+
+/// Part of the error for an adopted object that would have to be replaced. Provider errors share a
+/// single code, so the harness reads the advice in the message, as an operator does.
+const MARK_ADVICE: &str = "anneal resource mark";
+
+/// Text that precedes the comma-separated ids in the error for an ambiguous adoption.
+const CANDIDATES_PREFIX: &str = "several objects from lost clusters: ";
+
+/// Selects the problems that the operator may resolve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Situation {
+    /// No cluster was lost, so Anneal must determine the state of every object without help. The
+    /// operator only approves held actions and retries failures.
+    Routine,
+    /// The cluster was recovered, so the operator also resolves interrupted creates and adoptions.
+    AfterDisaster,
+}
+
+/// A request that the operator sent for a resource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Intervention {
+    /// The name of the resource.
+    pub resource: String,
+    /// `retry`, `mark`, `import`, `resolve`, or `approve` followed by the held action.
+    pub kind: String,
+    /// The deletion that the request permits, if any.
+    pub consent: Option<Consent>,
+}
+
+/// A simulated operator, who uses the API and can inspect the cloud.
+///
+/// Failed requests are ignored, because the caller polls until the stack needs no more help.
+#[derive(Clone, Copy, Debug)]
+pub struct Operator<'a> {
+    /// The connection to the cluster.
+    pub client: &'a Client,
+    /// The cloud that holds the stacks' objects.
+    pub cloud: &'a CloudProcess,
+    /// The problems that the operator may resolve.
+    pub situation: Situation,
+}
+
+impl Operator<'_> {
+    /// Approves the stack's held actions, and takes at most one step for each blocked resource.
+    ///
+    /// Each step is chosen from a single listing. A retry clears the error that explains what the
+    /// resource needs, so a retry must never precede the search for that error.
+    pub async fn attend(&self, stack: &v1::Stack) -> Vec<Intervention> {
+        let mut interventions = self.approve(stack).await;
+        let has_hold = stack.counts.is_some_and(|counts| counts.on_hold > 0);
+        if stack.status == "paused" || !(stack.status == "failed" || stack.stuck || has_hold) {
+            return interventions;
+        }
+        let name = StackName::within(&stack.namespace, &stack.name);
+        let resources = self.client.list_resources(&name, Read::default(), false);
+        for resource in resources.all().await.unwrap_or_default() {
+            let name = ResourceName::new(name.clone(), resource.name.clone());
+            interventions.extend(self.unblock(&name, &resource).await);
+        }
+        interventions
+    }
+
+    /// Approves the stack's held actions.
+    pub async fn approve(&self, stack: &v1::Stack) -> Vec<Intervention> {
+        // Released members lack the RPCs below, and never report a held action.
+        if stack.held == 0 {
+            return Vec::new();
+        }
+        let name = StackName::within(&stack.namespace, &stack.name);
+        let mut held = self.client.list_held(&name).await.unwrap_or_default();
+        held.truncate(MAX_APPROVED_ACTIONS);
+        if held.is_empty() {
+            return Vec::new();
+        }
+        let at_us = now_us();
+        let reply = self.client.approve(&RequestId::fresh(), &name, &held).await;
+        if is_rejected(&reply) {
+            return Vec::new();
+        }
+        let intervention = |action: v1::HeldAction| Intervention {
+            consent: matches!(action.action.as_str(), "replace" | "delete")
+                .then(|| object_consent(&name, &action.physical_id, at_us, &reply)),
+            kind: format!("approve {}", action.action),
+            resource: action.resource,
+        };
+        held.into_iter().map(intervention).collect()
+    }
+
+    async fn unblock(&self, name: &ResourceName, resource: &v1::Resource) -> Option<Intervention> {
+        let (request, at_us) = (RequestId::fresh(), now_us());
+        let is_recovering = self.situation == Situation::AfterDisaster;
+        let intervention = |kind: &str, consent| Intervention {
+            resource: resource.name.clone(),
+            kind: kind.to_owned(),
+            consent,
+        };
+        if is_recovering && self.resolve(name, resource).await {
+            return Some(intervention("resolve", None));
+        }
+        if resource.phase != "failed" {
+            return None;
+        }
+        if is_recovering && resource.reason.contains(MARK_ADVICE) {
+            let reason = "the adopted object differs from the template";
+            let reply = self
+                .client
+                .mark_resource(&request, name, true, reason)
+                .await;
+            let consent = object_consent(&name.stack, &resource.physical_id, at_us, &reply);
+            return (!is_rejected(&reply)).then(|| intervention("mark", Some(consent)));
+        }
+        if is_recovering && let Some(id) = first_candidate(&resource.reason) {
+            let reply = self.client.import_resource(&request, name, id).await;
+            return reply.is_ok().then(|| intervention("import", None));
+        }
+        let reply = self.client.retry_resource(&request, name).await;
+        reply.is_ok().then(|| intervention("retry", None))
+    }
+
+    /// Resolves an instance whose state the cluster cannot determine, and returns whether the
+    /// cluster accepted a resolution.
+    ///
+    /// Instances in a known state are skipped. Reporting such an instance as absent after a failed
+    /// deletion would abandon its object.
+    async fn resolve(&self, name: &ResourceName, resource: &v1::Resource) -> bool {
+        let deposed = resource.deposed.iter();
+        let deposed = deposed.map(|deposed| (deposed.instance, &deposed.observed));
+        let instances = [(resource.instance, &resource.observed)].into_iter();
+        for (instance, observed) in instances.chain(deposed) {
+            if observed == "unknown" && self.resolve_instance(name, instance).await {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Reports the newest object with the resource's name that no other instance owns, or else that
+    /// the instance has no object. The cluster rejects the report unless the instance is on hold.
+    async fn resolve_instance(&self, name: &ResourceName, instance: u64) -> bool {
+        let Ok(mut objects) = self.cloud.inventory().await else {
+            return false;
+        };
+        objects.retain(|object| {
+            is_by_provider(&object.instance)
+                && object.body.stack == name.stack.name
+                && object.body.name == name.name
+        });
+        // Ids contain a counter without leading zeros, so a longer id is newer.
+        objects.sort_by_key(|object| (object.id.len(), object.id.clone()));
+        let candidates = objects.into_iter().rev();
+        let verdicts = candidates.map(|object| Verdict::Present(object.id));
+        for verdict in verdicts.chain([Verdict::Absent(true)]) {
+            let request = RequestId::fresh();
+            let reply = self
+                .client
+                .resolve_resource(&request, name, instance, verdict);
+            match reply.await {
+                Err(Error::Refused(refusal) | Error::AlreadyExists(refusal))
+                    if refusal.reason == "physical_id_held" => {}
+                // After any other error the object may belong to this instance, so reporting the
+                // instance as absent could create a duplicate.
+                reply => return reply.is_ok(),
+            }
+        }
+        false
+    }
+}
+
+/// Returns whether a request certainly had no effect.
+fn is_rejected(reply: &Result<v1::ChangeReply, Error>) -> bool {
+    !matches!(
+        reply,
+        Ok(_) | Err(Error::OutcomeUnknown { .. } | Error::Internal(_))
+    )
+}
+
+fn object_consent(
+    stack: &StackName,
+    id: &str,
+    at_us: u64,
+    reply: &Result<v1::ChangeReply, Error>,
+) -> Consent {
+    Consent {
+        stack: stack.name.clone(),
+        scope: ConsentScope::Object(id.to_owned()),
+        at_us,
+        index: reply.as_ref().ok().map(|reply| reply.index),
+    }
+}
+
+/// Returns the first object that the error for an ambiguous adoption offers.
+fn first_candidate(reason: &str) -> Option<&str> {
+    let (_, ids) = reason.split_once(CANDIDATES_PREFIX)?;
+    ids.split(',').next()
+}
