@@ -132,6 +132,14 @@ where
         self
     }
 
+    /// Declares that the step's objects hold no data, so that Anneal may undo or replace them
+    /// without the operator's consent, for example to repair drift.
+    #[must_use]
+    pub fn stateless(mut self) -> Self {
+        self.functions.schema.stateless = true;
+        self
+    }
+
     /// Sets the description shown by `anneal provider show`.
     #[must_use]
     pub fn about(mut self, text: &str) -> Self {

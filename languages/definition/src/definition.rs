@@ -178,6 +178,14 @@ pub struct Meta {
     pub drift: Option<DriftPolicy>,
     /// Whether deletion and replacement are forbidden.
     pub protect: bool,
+    /// Whether deleting or replacing the object needs consent, or `None` for the type's default.
+    pub stateful: Option<bool>,
+    /// Whether drift repair may delete or replace a stateful object, or `None` to use the stack's
+    /// option.
+    pub allow_destructive_repair: Option<bool>,
+    /// The properties that are ignored after the create, as JSON pointers. The empty pointer
+    /// selects all properties.
+    pub ignore_changes: BTreeSet<Arc<str>>,
     /// Timeout of a provider call in milliseconds, or `None` for the provider's default.
     pub timeout_ms: Option<u64>,
     /// Physical id of an existing object that is referenced but not managed.

@@ -6,6 +6,7 @@
 
 pub(crate) mod condition;
 pub(crate) mod fold;
+pub(crate) mod ignore_changes;
 pub(crate) mod meta;
 pub(crate) mod nested;
 pub(crate) mod output;

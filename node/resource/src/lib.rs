@@ -2,10 +2,11 @@
 //!
 //! The planner and the runtime share this crate, so that a preview sends a provider the same
 //! request, and masks the same secrets, as the action that follows. The crate does not depend on
-//! submissions, assignments or leases, and never calls a provider.
+//! submissions, assignments or leases, and never changes an object.
 
 pub mod along;
 pub mod config;
+pub mod ignore;
 pub mod mask;
 pub mod parameters;
 pub mod refer;

@@ -136,6 +136,7 @@ pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     schema.properties = properties.collect::<Result<_, _>>()?;
     schema.any_property = declared.any_property;
     schema.any_attribute = true;
+    schema.stateful = !declared.stateless;
     schema.may_share_name = !declared.overlaps;
     schema.goes_before_used = declared.undoes;
     schema.default_timeout =
@@ -269,6 +270,14 @@ mod tests {
         assert!(is_recreated(true, &[false, false]));
         assert!(!is_recreated(true, &[false, true]));
         assert!(!is_recreated(false, &[false, false]));
+    }
+
+    #[test]
+    fn type_is_stateful_unless_declared_stateless() {
+        let mut declared = proto::Type::default();
+        assert!(schema(&declared).unwrap().is_stateful());
+        declared.stateless = true;
+        assert!(!schema(&declared).unwrap().is_stateful());
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! **Drift.** Declared properties are compared with the values that the service reported right
 //! after the last create or update. Values that a service adds or normalizes do not count as drift.
 
+mod accept;
 mod adopt;
 mod import;
 mod replace;

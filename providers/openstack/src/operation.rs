@@ -109,8 +109,8 @@ impl<'a> Operation<'a> {
         Ok(objection.is_some())
     }
 
-    /// Stores the location in the result of an import.
-    pub(crate) fn imported(&self, mut made: ObjectState) -> ObjectState {
+    /// Stores the location in an object's private data.
+    pub(crate) fn with_location(&self, mut made: ObjectState) -> ObjectState {
         self.location.store(&mut made);
         made
     }

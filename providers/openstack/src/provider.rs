@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anneal_provider::{
-    Applied, ApplyRequest, BootTime, CallContext, Capabilities, ConstraintCheck, Diagnostic,
-    Failure, HandoverRequest, HandoverStep, IdScope, IdScopeRequest, ImportRequest, LookUpRequest,
-    ObjectState, Observed, OnChange, Plan, PlanRequest, PlannedAction, Prior, PropertyPath,
-    Provider, ReadRequest, SUSPENDED, TypeSchema, Values,
+    AcceptRequest, Accepted, Applied, ApplyRequest, BootTime, CallContext, Capabilities,
+    ConstraintCheck, Diagnostic, Failure, HandoverRequest, HandoverStep, IdScope, IdScopeRequest,
+    ImportRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan, PlanRequest,
+    PlannedAction, Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value;
@@ -278,6 +278,32 @@ impl Provider for OpenStackProvider {
         Ok(operation.observed(observed))
     }
 
+    async fn accept_changes(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        let operation = self.begin(ctx, request.type_name, request.prior).await?;
+        if operation.declared_move().await?.is_some() {
+            return Ok(None);
+        }
+        let complete = |properties: &Values| {
+            let properties = without_suspended(properties);
+            self.types.complete(request.type_name, &properties)
+        };
+        let accepted = operation.flow().accept(request, complete).await?;
+        Ok(accepted.map(|(properties, record)| {
+            let state = operation.with_location(ObjectState {
+                private: record.to_bytes(),
+                ..ObjectState::default()
+            });
+            Accepted {
+                properties,
+                private: state.private,
+            }
+        }))
+    }
+
     async fn look_up(
         &self,
         ctx: &CallContext,
@@ -330,7 +356,7 @@ impl Provider for OpenStackProvider {
             .types
             .complete(request.type_name, &without_suspended(request.properties));
         let made = flow.import(request.physical_id, &properties).await?;
-        Ok(operation.imported(made))
+        Ok(operation.with_location(made))
     }
 
     async fn hand_over(

@@ -9,6 +9,36 @@ use anneal_provider::{
 use serde::Deserialize;
 use serde_json::Value;
 
+/// The types whose objects hold no data, no address and no objects that others may have added.
+/// Recreating such an object from the template restores it completely.
+const STATELESS_TYPES: [&str; 25] = [
+    "OS::Cinder::QoSAssociation",
+    "OS::Cinder::Quota",
+    "OS::Cinder::VolumeAttachment",
+    "OS::Keystone::Endpoint",
+    "OS::Keystone::GroupRoleAssignment",
+    "OS::Keystone::UserRoleAssignment",
+    "OS::Neutron::ExtraRoute",
+    "OS::Neutron::ExtraRouteSet",
+    "OS::Neutron::FloatingIPAssociation",
+    "OS::Neutron::FloatingIPPortForward",
+    "OS::Neutron::QoSBandwidthLimitRule",
+    "OS::Neutron::QoSDscpMarkingRule",
+    "OS::Neutron::QoSMinimumBandwidthRule",
+    "OS::Neutron::QoSMinimumPacketRateRule",
+    "OS::Neutron::Quota",
+    "OS::Neutron::RBACPolicy",
+    "OS::Neutron::RouterInterface",
+    "OS::Neutron::SecurityGroupRule",
+    "OS::Nova::FloatingIPAssociation",
+    "OS::Nova::Quota",
+    "OS::Octavia::HealthMonitor",
+    "OS::Octavia::L7Policy",
+    "OS::Octavia::L7Rule",
+    "OS::Octavia::PoolMember",
+    "OS::Octavia::Quota",
+];
+
 /// A resource type's entry in `types.json`.
 #[derive(Deserialize)]
 struct TypeEntry {
@@ -148,6 +178,7 @@ fn schema(name: &str, found: &TypeEntry) -> TypeSchema {
         name,
         "Compatible with the Heat type of the same name. See docs/guides/openstack.md for differences.",
     );
+    schema.stateful = !STATELESS_TYPES.contains(&name);
     schema.properties = properties(&found.properties);
     schema.attributes = found
         .attributes
@@ -289,6 +320,25 @@ mod tests {
             Some(json!([]))
         );
         assert_eq!(null("OS::Neutron::Port", "fixed_ips"), None);
+    }
+
+    #[test]
+    fn types_that_hold_data_or_addresses_are_stateful() {
+        let types = TypeCatalog::load();
+        for name in STATELESS_TYPES {
+            assert!(!types.schema(name).is_stateful(), "{name}");
+        }
+        for name in [
+            "OS::Cinder::Volume",
+            "OS::Glance::WebImage",
+            "OS::Neutron::FloatingIP",
+            "OS::Neutron::Port",
+            "OS::Neutron::RouterGateway",
+            "OS::Nova::KeyPair",
+            "OS::Nova::Server",
+        ] {
+            assert!(types.schema(name).is_stateful(), "{name}");
+        }
     }
 
     #[test]

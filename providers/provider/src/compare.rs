@@ -28,6 +28,14 @@ impl PropertyDigests {
         )
     }
 
+    /// Records the value of the property `name` in `properties` as applied.
+    pub fn record(&mut self, name: &str, properties: &Values) {
+        match properties.get(name).filter(|value| !value.is_null()) {
+            Some(value) => self.0.insert(name.to_owned(), value_digest(value)),
+            None => self.0.remove(name),
+        };
+    }
+
     /// Returns the properties that differ from the recorded digests. Setting a property to its
     /// default value is not a change.
     pub fn changed(&self, schema: &TypeSchema, properties: &Values) -> Vec<PropertyPath> {

@@ -1,5 +1,6 @@
 //! `Anneal::Http`: manages an object through a REST API, or only reads a URL.
 
+mod accept;
 mod actions;
 mod clients;
 mod exchange;
@@ -25,6 +26,7 @@ use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::Failure;
 use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+use crate::ignore::{AcceptRequest, Accepted};
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, to_private};
@@ -111,6 +113,9 @@ impl HttpSpec {
         response: Option<&ApiResponse>,
         before: Option<&Values>,
     ) -> ObjectState {
+        // The response to an update may omit fields, but a read-only resource always gets a
+        // complete response.
+        let before = before.filter(|_| self.create.is_some() || response.is_none());
         let mut attributes = before.cloned().unwrap_or_default();
         if let Some(response) = response {
             let object = response.json();
@@ -312,6 +317,14 @@ impl Provider for HttpProvider {
             spec.to_object(id, Some(&response), prior.attributes),
             differences,
         ))
+    }
+
+    async fn accept_changes(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        self.accept(ctx, request).await.map_err(without_effect)
     }
 
     async fn look_up(

@@ -24,6 +24,7 @@ mod hostile;
 mod hosts;
 mod http;
 mod identity;
+mod ignore;
 mod instance_record;
 mod log_file;
 pub mod mime;
@@ -68,6 +69,7 @@ pub use hosts::{
 };
 pub use http::{HttpProvider, choose_tls, client_for};
 pub use identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+pub use ignore::{AcceptRequest, Accepted, IgnoredPaths};
 pub use log_file::{Logs, LogsRequest};
 pub use name::{is_physical_name_of, physical_name};
 pub use path::{PropertyPath, Step};
@@ -81,7 +83,7 @@ pub use request::{
 };
 pub use schema::{
     AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,
-    PropertySchema, Reference, SUSPENDED, Scope, TypeSchema, When, nearest,
+    PropertySchema, ReadOnly, Reference, SUSPENDED, Scope, TypeSchema, When, nearest,
 };
 pub use signal_token::{
     METADATA_PATH, SIGNAL_PATH, signal_token, signalled_instance, token_digest,

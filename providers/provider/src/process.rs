@@ -126,6 +126,7 @@ fn schema() -> TypeSchema {
         ),
     ];
     schema.scope = Scope::HostBound;
+    schema.stateful = false;
     schema.may_share_name = true;
     // The supervisor keeps running if a call is cancelled, and the next call picks up the current
     // state.

@@ -9,6 +9,7 @@ use crate::call::{CallContext, ChangeListener};
 use crate::failure::Failure;
 use crate::handover::HandoverRequest;
 use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+use crate::ignore::{AcceptRequest, Accepted};
 use crate::log_file::{Logs, LogsRequest};
 use crate::path::PropertyPath;
 use crate::request::{
@@ -91,6 +92,20 @@ pub trait Provider: Send + Sync {
 
     /// Reads the current state of an instance whose physical id is known.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure>;
+
+    /// Reads an object, and returns its stored state as if the values that the object now has at
+    /// the ignored paths had been applied. The engine passes that state to the following update or
+    /// read, so that these values are neither reverted nor reported. Must have no side effects.
+    ///
+    /// Returns `None` if the object is absent or the provider cannot read such values. An update
+    /// then receives the last applied values at the ignored paths.
+    async fn accept_changes(
+        &self,
+        _ctx: &CallContext,
+        _request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        Ok(None)
+    }
 
     /// Reads the object identified by a resource's `external_id`.
     ///

@@ -175,7 +175,9 @@ impl Registry {
 impl TypeSchema {
     /// Returns the schema as JSON, in the format of `anneal provider schema`.
     pub fn json(&self) -> serde_json::Value {
-        serde_json::to_value(self).expect("a schema always serializes to JSON")
+        let mut json = serde_json::to_value(self).expect("a schema always serializes to JSON");
+        json["stateful"] = self.is_stateful().into();
+        json
     }
 }
 
@@ -184,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn built_in_types_that_share_names_and_listed_types() {
+    fn built_in_types_that_share_names_are_stateful_and_are_listed() {
         let companion = Companion {
             program: "/nonexistent".into(),
         };
@@ -194,6 +196,12 @@ mod tests {
         assert_eq!(
             names,
             ["Anneal::Command", "Anneal::Http", "Anneal::Process"]
+        );
+        let stateful = registry.listed().filter(|it| it.json()["stateful"] == true);
+        let names: Vec<&str> = stateful.map(|schema| schema.name.as_str()).collect();
+        assert_eq!(
+            names,
+            ["Anneal::Command", "Anneal::Directory", "Anneal::Http"]
         );
         let listed: Vec<&str> = registry.listed().map(|schema| &*schema.name).collect();
         assert!(listed.contains(&"OS::Heat::ResourceGroup"), "{listed:?}");

@@ -1,14 +1,13 @@
 //! Data sources: read-only queries about objects that are managed elsewhere.
 //!
-//! A data source is read only when its resource is created and when its properties change.
-//! Otherwise the release of a newer image, for example, would replace servers without a template
-//! change.
+//! A create or update stores the result of the query. A read only returns the current result, so
+//! the release of a newer image, for example, does not affect servers until the next submission.
 
 use std::sync::Arc;
 
 use anneal_provider::{
     Applied, ApplyRequest, Failure, Found, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
-    Prior, PropertyPath, Values, hosted_id,
+    Prior, PropertyPath, ReadRequest, Values, hosted_id,
 };
 use serde_json::Value as Json;
 
@@ -55,14 +54,24 @@ impl DataSource<'_> {
         }
     }
 
-    /// Reports the stored attributes as current, without querying the provider.
-    pub(crate) fn observe(&self, prior: Prior<'_>) -> Result<Observed, Failure> {
-        let attributes = prior.attributes.cloned().unwrap_or_default();
-        Ok(Observed::Present(Box::new(Found {
+    /// Repeats the last query. Reports the stored result if the last query is not known.
+    pub(crate) async fn read(&self, prior: Prior<'_>) -> Result<Observed, Failure> {
+        let object = match prior.properties {
+            Some(properties) => self.query(properties).await?,
+            None => self.to_object(prior.attributes.cloned().unwrap_or_default()),
+        };
+        Ok(Observed::present(object, Vec::new()))
+    }
+
+    /// Reports the stored result after a lost call. A lost update counts as not applied, so that
+    /// the query is repeated.
+    pub(crate) fn probe(&self, request: ReadRequest<'_>) -> Observed {
+        let attributes = request.prior.attributes.cloned().unwrap_or_default();
+        Observed::Present(Box::new(Found {
             made: self.to_object(attributes),
-            as_aimed: true,
+            as_aimed: request.aim.is_none(),
             differences: Vec::new(),
-        })))
+        }))
     }
 
     async fn query(&self, properties: &Values) -> Result<ObjectState, Failure> {

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anneal_provider::{
-    ActionKind, Applied, ApplyRequest, CallContext, Companion, Diagnostic, Failure, Hosts,
-    ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
-    PluginPeers, Provider, ReadRequest, TypeSchema, Values, When, default_host_dir, own_id,
-    shown_id,
+    AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Companion, Diagnostic,
+    Failure, Hosts, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+    PlannedAction, PluginPeers, Provider, ReadRequest, TypeSchema, Values, When, default_host_dir,
+    own_id, shown_id,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
@@ -299,7 +299,7 @@ impl PluginProvider {
         let target = self.for_call(ctx, request.type_name, stored.as_ref());
         let resource = match target.await? {
             CallTarget::Resource(resource) => resource,
-            CallTarget::DataSource(source) => return source.observe(request.prior),
+            CallTarget::DataSource(source) => return source.read(request.prior).await,
         };
         let Some(stored) = stored else {
             let object = match request.prior.physical_id {
@@ -471,6 +471,20 @@ impl Provider for PluginProvider {
         self.refresh(ctx, request, None).await
     }
 
+    async fn accept_changes(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        let Some(stored) = StoredObject::from_private(request.prior.private)? else {
+            return Ok(None);
+        };
+        match self.for_call(ctx, request.type_name, Some(&stored)).await? {
+            CallTarget::Resource(resource) => resource.accept(&stored, request).await,
+            CallTarget::DataSource(_) => Ok(None),
+        }
+    }
+
     async fn look_up(
         &self,
         _ctx: &CallContext,
@@ -490,7 +504,7 @@ impl Provider for PluginProvider {
                 CallTarget::Resource(resource) => {
                     resource.wait_for_lost_call(&ctx.idempotency_key).await?
                 }
-                CallTarget::DataSource(_) => None,
+                CallTarget::DataSource(source) => return Ok(source.probe(request)),
             };
             let is_update = request
                 .aim

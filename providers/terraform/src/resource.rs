@@ -30,6 +30,7 @@ use crate::wire::{
     ValidateConfigRequest,
 };
 
+mod accept;
 mod account;
 mod existing;
 mod guard;

@@ -110,6 +110,7 @@ class Step(Generic[Function]):
                 raise TypeError(f"{self.type}: got both {option!r} and its alias {alias!r}; pass only {option!r}")
         self.previous_names: tuple[str, ...] = _as_tuple(options.get("previous_names", options.get("former")))
         self.overlaps: bool = options.get("overlaps", False)
+        self.stateful: bool = options.get("stateful", True)
         self.undo: Callable[..., Any] | None = options.get("undo")
         self.read: Callable[..., Any] | None = options.get("read")
         self.update: Callable[..., Any] | None = options.get("update")
@@ -223,6 +224,7 @@ class Step(Generic[Function]):
             timeout_ms=int((self.timeout or 0) * 1000),
             calls_at_a_time=self.concurrency,
             overlaps=self.overlaps,
+            stateless=not self.stateful,
             undoes=self.undo is not None,
         )
         for name, parameter in self.parameters.items():
@@ -282,6 +284,7 @@ def step(
     timeout: float | None = None,
     concurrency: int | None = None,
     overlaps: bool = False,
+    stateful: bool = True,
     previous_names: str | tuple[str, ...] = (),
     at_a_time: int | None = None,
     former: str | tuple[str, ...] = (),
@@ -306,6 +309,8 @@ def step(function: Function | None = None, /, *, name: str | None = None, **opti
         timeout: The time limit in seconds.
         concurrency: The maximum number of concurrent calls across all workers. Alias: `at_a_time`.
         overlaps: Whether a replacement may be created before the old object is undone.
+        stateful: Whether undoing the step could lose data. If False, Anneal may undo or replace the step without the
+            operator's consent, for example to repair drift.
         previous_names: Earlier type names of the step, under which objects may still need to be undone. Alias:
             `former`.
     """
@@ -317,7 +322,7 @@ def step(function: Function | None = None, /, *, name: str | None = None, **opti
 # Maps an option to its older name, which remains valid.
 _OPTION_ALIASES = {"concurrency": "at_a_time", "previous_names": "former"}
 _OPTIONS = frozenset(
-    ("undo", "read", "update", "retry", "lost", "secret", "timeout", "overlaps", *_OPTION_ALIASES, *_OPTION_ALIASES.values())
+    ("undo", "read", "update", "retry", "lost", "secret", "timeout", "overlaps", "stateful", *_OPTION_ALIASES, *_OPTION_ALIASES.values())
 )
 
 

@@ -7,6 +7,7 @@ use anneal_definition::{DeletionPolicy, DriftPolicy, Meta, Placement, Replacemen
 use serde_json::Value as Json;
 
 use crate::compile::fold::Folder;
+use crate::compile::ignore_changes;
 use crate::field_path::Step;
 use crate::tree::Entry;
 
@@ -104,15 +105,10 @@ fn set_field(key: &str, value: Value, meta: &mut Meta) -> Result<(), String> {
                 &[("heal", DriftPolicy::Heal), ("report", DriftPolicy::Report)],
             )?);
         }
-        "protect" => match value {
-            Value::Bool(flag) => meta.protect = flag,
-            other => {
-                return Err(format!(
-                    "must be true or false, not {}",
-                    other.describe_type()
-                ));
-            }
-        },
+        "protect" => meta.protect = boolean(value)?,
+        "stateful" => meta.stateful = Some(boolean(value)?),
+        "allow_destructive_repair" => meta.allow_destructive_repair = Some(boolean(value)?),
+        "ignore_changes" => meta.ignore_changes = ignore_changes::parse(value)?,
         "timeout" => meta.timeout_ms = Some(timeout_ms(&value)?),
         "placement" => meta.placement = placement(value)?,
         "update_policy" => match value {
@@ -128,6 +124,16 @@ fn text(value: Value) -> Result<String, String> {
     match value {
         Value::Text(text) => Ok(text),
         other => Err(format!("must be a string, not {}", other.describe_type())),
+    }
+}
+
+fn boolean(value: Value) -> Result<bool, String> {
+    match value {
+        Value::Bool(flag) => Ok(flag),
+        other => Err(format!(
+            "must be true or false, not {}",
+            other.describe_type()
+        )),
     }
 }
 

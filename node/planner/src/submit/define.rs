@@ -15,6 +15,7 @@ use anneal_statemachine::{
         ReplacementPolicy, RestrictedActions, SetResource, TypeTraits,
     },
     digest::{Digest, definition_digest, value_digest},
+    level::Feature,
 };
 use bytes::Bytes;
 use serde_json::Value;
@@ -39,10 +40,17 @@ pub(crate) struct DefinitionBuilder<'a> {
     /// privileges.
     pub(super) is_delegated: bool,
     /// Cached traits of validated definitions. Large stacks contain many identical definitions.
-    traits_cache: HashMap<Digest, TypeTraits>,
+    traits_cache: HashMap<Digest, Classification>,
     invalid: InvalidTemplate,
     /// Resource name and property path of each listed problem.
     paths: Vec<(String, PropertyPath)>,
+}
+
+/// The characteristics that a definition gets from its type and properties.
+#[derive(Clone, Copy)]
+struct Classification {
+    traits: TypeTraits,
+    is_read_only: bool,
 }
 
 impl<'a> DefinitionBuilder<'a> {
@@ -104,8 +112,8 @@ impl<'a> DefinitionBuilder<'a> {
         definition: template::Definition,
     ) -> Result<Definition, SubmitError> {
         let digest = definition_digest(&definition.type_name, &definition.body);
-        let traits = match self.traits_cache.get(&digest) {
-            Some(traits) => *traits,
+        let class = match self.traits_cache.get(&digest) {
+            Some(class) => *class,
             None => self.validate(resource, digest, &definition)?,
         };
         let references = definition
@@ -116,7 +124,7 @@ impl<'a> DefinitionBuilder<'a> {
                 attribute: reference.attribute.map(Into::into),
             });
         let schema = self.registry.schema(&definition.type_name);
-        let policy = policy(&definition.meta, schema);
+        let policy = policy(&definition.meta, schema, class.is_read_only);
         Ok(Definition {
             digest,
             type_name: definition.type_name,
@@ -124,7 +132,7 @@ impl<'a> DefinitionBuilder<'a> {
             references: references.collect(),
             depends_on: into_shared(definition.depends_on),
             policy,
-            traits,
+            traits: class.traits,
         })
     }
 
@@ -133,7 +141,7 @@ impl<'a> DefinitionBuilder<'a> {
         resource: &str,
         digest: Digest,
         definition: &template::Definition,
-    ) -> Result<TypeTraits, SubmitError> {
+    ) -> Result<Classification, SubmitError> {
         let type_name = &*definition.type_name;
         let (Some(schema), Some(provider)) = (
             self.registry.schema(type_name),
@@ -173,15 +181,13 @@ impl<'a> DefinitionBuilder<'a> {
             let secrets = Secrets::at(&evaluated.properties, &evaluated.sensitive);
             self.add_problem(resource, path, masked(diagnostic.message, &secrets.texts));
         }
-        let traits = TypeTraits {
-            realm: realm(type_name, &definition.body),
-            ..type_traits(schema, evaluated.properties, &unknown)
-        };
+        let mut class = classify(schema, evaluated.properties, &unknown);
+        class.traits.realm = realm(type_name, &definition.body);
         // Do not cache invalid definitions, so that every affected resource reports its problems.
         if accepted {
-            self.traits_cache.insert(digest, traits);
+            self.traits_cache.insert(digest, class);
         }
-        Ok(traits)
+        Ok(class)
     }
 
     /// Returns the traits of a resource with an `external_id`. Its properties are never applied, so
@@ -191,8 +197,11 @@ impl<'a> DefinitionBuilder<'a> {
         resource: &str,
         digest: Digest,
         schema: &TypeSchema,
-    ) -> TypeTraits {
-        let traits = type_traits(schema, Values::new(), &[]).for_reference();
+    ) -> Classification {
+        let class = Classification {
+            traits: classify(schema, Values::new(), &[]).traits.for_reference(),
+            is_read_only: false,
+        };
         let is_readable =
             !schema.capabilities.derived_id && schema.capabilities.looks != When::Never;
         if !is_readable && !schema.stands_for_any {
@@ -200,9 +209,9 @@ impl<'a> DefinitionBuilder<'a> {
             let path = PropertyPath::property("external_id");
             self.add_problem(resource, path, message);
         } else {
-            self.traits_cache.insert(digest, traits);
+            self.traits_cache.insert(digest, class);
         }
-        traits
+        class
     }
 
     fn add_problem(&mut self, resource: &str, path: PropertyPath, message: String) {
@@ -245,7 +254,42 @@ fn into_shared(texts: Vec<String>) -> Vec<std::sync::Arc<str>> {
     texts.into_iter().map(Into::into).collect()
 }
 
-fn policy(meta: &template::Meta, schema: Option<&TypeSchema>) -> Policy {
+/// Removes the settings that a cluster at feature `level` does not store, so that an unchanged
+/// template still equals the stored stack.
+///
+/// # Errors
+/// Returns an error if the template itself specifies such a setting.
+pub(super) fn restrict_to_level(
+    level: u32,
+    resources: &mut [SetResource],
+) -> Result<(), SubmitError> {
+    if level >= Feature::ConsentRequired.since() {
+        return Ok(());
+    }
+    for resource in resources {
+        let Some(definition) = &mut resource.definition else {
+            continue;
+        };
+        let policy = &definition.policy;
+        let allows_repair = policy.allow_destructive_repair;
+        let keys = [
+            ("stateful", policy.stateful.is_some()),
+            ("allow_destructive_repair", allows_repair.is_some()),
+            ("ignore_changes", !policy.ignore_changes.is_empty()),
+        ];
+        if let Some((key, _)) = keys.into_iter().find(|(_, is_set)| *is_set) {
+            return Err(SubmitError::Argument(format!(
+                "resources.{}.{key} requires a higher cluster feature level, because an older \
+                 release would disregard it: run `anneal cluster upgrade` first",
+                resource.name
+            )));
+        }
+        definition.clear_consent_settings();
+    }
+    Ok(())
+}
+
+fn policy(meta: &template::Meta, schema: Option<&TypeSchema>, read_only: bool) -> Policy {
     let is_reference = meta.external_id.is_some();
     Policy {
         deletion: match meta.deletion_policy {
@@ -286,7 +330,11 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>) -> Policy {
             replace: meta.restricted_actions.contains("replace"),
         },
         always_update: schema.is_some_and(|schema| schema.renewed),
-        ..Policy::default()
+        // Deleting a read-only resource destroys nothing, even inside a stateful nested template.
+        stateful: meta.stateful.filter(|_| !read_only),
+        allow_destructive_repair: meta.allow_destructive_repair,
+        read_only,
+        ignore_changes: meta.ignore_changes.iter().cloned().collect(),
     }
 }
 
@@ -299,11 +347,11 @@ fn drift(drift: template::DriftPolicy) -> DriftPolicy {
 
 /// Returns the provider's capabilities for these properties. A property whose value is not known
 /// yet counts as set.
-fn type_traits(
+fn classify(
     schema: &TypeSchema,
     mut properties: Values,
     unknown: &[PropertyPath],
-) -> TypeTraits {
+) -> Classification {
     for name in unknown.iter().filter_map(PropertyPath::top) {
         if properties.get(name).is_some_and(Value::is_null) {
             properties.insert(name.to_owned(), Value::String(String::new()));
@@ -311,7 +359,8 @@ fn type_traits(
     }
     let capabilities = &schema.capabilities;
     let can_look = capabilities.looks.holds(&properties);
-    TypeTraits {
+    let is_read_only = schema.read_only.holds(&properties);
+    let traits = TypeTraits {
         host_bound: schema.is_host_bound(&properties),
         derived_id: capabilities.derived_id,
         honours_keys: capabilities.honours_keys.holds(&properties),
@@ -324,7 +373,12 @@ fn type_traits(
         replace_only: schema.is_recreated_with_dependencies(),
         outlives_engine: capabilities.outlives_engine,
         realm: 0,
-        stateless: false,
+        // The state machine already treats types with derived ids as stateless.
+        stateless: !capabilities.derived_id && (is_read_only || !schema.stateful),
+    };
+    Classification {
+        traits,
+        is_read_only,
     }
 }
 
@@ -390,7 +444,7 @@ impl Lookup for UnknownValues {
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::Scope;
+    use anneal_provider::{ReadOnly, Scope};
     use serde_json::json;
 
     use super::*;
@@ -421,13 +475,62 @@ mod tests {
             value: "cluster".to_owned(),
         };
         let unknown = [PropertyPath::property("read")];
-        let actual = type_traits(
-            &schema,
-            values(json!({"read": null, "scope": "cluster"})),
-            &unknown,
-        );
+        let properties = values(json!({"read": null, "scope": "cluster"}));
+        let actual = classify(&schema, properties, &unknown).traits;
         assert!(actual.can_probe && !actual.host_bound);
-        let actual = type_traits(&schema, values(json!({"read": null})), &[]);
+        let actual = classify(&schema, values(json!({"read": null})), &[]).traits;
         assert!(!actual.can_probe && actual.host_bound);
+    }
+
+    #[test]
+    fn resource_is_read_only_and_stateless_only_if_the_property_is_certainly_unset() {
+        let mut schema = TypeSchema::new("T", "");
+        schema.read_only = ReadOnly::WithoutProperty("create".to_owned());
+        let class = |unknown: &[PropertyPath]| {
+            let class = classify(&schema, values(json!({"create": null})), unknown);
+            (class.is_read_only, class.traits.stateless)
+        };
+        assert_eq!(class(&[]), (true, true));
+        assert_eq!(class(&[PropertyPath::property("create")]), (false, false));
+    }
+
+    fn resource(policy: Policy) -> [SetResource; 1] {
+        let definition = Definition {
+            digest: definition_digest("T", b""),
+            type_name: "T".into(),
+            body: Bytes::new(),
+            references: Vec::new(),
+            depends_on: Vec::new(),
+            traits: TypeTraits {
+                stateless: policy.read_only,
+                ..TypeTraits::default()
+            },
+            policy,
+        };
+        [SetResource {
+            name: "r".into(),
+            definition: Some(definition),
+            fragment: blobs::encode_fragment(&template::Fragment::default()),
+            parameters_used: Vec::new(),
+        }]
+    }
+
+    #[test]
+    fn lower_feature_level_drops_derived_settings_and_rejects_declared_settings() {
+        let level = Feature::ConsentRequired.since();
+        let mut derived = resource(policy(&template::Meta::default(), None, true));
+        restrict_to_level(level, &mut derived).unwrap();
+        assert_ne!(derived, resource(Policy::default()));
+        restrict_to_level(level - 1, &mut derived).unwrap();
+        assert_eq!(derived, resource(Policy::default()));
+
+        let meta = template::Meta {
+            ignore_changes: ["/size".into()].into(),
+            ..template::Meta::default()
+        };
+        let error = restrict_to_level(level - 1, &mut resource(policy(&meta, None, false)));
+        let error = error.unwrap_err().to_string();
+        assert!(error.contains("resources.r.ignore_changes"), "{error}");
+        assert!(error.contains("anneal cluster upgrade"), "{error}");
     }
 }

@@ -11,7 +11,8 @@ use std::task::{Context, Poll, Waker};
 
 use anneal_provider::{
     Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
-    ImportRequest, LookUpRequest, Observed, PlanRequest, PlannedAction, Provider, ReadRequest,
+    IgnoredPaths, ImportRequest, LookUpRequest, Observed, PlanRequest, PlannedAction, Provider,
+    ReadRequest,
 };
 use futures_util::FutureExt;
 
@@ -29,10 +30,10 @@ pub(crate) enum ProviderOperation<'a> {
     /// Reads the object identified by `external_id`.
     ReadExternal(ReadRequest<'a>),
     /// Imports an existing object.
-    Import(ImportRequest<'a>),
+    Import(ImportRequest<'a>, &'a IgnoredPaths),
     /// Adopts the object that a lost cluster created for the same resource, or creates the object
     /// if none exists.
-    Adopt(LookUpRequest<'a>),
+    Adopt(LookUpRequest<'a>, &'a IgnoredPaths),
 }
 
 /// The provider's response. A timeout or panic is represented as a failure.
@@ -57,8 +58,8 @@ impl ProviderResponse {
         match operation {
             ProviderOperation::Apply(_)
             | ProviderOperation::ReplaceOnly(_)
-            | ProviderOperation::Import(_)
-            | ProviderOperation::Adopt(_) => Self::Applied(Err(failure)),
+            | ProviderOperation::Import(..)
+            | ProviderOperation::Adopt(..) => Self::Applied(Err(failure)),
             ProviderOperation::Probe(_) | ProviderOperation::ReadExternal(_) => {
                 Self::Observed(Err(failure))
             }
@@ -122,10 +123,12 @@ async fn call_catching_panics(
             ProviderOperation::ReadExternal(request) => {
                 ProviderResponse::Observed(provider.read_external(ctx, request).await)
             }
-            ProviderOperation::Import(request) => {
-                import::import_object(provider, ctx, request).await
+            ProviderOperation::Import(request, ignored) => {
+                import::import_object(provider, ctx, request, ignored).await
             }
-            ProviderOperation::Adopt(lookup) => import::adopt(provider, ctx, lookup).await,
+            ProviderOperation::Adopt(lookup, ignored) => {
+                import::adopt(provider, ctx, lookup, ignored).await
+            }
         }
     };
     // Catching the panic is safe: it may corrupt the provider's state, but not the executor's.

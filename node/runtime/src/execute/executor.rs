@@ -138,7 +138,7 @@ impl Executor {
 
     async fn call_provider(
         &self,
-        request: ProviderRequest,
+        mut request: ProviderRequest,
         guard: &CallGuard<'_>,
         scopes: &mut Scopes,
         chunk: &mut ChunkProgress,
@@ -161,6 +161,9 @@ impl Executor {
         if let Some(spared) = spare_shared_object(&self.replica, &request) {
             chunk.done.insert(request.snapshot.assignment.instance);
             return spared;
+        }
+        if let Err(failure) = request.accept_changes(&ctx).await {
+            return request.into_result(call::ProviderResponse::Applied(Err(failure)));
         }
         let operation = match takeover::check(self, &request, scopes, &ctx).await {
             Ok(operation) => operation,

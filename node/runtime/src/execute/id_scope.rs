@@ -214,8 +214,8 @@ pub(super) fn spare_shared_object(
 pub(super) fn created_with(operation: ProviderOperation<'_>) -> Option<&Values> {
     match operation {
         ProviderOperation::Apply(ApplyRequest::Create { properties, .. }) => Some(properties),
-        ProviderOperation::Import(inner) => Some(inner.properties),
-        ProviderOperation::Adopt(inner) => inner.properties,
+        ProviderOperation::Import(inner, _) => Some(inner.properties),
+        ProviderOperation::Adopt(inner, _) => inner.properties,
         ProviderOperation::Probe(inner) => {
             let aim = inner.aim.filter(|aim| aim.action == ActionKind::Create);
             aim?.properties

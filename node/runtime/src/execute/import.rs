@@ -1,9 +1,9 @@
 //! Imports an existing object. A failed import leaves the object unchanged.
 
 use anneal_provider::{
-    Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, ImportRequest,
-    LookUpRequest, PlanRequest, PlannedAction, Prior, PropertyPath, Provider, TypeSchema, Values,
-    shown_id,
+    Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, IgnoredPaths,
+    ImportRequest, LookUpRequest, PlanRequest, PlannedAction, Prior, PropertyPath, Provider,
+    TypeSchema, Values, shown_id,
 };
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::row::Action;
@@ -40,7 +40,7 @@ pub(super) fn result(
 pub(super) fn not_replaced(because: &[PropertyPath]) -> String {
     format!(
         "the imported object was left untouched: a change of {} would replace it. Declare the object \
-         as it is, or replace it with `anneal resource mark` followed by `anneal resource retry`",
+         as it is, or replace it with `anneal resource mark`",
         joined(because)
     )
 }
@@ -56,6 +56,7 @@ pub(super) async fn adopt(
     provider: &dyn Provider,
     ctx: &CallContext,
     lookup: LookUpRequest<'_>,
+    ignored: &IgnoredPaths,
 ) -> ProviderResponse {
     let type_name = lookup.type_name;
     let empty = Values::new();
@@ -72,7 +73,7 @@ pub(super) async fn adopt(
                 properties,
                 private: &[],
             };
-            import_object(provider, ctx, request).await
+            import_object(provider, ctx, request, ignored).await
         }
         Ok(None) => {
             let request = ApplyRequest::Create {
@@ -90,8 +91,9 @@ pub(super) async fn import_object(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ImportRequest<'_>,
+    ignored: &IgnoredPaths,
 ) -> ProviderResponse {
-    match checked_import(provider, ctx, request).await {
+    match checked_import(provider, ctx, request, ignored).await {
         Ok(applied) => ProviderResponse::Imported(applied),
         Err(failure) => ProviderResponse::Applied(Err(failure)),
     }
@@ -101,6 +103,7 @@ async fn checked_import(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ImportRequest<'_>,
+    ignored: &IgnoredPaths,
 ) -> Result<Applied, Failure> {
     let id = shown_id(request.physical_id);
     let object = provider
@@ -133,6 +136,12 @@ async fn checked_import(
         ..failure
     })?;
     match planned.action {
+        // The update after the import keeps the object's values at the ignored paths.
+        PlannedAction::Replace { because }
+            if !because.is_empty() && because.iter().all(|path| ignored.covers(path)) =>
+        {
+            Ok(Applied::Done(object))
+        }
         PlannedAction::Replace { because } => Err(Failure::nothing_done(
             FailureClass::Permanent,
             format!(

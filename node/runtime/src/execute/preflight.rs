@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_resource::values::ChunkValues;
+use anneal_provider::IgnoredPaths;
+use anneal_resource::{ignore::ignored_paths, values::ChunkValues};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ExistingObject, Reference, TypeTraits};
 use anneal_statemachine::digest::Digest;
@@ -64,6 +65,13 @@ pub(crate) struct ActionSnapshot {
     pub(crate) signal_wait: Option<AwaitedSignals>,
     /// Whether in-place updates are forbidden for this resource.
     pub(crate) no_update: bool,
+    /// The resource's `ignore_changes`.
+    pub(crate) ignored: IgnoredPaths,
+    /// Whether the object is healthy and matches its last applied state. If not, an update is
+    /// needed even if no property has changed.
+    pub(crate) is_intact: bool,
+    /// Whether an applied plan or the operator has approved the object's replacement.
+    pub(crate) is_approved: bool,
     /// Capabilities of the resource type.
     pub(crate) traits: TypeTraits,
     /// Whether the instance was left behind by a failed or lost create.
@@ -166,6 +174,11 @@ pub(crate) fn check_and_snapshot(
         no_update: resource
             .policy
             .is_some_and(|policy| policy.restricted.update),
+        ignored: ignored_paths(resource.policy),
+        is_intact: row.fingerprint.is_some()
+            && row.observed == ObservedState::Present { healthy: true }
+            && row.signal_wait.is_none(),
+        is_approved: row.consent.approved_at > stack.row.consent.converged_at,
         traits: row.traits,
         tainted: row.tainted,
         lost_predecessors: predecessors_of_lost_create(machine, row),

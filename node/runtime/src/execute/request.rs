@@ -5,6 +5,7 @@
 //! `call` module performs the call.
 
 mod evaluation;
+mod ignored;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -163,6 +164,10 @@ impl ProviderRequest {
             // of the lost update.
             request.discard_target();
         }
+        let ended = match ended {
+            None => request.skip_ignored_update(rows)?,
+            ended => ended,
+        };
         Ok(match ended {
             Some(result) => PreparedAction::Finished(result),
             None => PreparedAction::Call(Box::new(request)),
@@ -300,17 +305,19 @@ impl ProviderRequest {
         let prior = self.prior();
         if let Some(object) = self.import() {
             if object.is_leftover() {
-                return ProviderOperation::Adopt(LookUpRequest {
+                let lookup = LookUpRequest {
                     type_name,
                     properties: Some(&self.properties),
-                });
+                };
+                return ProviderOperation::Adopt(lookup, &self.snapshot.ignored);
             }
-            return ProviderOperation::Import(ImportRequest {
+            let request = ImportRequest {
                 type_name,
                 physical_id: &object.physical_id,
                 properties: &self.properties,
                 private: &object.private,
-            });
+            };
+            return ProviderOperation::Import(request, &self.snapshot.ignored);
         }
         if let Some(id) = &self.external_id {
             return ProviderOperation::ReadExternal(read_request(
@@ -471,7 +478,7 @@ impl ProviderRequest {
                 import::result(schema, &self.snapshot, self.used, applied)
             }
             ProviderResponse::Applied(Ok(Applied::NeedsReplace { because }))
-                if self.prior_state.is_fresh_import =>
+                if self.prior_state.is_fresh_import && !self.snapshot.is_approved =>
             {
                 outcome::permanent_failure(import::not_replaced(&because))
             }

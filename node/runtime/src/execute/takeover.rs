@@ -57,7 +57,7 @@ async fn check_create<'o>(
     let type_name = &*prepared.snapshot.assignment.type_name;
     // Fall back to a plain create if the search finds no object or one that is still owned. A
     // search by content can match the object of a live resource with identical properties.
-    if let ProviderOperation::Adopt(lookup) = operation
+    if let ProviderOperation::Adopt(lookup, _) = operation
         && scopes.is_exclusive()
         && let Ok(found) = prepared.provider.left_by_another_cluster(ctx, lookup).await
         && found.is_none_or(|id| scopes.live_holder(&id).is_some())
@@ -69,7 +69,7 @@ async fn check_create<'o>(
     }
     let importing = matches!(
         operation,
-        ProviderOperation::Import(_) | ProviderOperation::Adopt(_)
+        ProviderOperation::Import(..) | ProviderOperation::Adopt(..)
     );
     let request = OccupantRequest {
         type_name,

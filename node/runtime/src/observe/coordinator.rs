@@ -13,7 +13,7 @@ use anneal_proto::log::v1::Observed;
 use anneal_provider::Registry;
 use anneal_statemachine::command::{CommandKind, DriftObservation, ObserveItem};
 use anneal_statemachine::event::EventKind;
-use anneal_statemachine::id::{EngineRef, InstanceId, StackId, Text};
+use anneal_statemachine::id::{EngineRef, InstanceId, Revision, StackId, Text};
 use anneal_statemachine::view::StackView;
 use anneal_store::{
     codec,
@@ -22,11 +22,13 @@ use anneal_store::{
 use prost::Message;
 use tokio::sync::{broadcast, mpsc, oneshot};
 
+use super::freshness::{Freshness, wall_ms};
 use super::notifications::UNSOLICITED;
 use super::page::{ReadPage, ReadTarget, page};
 use super::schedule::{READS_PER_TURN, ScanSchedule};
 use super::{
-    CheckRequest, DriftReport, DriftedResource, MaskedDifference, ReadFailure, RefreshSettings,
+    CheckMode, CheckRequest, DriftReport, DriftedResource, MaskedDifference, ReadFailure,
+    RefreshSettings,
 };
 use crate::budget::{PARTS_PER_TOKEN, TokenBucket};
 use crate::lease::hub::{EngineHub, ReadResponse};
@@ -58,6 +60,7 @@ struct PendingRead {
 /// A drift check in progress.
 struct ActiveCheck {
     stack: StackId,
+    mode: CheckMode,
     cursor: Option<Text>,
     listed: bool,
     /// Whether the check is waiting for an engine that can read its next page. The wait ends at
@@ -85,6 +88,7 @@ pub(super) struct DriftCoordinator {
     hub: Arc<EngineHub>,
     started_at: Instant,
     schedule: ScanSchedule<StackId, Text>,
+    pub(super) freshness: Freshness,
     budget: TokenBucket,
     /// Types whose providers batch concurrent reads.
     batched_types: BTreeSet<Text>,
@@ -115,6 +119,7 @@ impl DriftCoordinator {
             hub,
             started_at: Instant::now(),
             schedule: ScanSchedule::default(),
+            freshness: Freshness::default(),
             budget: TokenBucket::new(settings.reads_per_second, 0),
             batched_types: batched.map(|schema| schema.name.as_str().into()).collect(),
             pending: BTreeMap::new(),
@@ -149,7 +154,8 @@ impl DriftCoordinator {
                     None => return Ok(()),
                 },
                 Some(request) = requests.recv() => {
-                    self.begin_check(request.stack, CheckRequester::Caller(request.reply));
+                    let requester = CheckRequester::Caller(request.reply);
+                    self.begin_check(request.stack, request.mode, requester);
                 }
                 seen = changes.recv() => match seen {
                     Ok(changes) => self.on_applied(&changes),
@@ -182,6 +188,7 @@ impl DriftCoordinator {
             .collect();
         for stack in gone {
             self.schedule.remove(stack);
+            self.freshness.remove(stack);
         }
         for (stack, interval_ms) in now {
             self.schedule
@@ -204,17 +211,19 @@ impl DriftCoordinator {
         let concerns = |kind| matches!(kind, EventKind::Revised | EventKind::Deleted);
         let touched = changes.events.iter().filter(|event| concerns(event.kind));
         for stack in touched.filter_map(|event| event.stack) {
-            let interval_ms = self.replica.read(|machine| {
-                machine
-                    .stack(stack)
-                    .map(|stack| stack.row.options.observe_interval_ms)
+            let found = self.replica.read(|machine| {
+                let row = machine.stack(stack)?.row;
+                Some((row.options.observe_interval_ms, row.revision))
             });
-            match interval_ms {
-                Some(interval_ms) => {
-                    self.schedule
-                        .set_interval(stack, interval_ms, self.now_ms(), rand::random());
-                }
-                None => self.schedule.remove(stack),
+            let Some((interval_ms, revision)) = found else {
+                self.schedule.remove(stack);
+                self.freshness.remove(stack);
+                continue;
+            };
+            self.schedule
+                .set_interval(stack, interval_ms, self.now_ms(), rand::random());
+            if revision == Revision::default().next() {
+                self.freshness.record(stack, wall_ms());
             }
         }
     }
@@ -260,8 +269,15 @@ impl DriftCoordinator {
             pages += 1;
             self.schedule
                 .record_progress(stack, page.last, page.ended, now_ms, rand::random());
+            if after.is_none() {
+                self.freshness.start_scan(stack, wall_ms());
+            }
             for (target, refused) in self.request_reads(page.targets, None) {
+                self.freshness.miss_object(stack);
                 anneal_telemetry::debug!(resource = %target.name, refused, "skipped refresh");
+            }
+            if page.ended {
+                self.freshness.end_scan(stack);
             }
         }
     }
@@ -410,6 +426,8 @@ impl DriftCoordinator {
         let Some(found) = response.response.found else {
             return;
         };
+        let check = pending.check.and_then(|id| self.checks.get(&id));
+        let commits = check.is_none_or(|check| check.mode == CheckMode::Commit);
         let mut note = |update: &mut dyn FnMut(&mut DriftReport)| {
             if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
                 check.pending_reads -= 1;
@@ -438,7 +456,9 @@ impl DriftCoordinator {
                         .drifts
                         .extend(drift(&pending.resource, &item.observation, &different));
                 });
-                self.differences.push_back(item);
+                if commits {
+                    self.differences.push_back(item);
+                }
             }
         }
     }
@@ -475,7 +495,8 @@ impl DriftCoordinator {
                 .replica
                 .propose_until_applied(&self.leadership, command)
                 .await?;
-            for check in self.checks.values_mut() {
+            let checks = self.checks.values_mut();
+            for check in checks.filter(|check| check.mode == CheckMode::Commit) {
                 check.report.index = committed.index;
             }
         }

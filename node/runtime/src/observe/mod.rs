@@ -5,9 +5,11 @@
 //! random point within its interval.
 
 mod coordinator;
+mod freshness;
 mod notifications;
 mod page;
 mod read;
+mod read_only;
 pub mod schedule;
 
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use anneal_store::replica::{Leadership, ProposeError, Replica};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
+use self::freshness::Freshness;
 use self::read::{DriftReader, ReadLimits};
 use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
@@ -119,13 +122,24 @@ pub enum CheckError {
 #[derive(Clone, Debug)]
 pub struct Observer {
     checks: mpsc::Sender<CheckRequest>,
+    freshness: Freshness,
 }
 
 /// A drift check that a caller is waiting for.
 #[derive(Debug)]
 struct CheckRequest {
     stack: StackId,
+    mode: CheckMode,
     reply: oneshot::Sender<DriftReport>,
+}
+
+/// Determines whether a check commits the differences that it finds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CheckMode {
+    /// Commit the differences, so that the state machine repairs or reports them.
+    Commit,
+    /// Only return the differences to the caller.
+    ReportOnly,
 }
 
 impl Observer {
@@ -137,8 +151,28 @@ impl Observer {
     /// Returns an error if too many checks are queued or this member loses leadership during the
     /// check.
     pub async fn check(&self, stack: StackId) -> Result<DriftReport, CheckError> {
+        self.request(stack, CheckMode::Commit).await
+    }
+
+    /// Like [`Observer::check`], but commits nothing, so no drift is recorded or repaired. The
+    /// report's `index` is 0.
+    ///
+    /// # Errors
+    ///
+    /// Fails for the same reasons as [`Observer::check`].
+    pub async fn detect_drift(&self, stack: StackId) -> Result<DriftReport, CheckError> {
+        self.request(stack, CheckMode::ReportOnly).await
+    }
+
+    /// Returns the wall time, in milliseconds since the Unix epoch, at which this leader began the
+    /// last complete background scan of a stack, or at which it saw the stack being created.
+    pub fn observed_ms(&self, stack: StackId) -> Option<u64> {
+        self.freshness.observed_ms(stack)
+    }
+
+    async fn request(&self, stack: StackId, mode: CheckMode) -> Result<DriftReport, CheckError> {
         let (reply, receiver) = oneshot::channel();
-        let request = CheckRequest { stack, reply };
+        let request = CheckRequest { stack, mode, reply };
         self.checks.try_send(request).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => CheckError::Busy,
             mpsc::error::TrySendError::Closed(_) => CheckError::LeadershipLost,
@@ -162,7 +196,11 @@ pub(crate) fn start(
 ) {
     let (checks, requests) = mpsc::channel(MAX_QUEUED_CHECKS);
     let lead = coordinator::DriftCoordinator::new(replica, leadership, hub, registry, settings);
-    (Observer { checks }, lead.run(responses, requests))
+    let freshness = lead.freshness.clone();
+    (
+        Observer { checks, freshness },
+        lead.run(responses, requests),
+    )
 }
 
 /// Spawns the engine's side of drift detection: a task that serves the leader's read requests, and

@@ -82,7 +82,9 @@ pub(super) fn page(
             continue;
         };
         let has_external_object = !traits.derived_id || traits.is_reference();
-        if traits.can_probe && has_external_object && current.row.assignment.is_none() {
+        let reads_data = resource.policy.is_some_and(|policy| policy.read_only);
+        let is_readable = traits.can_probe && (has_external_object || reads_data);
+        if is_readable && current.row.assignment.is_none() {
             let target = ReadTarget {
                 stack,
                 resource: id,

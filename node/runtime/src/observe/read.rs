@@ -11,11 +11,12 @@ use std::time::Duration;
 use anneal_definition::Evaluated;
 use anneal_proto::engine::v1 as proto;
 use anneal_provider::{
-    BootTime, CallContext, Observed, Prior, PropertyDifference, ReadRequest, Registry,
-    Values as Properties,
+    BootTime, CallContext, IgnoredPaths, Observed, Prior, PropertyDifference, ReadRequest,
+    Registry, Values as Properties,
 };
 use anneal_resource::{
     config::ResolvedConfig,
+    ignore::{ignored_paths, read_drift, remove_ignored},
     mask::{MaskedDifference, masked},
     secrets::{self, Secrets},
     values::{ChunkValues, ResolvedValues, StoredValue},
@@ -24,7 +25,7 @@ use anneal_statemachine::command::{DriftObservation, ObserveItem, Reference};
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::message;
-use anneal_statemachine::row::DefinitionRow;
+use anneal_statemachine::row::{AttributeRow, DefinitionRow};
 use anneal_statemachine::view::Phase;
 use anneal_store::{
     cluster_id::id_at_creation,
@@ -36,6 +37,7 @@ use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
+use super::read_only::changed_results;
 use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
 
@@ -70,6 +72,9 @@ pub(super) struct SettledInstance {
     /// Whether drift has already been recorded for this instance.
     pub(super) drifted: bool,
     host_bound: bool,
+    /// Whether the resource only reads external data, so that a changed attribute is drift.
+    read_only: bool,
+    ignored: IgnoredPaths,
     /// Digest of the stack's parameter values.
     parameters: Option<Digest>,
     definition: Arc<DefinitionRow>,
@@ -236,6 +241,8 @@ impl DriftReader {
                 physical_id: row.physical_id.clone(),
                 drifted: row.drift.is_some(),
                 host_bound: row.traits.host_bound,
+                read_only: resource.policy.is_some_and(|policy| policy.read_only),
+                ignored: ignored_paths(resource.policy),
                 parameters: stack.row.parameters,
                 sources: definition.references.iter().map(source).collect(),
                 definition: Arc::clone(&definition),
@@ -274,9 +281,13 @@ impl DriftReader {
             aim: None,
         };
         let ctx = self.context(settled, configured.config);
-        let read = match external_id {
-            Some(_) => provider.read_external(&ctx, request),
-            None => provider.read(&ctx, request),
+        let read = async {
+            if external_id.is_none() {
+                return read_drift(&**provider, &ctx, request, &settled.ignored).await;
+            }
+            let mut observed = provider.read_external(&ctx, request).await?;
+            remove_ignored(&settled.ignored, None, &mut observed);
+            Ok(observed)
         };
         let read = tokio::time::timeout(READ_TIMEOUT, read);
         Ok(match read.await {
@@ -303,6 +314,10 @@ impl DriftReader {
                     found
                         .differences
                         .retain(|it| it.path.top().is_some_and(is_declared));
+                }
+                if settled.read_only {
+                    found.differences =
+                        changed_results(&before.rows, &found.made, &settled.ignored);
                 }
                 if !found.differences.is_empty() {
                     let differences =
@@ -451,21 +466,24 @@ fn encode_outcome(
 struct StoredState {
     properties: Option<Properties>,
     attributes: Properties,
+    /// The attributes in their stored form.
+    rows: Vec<(Text, AttributeRow)>,
     private: bytes::Bytes,
 }
 
 impl StoredState {
     fn read(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
         let properties = rows.properties(instance)?;
+        let attributes = rows.attributes(instance)?;
         Ok(Self {
             properties: properties.and_then(|bytes| serde_json::from_slice(&bytes).ok()),
-            attributes: rows
-                .attributes(instance)?
-                .into_iter()
+            attributes: attributes
+                .iter()
                 .filter_map(|(name, row)| {
                     Some((name.to_string(), serde_json::from_slice(&row.bytes).ok()?))
                 })
                 .collect(),
+            rows: attributes,
             private: rows.private(instance)?.unwrap_or_default(),
         })
     }

@@ -73,6 +73,7 @@ fn resource_group() -> TypeSchema {
         "OS::Heat::ResourceGroup",
         "A group of identically configured resources, named 0, 1, 2 and so on.",
     );
+    schema.stateful = false;
     let type_name = PropertySchema::new(
         "type",
         &[Kind::String],
@@ -134,6 +135,7 @@ fn resource_chain() -> TypeSchema {
         "OS::Heat::ResourceChain",
         "Creates one resource of each listed type, in order.",
     );
+    schema.stateful = false;
     let types = "The resource types or templates, in creation order.";
     schema.properties = vec![
         PropertySchema::new("resources", &[Kind::List], types).required(),
@@ -161,6 +163,7 @@ fn scaled_group() -> TypeSchema {
         "OS::Heat::AutoScalingGroup",
         "A group of identically configured resources that is resized by scaling policies.",
     );
+    schema.stateful = false;
     let size = |name: &str, description: &str| {
         with_minimum(
             0.0,

@@ -166,7 +166,7 @@ impl HttpProvider {
             .await
             .map_err(without_effect)?;
         match () {
-            () if response.is_not_found() => Ok(Applied::Gone),
+            () if response.is_not_found() && !action.expects(response.status) => Ok(Applied::Gone),
             () if !action.expects(response.status) => Err(without_effect(response.failure("read"))),
             () if spec.create.is_some() && !drifted_fields(&spec, &response).is_empty() => {
                 // The object has drifted and cannot be updated in place.

@@ -31,7 +31,9 @@ pub(super) fn differences(
         let missing = actual.is_none() && observed.iter().any(|present| present == pointer);
         if missing || actual.is_some_and(|actual| !values_match(wanted, actual)) {
             let steps = pointer.split('/').skip(1);
-            let path = steps.fold(PropertyPath::property("body"), |path, step| path.name(step));
+            let path = steps.fold(PropertyPath::property("body"), |path, step| {
+                path.name(&step.replace("~1", "/").replace("~0", "~"))
+            });
             let found = actual.cloned().unwrap_or_default();
             differences.push(PropertyDifference {
                 path,
@@ -41,6 +43,38 @@ pub(super) fn differences(
         }
     });
     differences
+}
+
+/// Returns the body that describes the object `found` as it is now: the object's fields, plus the
+/// declared placeholders and the declared fields that the server has never returned, such as
+/// passwords. Returns `None` if the server has removed the value at `pointer`.
+pub(super) fn current_body(
+    declared: &Value,
+    found: Option<&Value>,
+    pointer: &str,
+    observed: &[String],
+) -> Option<Value> {
+    match (declared, found) {
+        (Value::String(text), _) if is_placeholder(text) => Some(declared.clone()),
+        (Value::Object(entries), Some(Value::Object(found))) => {
+            let mut current = found.clone();
+            for (name, declared) in entries {
+                let pointer = format!("{pointer}/{}", escape(name));
+                if let Some(value) = current_body(declared, found.get(name), &pointer, observed) {
+                    current.insert(name.clone(), value);
+                }
+            }
+            Some(current.into())
+        }
+        (_, Some(found)) => Some(found.clone()),
+        (_, None) => {
+            let was_returned = observed.iter().any(|field| {
+                let rest = field.strip_prefix(pointer);
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            });
+            (!was_returned).then(|| declared.clone())
+        }
+    }
 }
 
 /// Checks the ownership tags in the object `found`. For each tag placeholder in the request body
@@ -91,10 +125,17 @@ fn values_match(wanted: &Value, actual: &Value) -> bool {
 /// The placeholders that expand to an ownership tag.
 const TAG_PLACEHOLDERS: [&str; 2] = ["{instance}", "{key}"];
 
+fn is_placeholder(text: &str) -> bool {
+    TAG_PLACEHOLDERS.contains(&text) || ["{id}", "{token}"].contains(&text)
+}
+
+/// Escapes a field name for use in a JSON pointer.
+fn escape(name: &str) -> String {
+    name.replace('~', "~0").replace('/', "~1")
+}
+
 /// Visits the leaves of `value`, skipping placeholders that are expanded per request.
 fn visit_declared(value: &Value, pointer: &mut String, visit: &mut impl FnMut(&str, &Value)) {
-    let is_placeholder =
-        |text: &str| TAG_PLACEHOLDERS.contains(&text) || ["{id}", "{token}"].contains(&text);
     visit_leaves(value, pointer, &mut |pointer, value| {
         if !value.as_str().is_some_and(is_placeholder) {
             visit(pointer, value);
@@ -110,7 +151,7 @@ fn visit_leaves(value: &Value, pointer: &mut String, visit: &mut dyn FnMut(&str,
             for (name, value) in entries {
                 let length = pointer.len();
                 pointer.push('/');
-                pointer.push_str(&name.replace('~', "~0").replace('/', "~1"));
+                pointer.push_str(&escape(name));
                 visit_leaves(value, pointer, visit);
                 pointer.truncate(length);
             }
@@ -136,6 +177,17 @@ mod tests {
         assert_eq!(
             check(json!({"owner": "our 10", "meta": {"by": "another"}})),
             Some(false)
+        );
+    }
+
+    #[test]
+    fn current_body_keeps_placeholders_and_fields_that_were_never_returned() {
+        let declared = json!({"size": 2, "password": "x", "by": "{key}", "note": "a"});
+        let found = json!({"size": 3, "by": "k-1", "added": true});
+        let observed = ["/size".to_owned(), "/note".to_owned()];
+        assert_eq!(
+            current_body(&declared, Some(&found), "", &observed),
+            Some(json!({"size": 3, "password": "x", "by": "{key}", "added": true}))
         );
     }
 

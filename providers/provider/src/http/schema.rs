@@ -2,7 +2,8 @@
 
 use super::spec::{DEFAULT_ID, DEFAULT_TIMEOUT};
 use crate::schema::{
-    AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, TypeSchema, When,
+    AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, ReadOnly, TypeSchema,
+    When,
 };
 
 fn action(name: &str, description: &str, more: Option<PropertySchema>) -> PropertySchema {
@@ -150,6 +151,7 @@ pub(super) fn schema() -> TypeSchema {
         ),
     ];
     schema.any_attribute = true;
+    schema.read_only = ReadOnly::WithoutProperty("create".to_owned());
     schema.may_share_name = true;
     // `cancels_safely` stays false: the server may have partially processed a cancelled request.
     let any =

@@ -132,14 +132,19 @@ impl HttpSpec {
 
     /// Returns the body that describes the desired state of the object, if any.
     pub(super) fn desired(&self) -> Option<&Value> {
-        let own = |action: &'_ Option<RequestSpec>| {
-            action.as_ref().is_some_and(|action| action.body.is_some())
-        };
-        match (own(&self.update), own(&self.create)) {
-            (true, _) => self.update.as_ref()?.body.as_ref(),
-            (false, true) if self.body.is_none() => self.create.as_ref()?.body.as_ref(),
-            (false, _) => self.body.as_ref(),
+        match self.desired_request() {
+            Some((_, request)) => request.body.as_ref(),
+            None => self.body.as_ref(),
         }
+    }
+
+    /// Returns the request whose own body describes the desired state, with its property name.
+    /// Returns `None` if the top-level `body` does.
+    pub(super) fn desired_request(&self) -> Option<(&'static str, &RequestSpec)> {
+        let update = self.update.as_ref().map(|request| ("update", request));
+        let create = self.create.as_ref().filter(|_| self.body.is_none());
+        let mut requests = update.into_iter().chain(create.map(|it| ("create", it)));
+        requests.find(|(_, request)| request.body.is_some())
     }
 }
 

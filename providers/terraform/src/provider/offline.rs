@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_provider::{
-    Applied, ApplyRequest, CallContext, Diagnostic, Failure, LookUpRequest, Observed, Plan,
-    PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema, Values,
+    AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
+    LookUpRequest, Observed, Plan, PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema,
+    Values,
 };
 use async_trait::async_trait;
 
@@ -201,6 +202,14 @@ impl Provider for PluginTypes {
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         self.hosted.read(ctx, request).await
+    }
+
+    async fn accept_changes(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        self.hosted.accept_changes(ctx, request).await
     }
 
     async fn look_up(

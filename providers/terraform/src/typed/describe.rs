@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anneal_provider::{
-    AttributeSchema, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema, When,
+    AttributeSchema, Kind, Nested, OnChange, PropertySchema, ReadOnly, Reference, TypeSchema, When,
 };
 
 use crate::schema::ID;
@@ -35,6 +35,7 @@ pub fn type_schema(name: &str, schema: &Schema, is_data_source: bool) -> TypeSch
     described.capabilities.finds = When::Never;
     if is_data_source {
         described.capabilities.derived_id = true;
+        described.read_only = ReadOnly::Always;
         described.cancels_safely = true;
     } else {
         // Most services require unique names, and the schema does not reveal which types are

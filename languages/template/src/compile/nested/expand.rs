@@ -171,6 +171,7 @@ impl<'a> ResourceCompiler<'a, '_> {
                 self.group(*group, &properties, composite, scope, expanded, uses)?
             }
         };
+        self.check_inherited_paths(composite, &expanded.resources[begin..]);
         let before = composite.bind(&mut expanded.resources[begin..], &given);
         let rejected = format!("{REJECTED_PREFIX}{}", composite.name);
         let rejected = self

@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use anneal_definition::nested::RESOLVER_SUFFIX;
 use anneal_definition::order::dependency_names;
 use anneal_definition::{
-    CompiledResource, Definition, DeletionPolicy, Meta, Placement, Reference, budget,
+    CompiledResource, Definition, DeletionPolicy, Meta, Placement, Reference, TypeSchema, budget,
 };
 
 use super::cost::names_bytes;
 use super::expand::Composite;
+use crate::compile::ignore_changes;
+use crate::compile::resource::ResourceCompiler;
+use crate::literal::Reporter;
 
 impl Composite<'_> {
     /// Applies the dependencies and policies of this template or group to its `resources`, and
@@ -38,7 +42,10 @@ impl Composite<'_> {
         }
         let own = format!("{}/", self.name);
         let bytes = names_bytes(&before);
-        for definition in resources.iter_mut().filter_map(|it| it.definition.as_mut()) {
+        for resource in resources {
+            let Some(definition) = &mut resource.definition else {
+                continue;
+            };
             // A resource that depends on a sibling gets these dependencies transitively.
             if !dependency_names(definition).any(|name| name.starts_with(&own)) {
                 if budget::retain(bytes).is_err() {
@@ -51,16 +58,67 @@ impl Composite<'_> {
                 definition.depends_on = names.collect::<BTreeSet<_>>().into_iter().collect();
             }
             if !is_plain {
-                inherit(definition, &self.meta);
+                inherit(definition, &self.meta, is_helper(&resource.name));
             }
         }
         before
     }
 }
 
-/// Applies the enclosing resource's policies. `protect` and `retain` always apply; the other
-/// policies apply only if the definition does not set its own.
-fn inherit(definition: &mut Definition, outer: &Meta) {
+impl ResourceCompiler<'_, '_> {
+    /// Reports the paths in a composite's `ignore_changes` that match no property of its
+    /// `resources`. Reports nothing if the contents are incomplete, because a path may be meant for
+    /// a resource that is disabled or not expanded yet.
+    pub(super) fn check_inherited_paths(
+        &mut self,
+        composite: &Composite<'_>,
+        resources: &[CompiledResource],
+    ) {
+        let names = ignore_changes::property_names(&composite.meta.ignore_changes);
+        if names.is_empty() {
+            return;
+        }
+        let is_incomplete = |it: &CompiledResource| {
+            it.name.ends_with(RESOLVER_SUFFIX) || (it.definition.is_none() && !it.fragment.nests)
+        };
+        let contents = resources.iter().filter(|it| !is_helper(&it.name));
+        let definitions = contents.filter_map(|it| it.definition.as_ref());
+        let types: BTreeSet<&str> = definitions.map(|it| &*it.type_name).collect();
+        let catalog = self.context.catalog;
+        let schemas = types.iter().filter_map(|name| catalog.resource_type(name));
+        let schemas: Vec<&TypeSchema> = schemas.collect();
+        let own = format!("{}{RESOLVER_SUFFIX}", composite.name);
+        let mut others = resources.iter().filter(|it| it.name != own);
+        if schemas.is_empty()
+            || schemas.iter().any(|it| it.any_property)
+            || others.any(is_incomplete)
+        {
+            return;
+        }
+        let known = schemas.iter().flat_map(|it| it.properties.keys());
+        let known: BTreeSet<&str> = known.map(String::as_str).collect();
+        let entry = composite.entry;
+        let node = entry.value.get("ignore_changes").unwrap_or(entry.key);
+        let mut reporter = Reporter {
+            collector: self.collector,
+            source: self.source,
+        };
+        for name in names.iter().filter(|name| !known.contains(name.as_str())) {
+            let path = format!("resources.{}.ignore_changes", entry.name());
+            let category = "nested resource property";
+            reporter.unknown(node, path, category, name, known.iter().copied());
+        }
+    }
+}
+
+/// Returns whether the compiler added the resource, for example as a pause between batches.
+fn is_helper(name: &str) -> bool {
+    name.contains("//")
+}
+
+/// Applies the enclosing resource's policies. `protect`, `retain` and `ignore_changes` always
+/// apply; the other policies apply only if the definition does not set its own.
+fn inherit(definition: &mut Definition, outer: &Meta, is_helper: bool) {
     let mut meta = Meta::clone(&definition.meta);
     if outer.deletion_policy == DeletionPolicy::Retain {
         meta.deletion_policy = DeletionPolicy::Retain;
@@ -71,6 +129,15 @@ fn inherit(definition: &mut Definition, outer: &Meta) {
     meta.protect |= outer.protect;
     meta.drift = meta.drift.or(outer.drift);
     meta.timeout_ms = meta.timeout_ms.or(outer.timeout_ms);
+    meta.allow_destructive_repair = meta
+        .allow_destructive_repair
+        .or(outer.allow_destructive_repair);
+    // A helper holds no data, and must follow every change of its composite.
+    if !is_helper {
+        meta.stateful = meta.stateful.or(outer.stateful);
+        meta.ignore_changes
+            .extend(outer.ignore_changes.iter().cloned());
+    }
     if meta != *definition.meta {
         definition.meta = Arc::new(meta);
     }

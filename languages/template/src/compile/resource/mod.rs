@@ -46,6 +46,9 @@ const KEYS: &[&str] = &[
     "placement",
     "drift",
     "protect",
+    "stateful",
+    "allow_destructive_repair",
+    "ignore_changes",
     "timeout",
 ];
 

@@ -11,9 +11,10 @@ use serde_json::Value as Json;
 use super::depends_on::read_depends_on;
 use super::properties::PropertyReader;
 use super::{KEYS, Outline, ResourceCompiler, ResourceKind};
-use crate::compile::fold::{Scope, Uses};
+use crate::compile::fold::{Folder, Scope, Uses};
+use crate::compile::ignore_changes;
 use crate::compile::provider::ConfiguredProvider;
-use crate::field_path::FieldPath;
+use crate::field_path::{FieldPath, Step};
 use crate::tree::Entry;
 
 impl<'a> ResourceCompiler<'a, '_> {
@@ -54,6 +55,11 @@ impl<'a> ResourceCompiler<'a, '_> {
                 }
                 _ => {}
             }
+        }
+        if is_composite {
+            reject_external_id(outline.entry, &meta, &mut folder);
+        } else {
+            check_ignored_properties(outline.entry, &meta, schema, &mut folder);
         }
         let mut reader = PropertyReader {
             schema,
@@ -99,6 +105,48 @@ impl<'a> ResourceCompiler<'a, '_> {
             folder.error(at.key, body::too_deep_message());
         }
         properties
+    }
+}
+
+/// Reports an `external_id` on a nested template or group, which has no object of its own.
+fn reject_external_id(resource: Entry<'_>, meta: &Meta, folder: &mut Folder<'_, '_, '_>) {
+    if let (Some(_), Some(node)) = (&meta.external_id, resource.value.get("external_id")) {
+        folder.place.enter(Step::Key("external_id"));
+        folder.error(
+            node,
+            "a nested stack or group cannot reference an existing stack; to use the outputs of \
+             another stack, read them with `anneal output` and pass them as parameters",
+        );
+        folder.place.leave();
+    }
+}
+
+/// Reports the paths in `ignore_changes` that do not start with a property of the type.
+fn check_ignored_properties(
+    resource: Entry<'_>,
+    meta: &Meta,
+    schema: &TypeSchema,
+    folder: &mut Folder<'_, '_, '_>,
+) {
+    if meta.ignore_changes.is_empty() || schema.any_property {
+        return;
+    }
+    let node = resource.value.get("ignore_changes").unwrap_or(resource.key);
+    for name in ignore_changes::property_names(&meta.ignore_changes) {
+        if schema.properties.contains_key(&name) {
+            continue;
+        }
+        let path = folder.place.text_with("ignore_changes");
+        let reporter = &mut folder.reporter;
+        if name == ignore_changes::ALL {
+            let message = "to ignore all properties, write `ignore_changes: all` without a list";
+            reporter
+                .collector
+                .error(reporter.source, node.position(), path, message);
+        } else {
+            let known = schema.properties.keys().map(String::as_str);
+            reporter.unknown(node, path, "property", &name, known);
+        }
     }
 }
 

@@ -62,7 +62,9 @@ impl ProviderRequest {
             }
             Err(error) => return Ok(Some(outcome::permanent_failure(error.to_string()))),
         };
-        let properties = serde_json::Value::Object(evaluated.properties);
+        let mut properties = evaluated.properties;
+        self.keep_applied_values(&mut properties);
+        let properties = serde_json::Value::Object(properties);
         let bytes = canonical(&properties);
         if bytes.len() > MAX_PROPERTIES_BYTES {
             return Ok(Some(outcome::permanent_failure(format!(

@@ -7,13 +7,19 @@ use anneal_store::replica::ProposeError;
 
 use super::{ActiveCheck, CheckRequester, DriftCoordinator, ENGINE_WAIT_TIMEOUT};
 use crate::budget::PARTS_PER_TOKEN;
-use crate::observe::{DriftReport, ReadFailure};
+use crate::observe::{CheckMode, DriftReport, ReadFailure};
 
 impl DriftCoordinator {
-    pub(super) fn begin_check(&mut self, stack: StackId, requester: CheckRequester) {
+    pub(super) fn begin_check(
+        &mut self,
+        stack: StackId,
+        mode: CheckMode,
+        requester: CheckRequester,
+    ) {
         self.last_check += 1;
         let check = ActiveCheck {
             stack,
+            mode,
             cursor: None,
             listed: false,
             waiting_for_engine: false,

@@ -8,6 +8,7 @@ use anneal_statemachine::view::StackView;
 use anneal_store::replica::ProposeError;
 
 use super::{CheckRequester, DriftCoordinator};
+use crate::observe::CheckMode;
 
 impl DriftCoordinator {
     /// Starts the check requested by the entry at log index `begun`, unless that check is already
@@ -17,7 +18,7 @@ impl DriftCoordinator {
         if !checks
             .any(|check| matches!(check.requester, CheckRequester::Stack(known) if known == begun))
         {
-            self.begin_check(stack, CheckRequester::Stack(begun));
+            self.begin_check(stack, CheckMode::Commit, CheckRequester::Stack(begun));
         }
     }
 

@@ -1,0 +1,116 @@
+//! Parses the `ignore_changes` setting of a resource.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anneal_definition::push_pointer;
+use anneal_definition::value::Value;
+
+/// Maximum number of paths. The paths are stored with every resource that inherits them.
+const MAX_PATHS: usize = 64;
+/// Maximum length of a path.
+const MAX_PATH_BYTES: usize = 256;
+
+/// The value that selects all properties.
+pub(crate) const ALL: &str = "all";
+
+/// Converts `all` or a list of property paths to JSON pointers.
+pub(crate) fn parse(value: Value) -> Result<BTreeSet<Arc<str>>, String> {
+    let paths = match value {
+        Value::Text(word) if word == ALL => return Ok(BTreeSet::from(["".into()])),
+        Value::List(paths) if paths.len() <= MAX_PATHS => paths,
+        Value::List(_) => return Err(format!("may list at most {MAX_PATHS} paths")),
+        other => {
+            return Err(format!(
+                "must be a list of property paths, such as [body.size], or the word {ALL}, not {}",
+                other.describe_type()
+            ));
+        }
+    };
+    let pointers = paths.into_iter().map(|path| match path {
+        Value::Text(path) if path.len() > MAX_PATH_BYTES => {
+            Err(format!("a path may be at most {MAX_PATH_BYTES} bytes long"))
+        }
+        Value::Text(path) => to_pointer(&path).map(Arc::from).ok_or_else(|| {
+            format!(
+                "{path:?} is not a property path; write a path like body.size, rules[0].port or \
+                 tags[\"a.b\"]"
+            )
+        }),
+        other => Err(format!(
+            "a property path must be a string, not {}",
+            other.describe_type()
+        )),
+    });
+    pointers.collect()
+}
+
+/// Returns the names of the top-level properties that `pointers` select parts of.
+pub(crate) fn property_names(pointers: &BTreeSet<Arc<str>>) -> BTreeSet<String> {
+    let names = pointers.iter().filter_map(|it| it.split('/').nth(1));
+    names
+        .map(|name| name.replace("~1", "/").replace("~0", "~"))
+        .collect()
+}
+
+fn to_pointer(path: &str) -> Option<String> {
+    let mut pointer = String::new();
+    let (mut segment, mut rest) = split_name(path)?;
+    loop {
+        push_pointer(&mut pointer, segment);
+        if rest.is_empty() {
+            return Some(pointer);
+        }
+        (segment, rest) = match rest.strip_prefix('.') {
+            Some(rest) => split_name(rest)?,
+            None => split_subscript(rest.strip_prefix('[')?)?,
+        };
+    }
+}
+
+/// Splits off a name that is written without quotes.
+fn split_name(text: &str) -> Option<(&str, &str)> {
+    let (name, rest) = text.split_at(text.find(['.', '[']).unwrap_or(text.len()));
+    let is_reserved = |letter: char| letter.is_whitespace() || "]*\"'".contains(letter);
+    (!name.is_empty() && !name.contains(is_reserved)).then_some((name, rest))
+}
+
+/// Splits off a list index or a quoted key, and the closing bracket.
+fn split_subscript(text: &str) -> Option<(&str, &str)> {
+    for (opening, closing) in [('"', "\"]"), ('\'', "']")] {
+        if let Some(quoted) = text.strip_prefix(opening) {
+            return quoted.split_once(closing);
+        }
+    }
+    let (index, rest) = text.split_once(']')?;
+    let number: usize = index.parse().ok()?;
+    (number.to_string() == index).then_some((index, rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_converted_to_json_pointers() {
+        for (path, pointer) in [
+            ("image", "/image"),
+            ("body.desired", "/body/desired"),
+            ("rules[0].port", "/rules/0/port"),
+            (r#"tags["a.b/c"]"#, "/tags/a.b~1c"),
+            ("a['b]'][10]", "/a/b]/10"),
+        ] {
+            assert_eq!(to_pointer(path).as_deref(), Some(pointer), "{path}");
+        }
+    }
+
+    #[test]
+    fn malformed_paths_are_rejected() {
+        for path in [
+            "", ".a", "a.", "a..b", "[0]", "a[", "a[x]", "a[*]", "a.*", "a[01]", "a[0]b", "a b",
+            "a[\"b]",
+        ] {
+            assert_eq!(to_pointer(path), None, "{path}");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Applies `ignore_changes` to an update. See [`anneal_resource::ignore`].
+
+use std::panic::AssertUnwindSafe;
+
+use anneal_definition::provider::ProviderConfig;
+use anneal_provider::{AcceptRequest, CallContext, Failure, FailureClass, FailureEffect, Values};
+use anneal_resource::{secrets::texts_at, values::canonical};
+use anneal_statemachine::command::{ActionResult, ReportedObject, Value};
+use anneal_statemachine::row::{Action, AttributeRow};
+use anneal_store::replica::Rows;
+use futures_util::FutureExt;
+
+use super::{MAX_PROPERTIES_BYTES, ProviderRequest};
+use crate::execute::call::wait_for_abort;
+
+impl ProviderRequest {
+    /// Returns whether `action` is an update of a managed object that has ignored paths.
+    fn ignores_changes(&self, action: Action) -> bool {
+        action == Action::Update && self.external_id.is_none() && !self.snapshot.ignored.is_empty()
+    }
+
+    /// Reverts the template's changes at the ignored paths, for an update or the probe of an update.
+    pub(super) fn keep_applied_values(&self, properties: &mut Values) {
+        let assignment = &self.snapshot.assignment;
+        if self.ignores_changes(assignment.lost_action.unwrap_or(assignment.action))
+            && let Some(applied) = &self.prior_state.properties
+        {
+            self.snapshot.ignored.copy(applied, properties);
+        }
+    }
+
+    /// Completes an update without a provider call if only ignored values have changed. The result
+    /// repeats the stored attributes, so no dependent is affected.
+    pub(super) fn skip_ignored_update(
+        &self,
+        rows: &Rows<'_>,
+    ) -> std::io::Result<Option<ActionResult>> {
+        let snapshot = &self.snapshot;
+        let is_unchanged = self.ignores_changes(snapshot.assignment.action)
+            && snapshot.is_intact
+            && self.prior_state.properties.as_ref() == Some(&self.properties);
+        let Some(used) = self.used.as_ref().filter(|_| is_unchanged) else {
+            return Ok(None);
+        };
+        let config = |body: &[u8]| ProviderConfig::of(body).ok();
+        let applied = rows.definition(snapshot.applied_definition)?;
+        if applied.is_none_or(|applied| config(&applied.body) != config(&self.definition.body)) {
+            return Ok(None);
+        }
+        let instance = snapshot.assignment.instance;
+        let reference_id = rows.attribute(instance, None)?.map(|row| (None, row));
+        let attributes = rows.attributes(instance)?.into_iter();
+        let attributes = attributes.map(|(name, row)| (Some(name), row));
+        let value = |(name, row): (_, AttributeRow)| Value {
+            name,
+            digest: row.digest,
+            bytes: row.bytes,
+            sensitive: row.sensitive,
+        };
+        Ok(Some(ActionResult::Done(ReportedObject {
+            values: reference_id
+                .into_iter()
+                .chain(attributes)
+                .map(value)
+                .collect(),
+            inputs: used.inputs.clone(),
+            ..ReportedObject::default()
+        })))
+    }
+
+    /// Rebases an update on the values that the object has at the ignored paths now.
+    ///
+    /// # Errors
+    ///
+    /// Returns a failure without side effects if the values cannot be read. The update must not
+    /// start then, because it would revert them.
+    pub(crate) async fn accept_changes(&mut self, ctx: &CallContext) -> Result<(), Failure> {
+        if !self.ignores_changes(self.snapshot.assignment.action) {
+            return Ok(());
+        }
+        let request = AcceptRequest {
+            type_name: &self.definition.type_name,
+            prior: self.prior(),
+            properties: &self.properties,
+            paths: &self.snapshot.ignored,
+        };
+        let call = AssertUnwindSafe(self.provider.accept_changes(ctx, request)).catch_unwind();
+        let response = tokio::select! {
+            biased;
+            response = call => response.unwrap_or_else(|_| {
+                Err(Failure::refused("the provider panicked while reading the object"))
+            }),
+            message = wait_for_abort(ctx) => {
+                Err(Failure::nothing_done(FailureClass::Transient, message))
+            }
+        };
+        let response = response.map_err(|failure| Failure {
+            verdict: FailureEffect::NothingDone,
+            ..failure
+        });
+        let Some(accepted) = response? else {
+            return Ok(());
+        };
+        let paths = &self.snapshot.ignored;
+        paths.copy(&accepted.properties, &mut self.properties);
+        let properties = self.properties.clone().into();
+        let bytes = canonical(&properties);
+        if bytes.len() > MAX_PROPERTIES_BYTES {
+            return Err(Failure::refused(format!(
+                "the object's values at the paths in `ignore_changes` exceed the limit of {} MiB",
+                MAX_PROPERTIES_BYTES >> 20
+            )));
+        }
+        if let Some(used) = &mut self.used {
+            used.properties = Some(bytes);
+            let secrets = texts_at(&properties, &used.secrets.at);
+            used.secrets.texts.extend(secrets);
+        }
+        if let Some(applied) = &mut self.prior_state.properties {
+            *applied = accepted.properties;
+        }
+        self.prior_state.private = accepted.private;
+        Ok(())
+    }
+}

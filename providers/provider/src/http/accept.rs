@@ -1,0 +1,77 @@
+//! Accepts the values that a remote object has at the paths in `ignore_changes`, so that an update
+//! sends these values back unchanged. Omitting them would not suffice, because PUT replaces the
+//! whole object.
+
+use serde_json::Value;
+
+use super::spec::HttpSpec;
+use super::{HttpProvider, fields};
+use crate::call::CallContext;
+use crate::failure::Failure;
+use crate::ignore::{AcceptRequest, Accepted};
+use crate::read_values::to_private;
+
+impl HttpProvider {
+    pub(super) async fn accept(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        let Some(stored) = HttpSpec::from_prior(request.prior) else {
+            return Ok(None);
+        };
+        // Read with the desired settings, because the stored credentials may have been revoked.
+        let reader = HttpSpec::parse(request.properties)?;
+        let (name, pointer) = match stored.desired_request() {
+            Some((name, _)) => (name, format!("/{name}/body")),
+            None => ("body", "/body".to_owned()),
+        };
+        let is_relevant =
+            reader.create.is_some() && reader.url == stored.url && request.paths.touches(name);
+        let mut current = Value::Object(request.applied().clone());
+        let read = reader.read.as_ref().filter(|_| is_relevant);
+        let Some((read, body)) = read.zip(current.pointer_mut(&pointer)) else {
+            return Ok(None);
+        };
+        let id = stored.id_or_url(request.prior.physical_id);
+        let response = self.send(ctx, &reader, read, Some(&id)).await?;
+        if response.is_not_found() {
+            return Ok(None);
+        }
+        if !read.expects(response.status) {
+            return Err(response.failure("read"));
+        }
+        // A server that has never returned a declared field may not respond with JSON at all.
+        let mut found = match stored.seen_fields.is_empty() {
+            true => response.json(),
+            false => response.parsed("read")?,
+        };
+        // The server adds top-level fields such as `id`, which an update must not send back.
+        if let (true, Value::Object(found)) = (request.paths.covers_pointer(&pointer), &mut found) {
+            found.retain(|field, _| body.get(field).is_some());
+        }
+        let found = Some(&found).filter(|found| !found.is_null());
+        if let Some(value) = fields::current_body(body, found, "", &stored.seen_fields) {
+            *body = value;
+        }
+        let mut properties = request.applied().clone();
+        if let Value::Object(current) = &current {
+            request.paths.copy(current, &mut properties);
+        }
+        let accepted = HttpSpec::parse(&properties)?;
+        let mut spec = HttpSpec {
+            body: accepted.body,
+            create: accepted.create,
+            update: accepted.update,
+            ..stored
+        };
+        if let Some(digests) = &mut spec.made_of {
+            digests.record(name, &properties);
+        }
+        let private = to_private(&spec);
+        Ok(Some(Accepted {
+            properties,
+            private,
+        }))
+    }
+}

@@ -1,0 +1,198 @@
+//! The property paths of a resource's `ignore_changes`, and the request that asks a provider for
+//! an object's current values at those paths.
+
+use bytes::Bytes;
+use serde_json::Value;
+
+use crate::path::{PropertyPath, Step};
+use crate::request::{Prior, Values};
+use crate::schema::SUSPENDED;
+
+/// A set of property paths whose changes are ignored after the object is created.
+///
+/// A segment is a list index or a map key, depending on the value that the path is applied to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IgnoredPaths(Vec<Vec<String>>);
+
+impl IgnoredPaths {
+    /// Parses JSON pointers into the properties. The empty pointer selects all properties.
+    pub fn from_pointers(pointers: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        let paths = pointers.into_iter();
+        Self(paths.map(|pointer| segments(pointer.as_ref())).collect())
+    }
+
+    /// Returns `true` if no path is ignored.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns `true` if the whole value at `path` is ignored.
+    pub fn covers(&self, path: &PropertyPath) -> bool {
+        let segments = path.0.iter().map(|step| match step {
+            Step::Name(name) => name.clone(),
+            Step::Index(index) => index.to_string(),
+        });
+        self.covers_segments(&segments.collect::<Vec<_>>())
+    }
+
+    /// Returns `true` if the whole value at a JSON pointer is ignored.
+    pub fn covers_pointer(&self, pointer: &str) -> bool {
+        self.covers_segments(&segments(pointer))
+    }
+
+    fn covers_segments(&self, segments: &[String]) -> bool {
+        self.0.iter().any(|ignored| segments.starts_with(ignored))
+    }
+
+    /// Returns `true` if any part of the property `name` is ignored.
+    pub fn touches(&self, name: &str) -> bool {
+        let mut paths = self.0.iter();
+        paths.any(|path| path.first().is_none_or(|first| first == name))
+    }
+
+    /// Makes `target` equal to `source` at the ignored paths. A map key that `source` lacks is
+    /// removed. List items are never added or removed, and [`SUSPENDED`] is never copied, because
+    /// the stack controls that property.
+    pub fn copy(&self, source: &Values, target: &mut Values) {
+        for path in &self.0 {
+            if let Some((name, rest)) = path.split_first() {
+                copy_entry(source.get(name), target, name, rest);
+                continue;
+            }
+            target.retain(|name, _| name == SUSPENDED);
+            let entries = source.iter().filter(|(name, _)| *name != SUSPENDED);
+            target.extend(entries.map(|(name, value)| (name.clone(), value.clone())));
+        }
+    }
+}
+
+fn segments(pointer: &str) -> Vec<String> {
+    let escaped = pointer.split('/').skip(1);
+    escaped
+        .map(|segment| segment.replace("~1", "/").replace("~0", "~"))
+        .collect()
+}
+
+/// Copies the value at `rest` within `source` to the same place within the entry `key` of `target`.
+fn copy_entry(source: Option<&Value>, target: &mut Values, key: &str, rest: &[String]) {
+    if rest.is_empty() {
+        match source {
+            Some(value) => drop(target.insert(key.to_owned(), value.clone())),
+            None => target.retain(|name, _| name != key),
+        }
+    } else if let Some(value) = target.get_mut(key).filter(|value| !value.is_null()) {
+        copy_within(source, value, rest);
+    } else if source.is_some_and(Value::is_object) {
+        let mut created = Value::Object(Values::new());
+        copy_within(source, &mut created, rest);
+        if created.as_object().is_some_and(|map| !map.is_empty()) {
+            target.insert(key.to_owned(), created);
+        }
+    }
+}
+
+fn copy_within(source: Option<&Value>, target: &mut Value, path: &[String]) {
+    let Some((segment, rest)) = path.split_first() else {
+        if let Some(source) = source {
+            source.clone_into(target);
+        }
+        return;
+    };
+    match target {
+        Value::Object(map) => copy_entry(source.and_then(|it| it.get(segment)), map, segment, rest),
+        Value::Array(items) => {
+            let pair = segment.parse::<usize>().ok();
+            let pair = pair.and_then(|index| source?.get(index).zip(items.get_mut(index)));
+            if let Some((source, item)) = pair {
+                copy_within(Some(source), item, rest);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// A request to accept the values that an object currently has at the ignored paths.
+#[derive(Clone, Copy, Debug)]
+pub struct AcceptRequest<'a> {
+    /// The resource type.
+    pub type_name: &'a str,
+    /// The stored state of the instance.
+    pub prior: Prior<'a>,
+    /// The desired properties, which have the newest settings for reaching the object.
+    pub properties: &'a Values,
+    /// The ignored paths.
+    pub paths: &'a IgnoredPaths,
+}
+
+impl<'a> AcceptRequest<'a> {
+    /// Returns the last applied properties, or the desired properties after an import.
+    pub fn applied(&self) -> &'a Values {
+        self.prior.properties.unwrap_or(self.properties)
+    }
+}
+
+/// The state that an instance would have if the accepted values had been applied.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Accepted {
+    /// The [applied](AcceptRequest::applied) properties, with current values at the ignored paths.
+    pub properties: Values,
+    /// The private data that corresponds to `properties`.
+    pub private: Bytes,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn copied(pointer: &str, source: Value, target: Value) -> Value {
+        let mut target = target.as_object().cloned().unwrap();
+        IgnoredPaths::from_pointers([pointer]).copy(source.as_object().unwrap(), &mut target);
+        target.into()
+    }
+
+    #[test]
+    fn ignored_map_key_is_replaced_added_or_removed() {
+        let copy = |source, target| copied("/tags/a~1b", source, target);
+        let old = json!({"tags": {"a/b": 1, "c": 1}});
+        assert_eq!(
+            copy(old.clone(), json!({"tags": {"a/b": 2, "c": 2}})),
+            json!({"tags": {"a/b": 1, "c": 2}})
+        );
+        assert_eq!(copy(old.clone(), json!({})), json!({"tags": {"a/b": 1}}));
+        assert_eq!(copy(json!({}), old), json!({"tags": {"c": 1}}));
+        assert_eq!(copy(json!({"tags": {"c": 1}}), json!({})), json!({}));
+    }
+
+    #[test]
+    fn list_items_are_neither_added_nor_removed() {
+        let copy = |source, target| copied("/rules/0/port", source, target);
+        let (old, none) = (json!({"rules": [{"port": 1}]}), json!({"rules": []}));
+        assert_eq!(
+            copy(old.clone(), json!({"rules": [{"port": 2}, {"port": 3}]})),
+            json!({"rules": [{"port": 1}, {"port": 3}]})
+        );
+        assert_eq!(copy(old.clone(), none.clone()), none);
+        assert_eq!(copy(none, old.clone()), old);
+    }
+
+    #[test]
+    fn ignoring_all_properties_still_allows_suspension() {
+        let target = json!({"a": 2, "b": 2, SUSPENDED: true});
+        assert_eq!(
+            copied("", json!({"a": 1}), target.clone()),
+            json!({"a": 1, SUSPENDED: true})
+        );
+        assert_eq!(copied("", target, json!({})), json!({"a": 2, "b": 2}));
+    }
+
+    #[test]
+    fn path_covers_only_itself_and_nested_values() {
+        let paths = IgnoredPaths::from_pointers(["/rules/0"]);
+        let rules = PropertyPath::property("rules");
+        assert!(paths.covers(&rules.index(0).name("port")));
+        assert!(!paths.covers(&rules) && !paths.covers_pointer("/rules/01"));
+        assert!(paths.touches("rules") && !paths.touches("rule"));
+    }
+}
