@@ -1,5 +1,6 @@
 //! `Anneal::File` and `Anneal::Directory`: files and directories on the engine's host.
 
+mod accept;
 mod accounts;
 mod directory;
 mod excerpt;

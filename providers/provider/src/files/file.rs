@@ -87,6 +87,7 @@ impl FsObject for File {
             )
             .default(false),
         ];
+        schema.stateful = false;
         schema.attributes = vec![
             AttributeSchema::new("path", Kind::String, "The absolute path of the file."),
             AttributeSchema::new(

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 use rustix::process::geteuid;
 
+use super::accept::current_properties;
 use super::accounts::Accounts;
 use super::fs_util::{
     absolute, absolute_for, as_id, conflict, error_before_effect, error_with_unknown_outcome,
@@ -27,6 +28,7 @@ use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::{Failure, FailureEffect};
 use crate::identity::{Occupant, OccupantRequest};
+use crate::ignore::{AcceptRequest, Accepted};
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, mode, text, to_private};
@@ -201,6 +203,35 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         let path = path_of(ctx, prior.physical_id, applied.as_ref())?;
         let call = ctx.clone();
         run_blocking(move || read::owned(&call, &path, expected)).await
+    }
+
+    async fn accept_changes(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        let (type_name, prior, aim) = (request.type_name, request.prior, None);
+        let read = self.read(
+            ctx,
+            ReadRequest {
+                type_name,
+                prior,
+                aim,
+            },
+        );
+        let Observed::Present(found) = read.await? else {
+            return Ok(None);
+        };
+        let stored = from_private::<T>(prior.private);
+        let path = path_of(ctx, prior.physical_id, stored.as_ref())?;
+        let (applied, ignored) = (request.applied().clone(), request.paths.clone());
+        let current = move || current_properties(&path, applied, found.differences, &ignored);
+        let properties = run_blocking(current).await?;
+        let private = to_private(&parse_for_call(ctx, &properties, stored.as_ref())?);
+        Ok(Some(Accepted {
+            properties,
+            private,
+        }))
     }
 
     async fn read_external(
