@@ -31,6 +31,19 @@ pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow 
     }
 }
 
+/// Returns whether a revision stops ignoring a property. The object may then differ from the
+/// template although the definition is unchanged.
+fn ignores_less(before: Option<&DesiredRow>, after: Option<&DesiredRow>) -> bool {
+    fn paths(row: &DesiredRow) -> &[Text] {
+        row.policy.as_deref().map_or(&[], |it| &it.ignore_changes)
+    }
+    let after = after.filter(|row| row.definition.is_some());
+    before.zip(after).is_some_and(|(before, after)| {
+        let is_ignored = |path| paths(after).iter().any(|it| it.is_empty() || it == path);
+        !paths(before).iter().all(is_ignored)
+    })
+}
+
 impl ApplyContext<'_> {
     /// Stores the item's definition and template fragment. The returned row holds a reference to
     /// both.
@@ -88,27 +101,36 @@ impl ApplyContext<'_> {
         }
         let is_changed =
             resource.definition() != before.as_ref().and_then(|before| before.definition);
+        let reveals_changes = ignores_less(before.as_ref(), resource.row.desired.as_ref());
         self.record_undo(stack, name, before, revision);
         self.link(id);
         let added = match keeps_edges {
             true => 0,
             false => self.add_edges(id),
         };
-        if is_changed {
-            if !had_trigger {
-                // A new reference must not inherit the earlier drift of its target.
-                self.finish_automatic_changes(id, self.index - 1);
-            }
-            if consent == ConsentScope::Submission {
-                // An approval was given for the previous definition.
-                self.withdraw_approvals(id, self.index);
-            }
+        if is_changed && consent == ConsentScope::Submission {
+            self.start_submitted_change(id, had_trigger);
+        }
+        if is_changed || reveals_changes {
             self.record_revision_cause(id, consent);
+        }
+        if reveals_changes {
+            self.force_update(id);
         }
         self.arm_hooks(id, consent);
         self.touch_resource(id);
         self.enqueue(id);
         dropped + added
+    }
+
+    /// Discards the consent state that concerns a resource's previous definition. `had_trigger` is
+    /// set if an automatic change was unfinished before the submission.
+    fn start_submitted_change(&mut self, id: ResourceId, had_trigger: bool) {
+        if !had_trigger {
+            // A new reference must not inherit the earlier drift of its target.
+            self.finish_automatic_changes(id, self.index - 1);
+        }
+        self.withdraw_approvals(id);
     }
 
     /// Updates `moved_from`, which records a rename, when a resource is declared.

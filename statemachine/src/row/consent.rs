@@ -73,7 +73,8 @@ pub struct VanishCount {
 pub struct AutomaticChanges {
     /// The start of an unfinished automatic change of the resource itself, or 0.
     pub started_at: u64,
-    /// The resource has caught up with the automatic changes of its inputs up to this index.
+    /// The resource has caught up with the automatic changes of its inputs up to this index, and
+    /// has not needed the approvals up to this index.
     pub applied_through: u64,
 }
 

@@ -241,8 +241,8 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|owner| self.enqueue(owner));
     }
 
-    /// Re-evaluates cascading deletes after the stack's `protect` option has changed.
-    pub(crate) fn on_protection_changed(&mut self, id: StackId) {
+    /// Re-evaluates cascading deletes after the stack's protection or consent has changed.
+    pub(crate) fn wake_cascades(&mut self, id: StackId) {
         let early_deletes = self.state.stack(id).early_deletes.clone();
         for instance in early_deletes {
             self.wake_cascade_dependents(instance);

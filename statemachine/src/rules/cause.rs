@@ -149,12 +149,25 @@ impl ApplyContext<'_> {
     /// They then no longer take precedence over a submission.
     pub(crate) fn finish_automatic_changes(&mut self, id: ResourceId, through: u64) {
         let started_at = self.state.resource(id).row.automatic.started_at;
-        if self.loading || (started_at == 0 && automatic_trigger(self.state, id).is_none()) {
-            return;
+        if !self.loading && (started_at != 0 || automatic_trigger(self.state, id).is_some()) {
+            self.set_applied_through(id, through);
         }
+    }
+
+    /// Records that a create or update, which was assigned at log index `assigned_at`, has succeeded.
+    /// An approval that the action did not need then no longer permits a replacement.
+    pub(crate) fn finish_action(&mut self, id: InstanceId, assigned_at: u64) {
+        let row = &self.state.instance(id).row;
+        match row.consent.approved_at {
+            0 => self.finish_automatic_changes(row.resource, assigned_at - 1),
+            _ => self.set_applied_through(row.resource, assigned_at - 1),
+        }
+    }
+
+    fn set_applied_through(&mut self, id: ResourceId, through: u64) {
         let row = &mut self.state.resource_mut(id).row;
         row.automatic.applied_through = through.max(row.automatic.applied_through);
-        if (1..=through).contains(&started_at) {
+        if (1..=through).contains(&row.automatic.started_at) {
             row.automatic.started_at = 0;
             if let Some(streak) = &mut row.repairs {
                 streak.last_ms = self.stamp.state_ms;

@@ -64,7 +64,12 @@ fn is_exempt(state: &State, id: InstanceId) -> bool {
 fn is_approved(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let (stack, approved_at) = (stack_consent(state, row.resource), row.consent.approved_at);
-    (approved_at > stack.converged_at && approved_at >= stack.planned_at)
+    // A plan may list a group member that is first updated in place, and removed by a later
+    // expansion.
+    let resource = state.resource(row.resource);
+    let is_needed =
+        approved_at > resource.row.automatic.applied_through || resource.definition().is_none();
+    (is_needed && approved_at > stack.converged_at && approved_at >= stack.planned_at)
         || row.drift == Some(ReportedDrift::Replaced)
 }
 
@@ -86,10 +91,13 @@ pub(crate) fn may_delete(state: &State, id: InstanceId) -> bool {
 fn needs_admission(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
-    let converged_at = stack_consent(state, row.resource).converged_at;
-    let is_live = |cause: Cause| cause.index() > converged_at;
+    let stack = stack_consent(state, row.resource);
+    let is_live = |cause: Cause| cause.index() > stack.converged_at;
     let is_removed = resource.definition().is_none() && resource.row.cause.is_some_and(is_live);
-    let is_untracked = converged_at == 0 && resource.row.automatic.started_at == 0;
+    // An earlier release recorded no causes for its removals and cascades.
+    let is_untracked = stack.converged_at == 0
+        && resource.row.automatic.started_at == 0
+        && (stack.planned_at == 0 || resource.definition().is_none());
     let deletion = resource.policy().map(|policy| policy.deletion);
     row.is_current()
         && !row.delete_begun
@@ -154,12 +162,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Withdraws the approvals that a resource's instances received before log index `before`.
-    pub(crate) fn withdraw_approvals(&mut self, id: ResourceId, before: u64) {
-        let is_older = |id: &InstanceId| {
-            (1..before).contains(&self.state.instance(*id).row.consent.approved_at)
-        };
-        let approved: Vec<InstanceId> = self.state.instances_of(id).filter(is_older).collect();
+    /// Withdraws the approvals of a resource's instances.
+    pub(crate) fn withdraw_approvals(&mut self, id: ResourceId) {
+        let has_approval = |id: &InstanceId| self.state.instance(*id).row.consent.approved_at != 0;
+        let approved: Vec<InstanceId> = self.state.instances_of(id).filter(has_approval).collect();
         for id in approved {
             self.edit_metadata(id, |row| row.consent.approved_at = 0);
         }
@@ -181,6 +187,7 @@ impl ApplyContext<'_> {
             return;
         };
         self.edit_stack(stack).consent.planned_at = self.index;
+        self.wake_cascades(stack);
         self.apply_approval(stack, approval);
         for id in replace {
             if self.belongs_to(*id, stack) && self.state.wanted(*id) {
@@ -196,8 +203,11 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(Rejection::StackNotFound { name });
         }
         let held = &self.state.stack(stack).held;
-        let listed = approval.destroy.iter().chain(&approval.repair);
-        let released: Vec<InstanceId> = listed.filter(|id| held.contains(id)).copied().collect();
+        let is_held = |id: &&InstanceId| held.contains(id);
+        let repairs = approval.repair.iter().filter(is_held);
+        let repairs = repairs.filter(|id| self.state.instance(**id).row.is_repair_held());
+        let released = approval.destroy.iter().filter(is_held).chain(repairs);
+        let released: Vec<InstanceId> = released.copied().collect();
         for id in &released {
             self.emit_instance(*id, EventKind::Approved, Message::Approved);
         }

@@ -30,13 +30,14 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         reason,
         trigger: automatic_trigger(state, row.resource).map(name),
     };
-    match row.consent.hold.as_deref() {
-        Some(Hold::Replacement { reason, .. }) => Some(replacement(reason.clone())),
-        Some(Hold::MassVanish) => Some(HoldReason::MassVanish),
-        Some(Hold::RecurringDrift) => Some(HoldReason::RecurringDrift),
-        None => (is_type_change_due(state, row.resource) && !may_replace(state, id))
-            .then(|| replacement("the resource type changed".into())),
+    if is_type_change_due(state, row.resource) && !may_replace(state, id) {
+        return Some(replacement("the resource type changed".into()));
     }
+    Some(match row.consent.hold.as_deref()? {
+        Hold::Replacement { reason, .. } => replacement(reason.clone()),
+        Hold::MassVanish => HoldReason::MassVanish,
+        Hold::RecurringDrift => HoldReason::RecurringDrift,
+    })
 }
 
 impl ApplyContext<'_> {
@@ -46,6 +47,11 @@ impl ApplyContext<'_> {
             fingerprint,
             reason,
         });
+        if self.state.instance(id).row.is_repair_held() {
+            // The provider has just found the object. Without its hold, the drift would be repaired.
+            self.edit_metadata(id, |row| row.drift = None);
+            self.track_drift(id, false);
+        }
         self.edit_metadata(id, |row| row.consent.hold = Some(hold));
     }
 

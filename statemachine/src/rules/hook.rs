@@ -93,7 +93,15 @@ impl ApplyContext<'_> {
             }
             Some(_) => {}
         }
-        self.edit(current, |row| row.fingerprint = None);
+        self.force_update(id);
+    }
+
+    /// Makes the resource's object due for an update, unless an action is already running.
+    pub(crate) fn force_update(&mut self, id: ResourceId) {
+        let current = self.state.resource(id).current;
+        if let Some(current) = current.filter(|id| self.state.instance(*id).row.is_present()) {
+            self.edit(current, |row| row.fingerprint = None);
+        }
     }
 
     /// Pauses the resource if it has reached an armed pre-action hook.

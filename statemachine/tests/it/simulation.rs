@@ -265,6 +265,28 @@ fn stack_operations_preserve_invariants() {
 }
 
 #[test]
+fn nothing_is_destroyed_without_consent() {
+    let make_config = |seed| Config::from_seed(seed).with_consent(seed);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
+    let required = [
+        "a drift check falsely finds no object",
+        "a provider falsely finds no object",
+        "a provider falsely requires a replacement",
+        "a held cascade is approved",
+        "a held deletion is approved",
+        "a held recreation is approved",
+        "a held repair is approved",
+        "a held replacement is approved",
+        "a mark destroys a stateful object",
+        "a removal destroys a stateful object",
+        "a submission destroys a stateful object",
+        "an approval destroys a stateful object",
+        "an opt-in destroys a stateful object",
+    ];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+}
+
+#[test]
 fn random_histories_preserve_invariants() {
     let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS, Config::from_seed, random_leader);
     if count >= DEFAULT_SEEDS {

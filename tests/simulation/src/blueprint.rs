@@ -51,6 +51,10 @@ pub struct ResourceSpec {
     pub moved_from: Option<String>,
     /// Hooks at which the resource pauses until an operator clears them.
     pub hooks: Vec<Hook>,
+    /// Overrides whether the resource's objects are stateful.
+    pub stateful: Option<bool>,
+    /// Overrides whether drift repair may destroy the resource's objects.
+    pub allow_destructive_repair: Option<bool>,
 }
 
 impl ResourceSpec {
@@ -170,6 +174,8 @@ pub struct BlueprintGenerator<'a> {
     pub renames: bool,
     /// Whether resources may have hooks.
     pub hooks: bool,
+    /// Whether resources may override the consent settings of their type and stack.
+    pub consent: bool,
 }
 
 impl BlueprintGenerator<'_> {
@@ -213,7 +219,13 @@ impl BlueprintGenerator<'_> {
             disabled: rng.percent(4),
             moved_from: None,
             hooks: Vec::new(),
+            stateful: None,
+            allow_destructive_repair: None,
         };
+        if self.consent {
+            declared.stateful = rng.percent(15).then(|| rng.percent(50));
+            declared.allow_destructive_repair = rng.percent(15).then(|| rng.percent(50));
+        }
         if self.hooks && rng.percent(40) {
             let chosen = Hook::ALL.into_iter().filter(|_| rng.percent(40));
             declared.hooks = chosen.collect();
@@ -466,6 +478,8 @@ pub fn definition(declared: &ResourceSpec, kinds: &[ProviderCapabilities]) -> De
                 }
             }),
             hooks: declared.hooks.iter().copied().collect(),
+            stateful: declared.stateful,
+            allow_destructive_repair: declared.allow_destructive_repair,
             ..Policy::default()
         },
         traits: TypeTraits {
@@ -481,7 +495,7 @@ pub fn definition(declared: &ResourceSpec, kinds: &[ProviderCapabilities]) -> De
             replace_only: capabilities.replace_only,
             outlives_engine: capabilities.outlives_engine,
             realm: 0,
-            stateless: false,
+            stateless: capabilities.stateless,
         },
     }
 }

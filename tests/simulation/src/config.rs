@@ -50,6 +50,8 @@ pub struct Config {
     pub signals: bool,
     /// Whether operators abandon stacks, check stacks and mark objects unhealthy.
     pub operations: bool,
+    /// Whether providers lie, and changes are also planned, automatic or approved.
+    pub consent: bool,
     /// Number of steps to run before fault injection stops.
     pub steps: u64,
 }
@@ -79,6 +81,7 @@ impl Config {
             permanent: rate(&mut rng, 30),
             overrun: rate(&mut rng, 100),
             duplicate_report: rate(&mut rng, 25),
+            ..Faults::default()
         };
         Config {
             kinds,
@@ -106,6 +109,7 @@ impl Config {
             renames: false,
             signals: false,
             operations: false,
+            consent: false,
             steps: rng.between(40, 260),
         }
         .maybe_deepen(seed)
@@ -147,6 +151,7 @@ impl Config {
             replace_only: false,
             outlives_engine: false,
             scoped_ids: false,
+            stateless: false,
         };
         self
     }
@@ -203,6 +208,36 @@ impl Config {
     pub fn with_operations(mut self) -> Self {
         self.operations = true;
         (self.level, self.upgrade_at_step) = (NEWEST, None);
+        self
+    }
+
+    /// Adds lying providers, plans, automatic revisions, opt-ins and approvals. Most histories also
+    /// have cascades, renames, marks or imports, and every fifth is upgraded partway through.
+    pub fn with_consent(mut self, seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0xc025);
+        let features: [fn(Self, u64) -> Self; 5] = [
+            Self::with_replace_only_providers,
+            Self::with_calls_that_outlive_engines,
+            |config, _| config.with_renames(),
+            |config, _| config.with_operations(),
+            |config, _| config.with_imports(),
+        ];
+        for (feature, percent) in features.into_iter().zip([50, 20, 30, 40, 10]) {
+            if rng.percent(percent) {
+                self = feature(self, seed);
+            }
+        }
+        self.consent = true;
+        self.max_stack_size = self.max_stack_size.max(rng.between(2, 8));
+        for kind in &mut self.kinds {
+            kind.stateless = rng.percent(25);
+        }
+        self.faults.false_replace = *rng.pick(&[0, 30, 100]).expect("the list is not empty");
+        self.faults.false_not_found = rng.below(2) * 15;
+        (self.level, self.upgrade_at_step) = match seed % 5 {
+            1 => (NEWEST - 1, Some((seed / 5 % self.steps) as usize)),
+            _ => (NEWEST, None),
+        };
         self
     }
 
@@ -276,5 +311,6 @@ fn random_capabilities(n: u64, rng: &mut SimRng) -> ProviderCapabilities {
         replace_only: false,
         outlives_engine: false,
         scoped_ids: false,
+        stateless: false,
     }
 }

@@ -42,6 +42,10 @@ pub struct Faults {
     pub overrun: u64,
     /// A delivered report stays in the queue and is delivered again later.
     pub duplicate_report: u64,
+    /// A provider requires a replacement although an update would do.
+    pub false_replace: u64,
+    /// A provider reports that a known object does not exist.
+    pub false_not_found: u64,
 }
 
 /// An engine's progress on an assignment.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{AssignWork, Command};
-use anneal_statemachine::id::StackId;
+use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::outcome::{Applied, WaitReason};
 use anneal_statemachine::view::{Phase as StatePhase, Status, Work};
 
@@ -129,7 +129,7 @@ fn compare_wait_reason(
                 | WaitReason::UnwantedFirst(_)
         ),
         Some(Phase::InFlight) => !matches!(given, WaitReason::InFlight { .. }),
-        Some(Phase::OnHold) => !matches!(given, WaitReason::OnHold(_)),
+        Some(Phase::OnHold) => !matches!(given, WaitReason::OnHold(_) | WaitReason::Held(_)),
         Some(Phase::Failed) => !matches!(
             given,
             WaitReason::Failed { .. } | WaitReason::HostsDiffer(..)
@@ -191,9 +191,8 @@ fn compare_stack(
             return violated("phase counts are correct", text);
         }
     }
-    let in_stack = |instance: &&anneal_statemachine::id::InstanceId| {
-        model.resources[&model.instances[*instance].resource].stack == id
-    };
+    let in_stack =
+        |instance: &&InstanceId| model.resources[&model.instances[*instance].resource].stack == id;
     let running = model
         .instances
         .keys()
@@ -213,6 +212,14 @@ fn compare_stack(
             view.running, view.unwanted
         );
         return violated("phase counts are correct", text);
+    }
+    let is_held = |id: &&InstanceId| model.is_held(**id) || model.is_repair_held(**id);
+    let held = model.instances.keys().filter(in_stack).filter(is_held);
+    let held: Vec<InstanceId> = held.copied().collect();
+    let listed = machine.held_after(id, InstanceId(0)).map(|(id, _)| id);
+    if view.held != held.len() || !listed.eq(held.iter().copied()) {
+        let text = format!("stack {id} counts {} held, expected {held:?}", view.held);
+        return violated("held actions match the rows", text);
     }
     let expected = match model.status(id) {
         ExpectedStatus::Converged => Status::Converged,

@@ -9,6 +9,7 @@
 pub mod blueprint;
 pub mod candidates;
 pub mod config;
+pub mod consent;
 pub mod coverage;
 pub mod dispatcher;
 pub mod engines;

@@ -5,9 +5,11 @@
 //! not make any decision that belongs to the state machine.
 
 pub mod access;
+pub mod approvals;
 pub mod faults;
 pub mod final_phase;
 pub mod imports;
+pub mod late_calls;
 pub mod leader;
 pub mod leads;
 pub mod operations;
@@ -19,9 +21,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use anneal_statemachine::command::{
-    ActionResult, Command, CommandKind, DeletionPolicy, ObserveItem, ReportItem, Stamp,
+    Command, CommandKind, DeletionPolicy, ObserveItem, ReportItem, Stamp,
 };
-use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, StackId, Token};
+use anneal_statemachine::id::{InstanceId, RequestId, StackId};
 use anneal_statemachine::outcome::{Applied, Outcome};
 use anneal_statemachine::row::{
     InstanceRow, ObservedState, Role, RowKey, RowValue, StagedRow, UnsettleCursor,
@@ -29,16 +31,16 @@ use anneal_statemachine::row::{
 
 use super::blueprint::{BlueprintGenerator, definition};
 use super::config::Config;
+use super::consent::{ConsentOracle, Entry};
 use super::coverage::Coverage;
 use super::engines::{Engine, EngineEnv, Faults, dependency_instances};
 use super::incremental::{MachineUnderTest, compare};
 use super::invariants::{
     InvariantHistory, Violation, check_declared, check_running_actions, check_state, violated,
 };
-use super::rng::SimRng;
 use super::transitions::check_entry;
 use super::users::{ExpectedDeclaration, Users};
-use super::world::{Call, CallKind, CallResponse, World};
+use super::world::{Call, World};
 use crate::dispatcher::SimDispatcher;
 use crate::reference::{ReferenceModel, Rows, apply_row_changes};
 use crate::sim::leads::DispatcherState;
@@ -85,6 +87,7 @@ pub struct Sim {
     /// Number of rows written by the last entry.
     pub rows_written: usize,
     invariant_history: InvariantHistory,
+    consent: ConsentOracle,
     /// The external dispatcher, or `None` to use the simulation's random leader.
     pub leader: Option<DispatcherState>,
 }
@@ -131,6 +134,7 @@ impl Sim {
             is_abandoning: false,
             rows_written: 0,
             invariant_history: InvariantHistory::default(),
+            consent: ConsentOracle::default(),
             leader: leader.map(|dispatcher| DispatcherState {
                 dispatcher,
                 pending: VecDeque::new(),
@@ -166,13 +170,14 @@ impl Sim {
             delete_first: config.delete_first,
             renames: config.renames,
             hooks: config.signals,
+            consent: config.consent,
         }
     }
 
     /// Commits a log entry and checks all invariants.
     pub fn propose(&mut self, kind: CommandKind) -> Result<Outcome, Violation> {
         self.index += 1;
-        let command = self.command(kind);
+        let command = self.command(self.downgrade(kind));
         self.log.push((self.index, command.clone()));
         let index = self.index;
         self.trace(|| format!("{index}: {}", super::trace::format_entry(&command.kind)));
@@ -183,6 +188,9 @@ impl Sim {
         let mut rows = (*old).clone();
         apply_row_changes(&mut rows, &applied.rows);
         self.rows = Rc::new(rows);
+        if let Some(trace) = &mut self.trace_lines {
+            super::trace::append_row_changes(trace, &old, &self.rows);
+        }
         self.check(&old, &command, &applied)?;
         self.rows_written = applied.rows.len();
         if let Some(leader) = &mut self.leader {
@@ -221,6 +229,13 @@ impl Sim {
     fn check(&mut self, old: &Rows, command: &Command, applied: &Applied) -> Result<(), Violation> {
         let before = ReferenceModel::new(old, self.now_ms);
         let after = ReferenceModel::new(&self.rows, self.now_ms);
+        let entry = Entry {
+            kind: &command.kind,
+            applied,
+            before: &before,
+            after: &after,
+        };
+        (self.consent).check(&entry, &mut self.world, &mut self.coverage)?;
         check_entry(
             &mut self.invariant_history,
             &before,
@@ -341,9 +356,6 @@ impl Sim {
             self.coverage.record("expired history is being removed");
         }
         self.record_exceptions(old);
-        if let Some(trace) = &mut self.trace_lines {
-            super::trace::append_row_changes(trace, old, &self.rows);
-        }
         match self.world.violations.first() {
             None => Ok(()),
             Some(violation) => violated("the world detects no violation", violation.clone()),
@@ -533,57 +545,5 @@ impl Sim {
     /// Advances the clock.
     pub fn wait(&mut self, ms: u64) {
         self.now_ms += ms;
-    }
-
-    /// Takes a random abandoned call and either executes or drops it.
-    pub fn execute_late_call(&mut self, rng: &mut SimRng) {
-        if self.late_calls.is_empty() {
-            return;
-        }
-        let call = self
-            .late_calls
-            .remove(rng.below(self.late_calls.len() as u64) as usize);
-        let mut call = call;
-        if self.world.kinds[call.kind].outlives_engine {
-            call.not_after_ms = call.not_after_ms.max(self.now_ms);
-        }
-        if self.now_ms > call.not_after_ms {
-            // Only a create may run past its deadline, because a late report can still identify the
-            // object that it leaves behind.
-            let capabilities = &self.world.kinds[call.kind];
-            let possible =
-                call.verb == CallKind::Create && !capabilities.fences && !capabilities.id_is_name;
-            if !possible || !rng.percent(self.faults.overrun) {
-                return;
-            }
-            self.coverage.record("a call overruns its deadline");
-            self.world.overrun(call.instance);
-            call.not_after_ms = self.now_ms;
-        }
-        let is_reported = call.not_after_ms == self.now_ms || rng.percent(60);
-        let answer = self.world.perform(&call, self.now_ms);
-        self.coverage.record("a late call takes effect");
-        self.trace(|| {
-            format!(
-                "  world: late {:?} of i{}: {answer:?}",
-                call.verb, call.instance
-            )
-        });
-        if let (CallResponse::Present(id, _), CallKind::Create, true) =
-            (&answer, call.verb, is_reported)
-        {
-            self.pending_reports.push(ReportItem {
-                id_scope: crate::engines::calls::scope_of(&call),
-                instance: InstanceId(call.instance),
-                token: Token(call.token),
-                engine: EngineRef {
-                    member: call.caller.0,
-                    incarnation: call.caller.1,
-                },
-                result: ActionResult::LatePhysicalId {
-                    physical_id: id.as_str().into(),
-                },
-            });
-        }
     }
 }

@@ -67,10 +67,11 @@ fn format_difference(difference: &Difference) -> String {
         .map(|item| String::from_utf8_lossy(&item.fragment.bytes).into_owned())
         .collect();
     format!(
-        "\n        set {}\n        remove {:?}, options {:?}",
+        "\n        set {}\n        remove {:?}, options {:?}, consent {:?}",
         set.join("\n            "),
         difference.remove,
-        difference.options
+        difference.options,
+        difference.consent
     )
 }
 
@@ -90,11 +91,13 @@ pub fn append_row_changes(trace: &mut Vec<String>, old: &Rows, new: &Rows) {
                 trace.push(format!("       {key:?} {}", format_instance(row)))
             }
             RowValue::Resource(row) => trace.push(format!(
-                "       {key:?} {} requires {:?} desired {:?} replacing {:?}",
+                "       {key:?} {} requires {:?} desired {:?} replacing {:?} cause {:?} {:?}",
                 row.name,
                 row.requires,
                 row.desired.as_ref().and_then(|d| d.definition),
-                row.replacing
+                row.replacing,
+                row.cause,
+                row.automatic
             )),
             RowValue::Stack(row) => trace.push(format!(
                 "       {key:?} revision {} settled {} paused {} deleting {} stop {:?} queue {:?}",
@@ -154,6 +157,9 @@ fn format_instance(row: &InstanceRow) -> String {
     }
     if row.drift.is_some() {
         parts.push(format!("drift {:?}", row.drift));
+    }
+    if row.consent != Default::default() {
+        parts.push(format!("{:?}", row.consent));
     }
     if row.host.is_some() {
         parts.push(format!("on {:?}", row.host));

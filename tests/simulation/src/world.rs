@@ -40,6 +40,8 @@ pub struct ProviderCapabilities {
     /// Whether each instance talks to a separate service. Every service numbers its ids from 1, so
     /// different instances usually get the same physical id.
     pub scoped_ids: bool,
+    /// Whether objects hold no data, so that destroying them needs no consent.
+    pub stateless: bool,
 }
 
 /// The evaluated properties of an object.
@@ -168,6 +170,11 @@ pub struct World {
     /// Maps an instance that may be deleted early to the dependents that must nevertheless be
     /// deleted first.
     pub cascade_deletes: BTreeMap<u64, BTreeSet<u64>>,
+    /// The `(ownership tag, physical id)` pairs of the objects that must not be deleted. An object
+    /// stays guarded after the cluster has forgotten its instance.
+    guarded: BTreeSet<(u64, String)>,
+    /// Instances whose object a provider falsely reported as missing.
+    denied: BTreeSet<u64>,
     /// The violations detected so far.
     pub violations: Vec<WorldViolation>,
     /// Number of objects ever created for each instance, including deleted objects.
@@ -388,6 +395,26 @@ impl World {
     /// out-of-band deletion or the loss of its host.
     pub fn is_missing_allowed(&self, instance: u64) -> bool {
         self.missing_allowed.contains(&instance)
+    }
+
+    /// Sets whether deleting an object violates the law of consent.
+    pub fn guard(&mut self, tag: u64, physical: &str, is_guarded: bool) {
+        let object = (tag, physical.to_owned());
+        match is_guarded {
+            true => self.guarded.insert(object),
+            false => self.guarded.remove(&object),
+        };
+    }
+
+    /// Records that a provider falsely reported the instance's object as missing.
+    pub fn deny(&mut self, instance: u64) {
+        self.denied.insert(instance);
+    }
+
+    /// Returns whether the cluster may have left the instance's object behind because of a false
+    /// report.
+    pub fn is_denied(&self, instance: u64) -> bool {
+        self.denied.contains(&instance)
     }
 
     /// Records that a call for the instance takes effect after its deadline, which may create a

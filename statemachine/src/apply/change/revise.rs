@@ -63,10 +63,11 @@ impl ApplyContext<'_> {
         row.paused = false;
         row.cancelling = false;
         if let Some(options) = &difference.options {
-            let has_changed = row.options.protect != options.protect;
+            let has_changed = row.options.protect != options.protect
+                || row.options.allow_destructive_repair != options.allow_destructive_repair;
             row.options = options.clone();
             if has_changed {
-                self.on_protection_changed(id);
+                self.wake_cascades(id);
             }
             self.wake_held(id);
         }

@@ -77,11 +77,7 @@ impl ApplyContext<'_> {
                 false => Message::Applied { remark },
             };
             self.emit_instance(id, kind, message);
-            self.finish_automatic_changes(owner, assignment.token.0 - 1);
-            if action == Action::Update {
-                // The update succeeded in place, so a possible replacement was not needed.
-                self.withdraw_approvals(owner, assignment.token.0);
-            }
+            self.finish_action(id, assignment.token.0);
             self.clear_retry_state(RetrySubject::Resource(owner));
             self.reach_hook_after(owner, hook);
         }

@@ -6,6 +6,7 @@
 //! ONLY=stories::`.
 
 mod access;
+mod consent;
 mod runner;
 mod scope;
 mod script;

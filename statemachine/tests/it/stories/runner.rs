@@ -4,7 +4,7 @@
 //! the rows capture the entire state.
 
 use super::script::{TYPES, difference, milliseconds};
-use super::{access, scope};
+use super::{access, consent, scope};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
     ActionResult, AssignItem, AssignWork, Change, ChangeStack, Command, CommandKind,
@@ -17,7 +17,7 @@ use anneal_statemachine::event::Event;
 use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, ResourceId, Revision, StackId};
 use anneal_statemachine::outcome::{Outcome, StackBlocker, WaitReason};
 use anneal_statemachine::row::{
-    ID_SUFFIX_SEPARATOR, ObservedState, RowKey, RowValue, StackActionResult,
+    Action, ID_SUFFIX_SEPARATOR, ObservedState, RowKey, RowValue, StackActionResult,
 };
 use anneal_statemachine::view::{AssignmentView, InstanceView, StackView, Work};
 use std::collections::BTreeMap;
@@ -142,6 +142,9 @@ impl ScenarioRunner {
             "chunk" => self.chunk(words[1], &words[2..]),
             "report" => self.report(words[1], words[2], &words[3..]),
             "observe" => self.observe(words[1], words[2]),
+            "converge" => self.converge(),
+            "approve" => consent::approve(self, self.stack(), &words[1..]),
+            "held" => consent::show_held(self, self.stack()),
             "fire" => self.apply(CommandKind::FireDeadlines),
             "level" => {
                 let level = words[1]
@@ -253,9 +256,7 @@ impl ScenarioRunner {
         let request = self.request();
         self.apply(CommandKind::MarkHealth {
             request,
-            stack: self
-                .stack
-                .expect("the scenario should have created a stack"),
+            stack: self.stack(),
             resource: name.into(),
             unhealthy,
             reason: reason.into(),
@@ -266,10 +267,7 @@ impl ScenarioRunner {
     /// Finishes the most recent drift check of the stack. `found` describes the drift, and is empty
     /// if none was found.
     fn end_check(&mut self, found: &str) -> Vec<String> {
-        let stack = self.machine.stack(
-            self.stack
-                .expect("the scenario should have created a stack"),
-        );
+        let stack = self.machine.stack(self.stack());
         let last = stack.expect("the stack should exist").row.last_action;
         self.change(Change::EndCheck {
             start_index: last.expect("a check should have been started").since,
@@ -281,9 +279,7 @@ impl ScenarioRunner {
 
     /// Prints the stack's last action and its result.
     fn show_last_action(&self) -> Vec<String> {
-        let id = self
-            .stack
-            .expect("the scenario should have created a stack");
+        let id = self.stack();
         let Some(stack) = self.machine.stack(id) else {
             let gone = self.machine.deleted_stack(id);
             let gone = gone.expect("the deleted stack should be recorded");
@@ -304,11 +300,36 @@ impl ScenarioRunner {
         vec![format!("{} {end}", last.action.as_str())]
     }
 
+    fn stack(&self) -> StackId {
+        self.stack
+            .expect("the scenario should have created a stack")
+    }
+
+    /// Lets engine 1 complete all ready work successfully, and prints only the events. A new object
+    /// is named after its resource and instance.
+    fn converge(&mut self) -> Vec<String> {
+        let mut output = Vec::new();
+        loop {
+            self.assign("1", &[]);
+            let running: Vec<_> = self.machine.assignments_of(self.engine("1")).collect();
+            if running.is_empty() {
+                output.retain(|line: &String| !line.starts_with("report outcome"));
+                return output;
+            }
+            for view in running {
+                let id = format!("{}-{}", view.name, view.instance);
+                let id = view.physical_id.as_deref().unwrap_or(&id);
+                let result = match view.action {
+                    Action::Probe => "as_aimed",
+                    _ => "done",
+                };
+                output.extend(self.report(&view.action.to_string(), &view.name, &[result, id]));
+            }
+        }
+    }
+
     fn revision(&self) -> Revision {
-        let stack = self.machine.stack(
-            self.stack
-                .expect("the scenario should have created a stack"),
-        );
+        let stack = self.machine.stack(self.stack());
         stack.expect("the stack should exist").row.revision
     }
 
@@ -321,9 +342,7 @@ impl ScenarioRunner {
     }
 
     fn resource(&self, name: &str) -> ResourceId {
-        let stack = self
-            .stack
-            .expect("the scenario should have created a stack");
+        let stack = self.stack();
         self.machine
             .resource_named(stack, name)
             .expect("the resource should exist")
@@ -333,9 +352,7 @@ impl ScenarioRunner {
     /// given.
     fn assign(&mut self, member: &str, names: &[&str]) -> Vec<String> {
         let engine = self.engine(member);
-        let stack = self
-            .stack
-            .expect("the scenario should have created a stack");
+        let stack = self.stack();
         let ready: Vec<Work> = self.machine.ready_in(stack, self.now_ms).collect();
         let mut items = Vec::new();
         for work in ready {
@@ -447,6 +464,10 @@ impl ScenarioRunner {
                 signal_wait: Some(SignalWait {
                     timeout_ms: words.get(2).map(|time| milliseconds(time)),
                 }),
+                ..self.reported_object(view, id)
+            }),
+            "unhealthy" => ActionResult::Done(ReportedObject {
+                unhealthy: true,
                 ..self.reported_object(view, id)
             }),
             "gone" => ActionResult::Gone,
@@ -562,7 +583,14 @@ impl ScenarioRunner {
         references.iter().map(input).collect()
     }
 
-    fn observe(&mut self, name: &str, seen: &str) -> Vec<String> {
+    /// Reports the same observation for a comma-separated list of resources, in one entry.
+    fn observe(&mut self, names: &str, seen: &str) -> Vec<String> {
+        let items = names.split(',').map(|name| self.observation(name, seen));
+        let items = items.collect();
+        self.apply(CommandKind::Observe { items })
+    }
+
+    fn observation(&self, name: &str, seen: &str) -> ObserveItem {
         let resource = self
             .machine
             .resource(self.resource(name))
@@ -570,7 +598,7 @@ impl ScenarioRunner {
         let current = resource
             .current
             .expect("the resource should have a current instance");
-        let item = ObserveItem {
+        ObserveItem {
             instance: current.id,
             last_change: current.row.last_change,
             observation: match seen {
@@ -581,15 +609,12 @@ impl ScenarioRunner {
                 },
                 other => panic!("unknown observation `{other}` in scenario"),
             },
-        };
-        self.apply(CommandKind::Observe { items: vec![item] })
+        }
     }
 
     fn retry(&mut self, name: &str) -> Vec<String> {
         let request = self.request();
-        let stack = self
-            .stack
-            .expect("the scenario should have created a stack");
+        let stack = self.stack();
         self.apply(CommandKind::Retry {
             request,
             stack,
@@ -620,9 +645,7 @@ impl ScenarioRunner {
 
     fn clear_hook(&mut self, name: &str, hook: &str) -> Vec<String> {
         let request = self.request();
-        let stack = self
-            .stack
-            .expect("the scenario should have created a stack");
+        let stack = self.stack();
         self.apply(CommandKind::ClearHook {
             request,
             stack,
@@ -633,9 +656,7 @@ impl ScenarioRunner {
 
     fn import(&mut self, name: &str, physical_id: &str) -> Vec<String> {
         let request = self.request();
-        let stack = self
-            .stack
-            .expect("the scenario should have created a stack");
+        let stack = self.stack();
         let object = ExistingObject {
             physical_id: physical_id.into(),
             ..ExistingObject::default()
@@ -650,9 +671,7 @@ impl ScenarioRunner {
 
     fn resolve(&mut self, name: &str, physical_id: Option<&str>) -> Vec<String> {
         let request = self.request();
-        let stack = self
-            .stack
-            .expect("the scenario should have created a stack");
+        let stack = self.stack();
         self.apply(CommandKind::Resolve {
             request,
             stack,

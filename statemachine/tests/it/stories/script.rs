@@ -6,7 +6,8 @@
 //! - `=content`. The content `in_PLACE` selects the provider's realm.
 //! - `<-` and a list of references: `dir.path` for an attribute, `dir` for the reference id.
 //! - Policies: `!protect`, `!delete_first`, `!create_first`, `!retain`, `!was_NAME` (previous
-//!   name), `!at_HOOK`, `!no_replace`, `!renewed`, and `!off` (the condition is false).
+//!   name), `!at_HOOK`, `!no_replace`, `!renewed`, `!stateless`, `!read_only`, `!ignoring`,
+//!   `!opt_in` (allows destructive repairs), and `!off` (the condition is false).
 
 use anneal_statemachine::command::{
     Blob, Definition, DeletionPolicy, Difference, DriftPolicy, ExistingObject, Hook, Import,
@@ -15,6 +16,8 @@ use anneal_statemachine::command::{
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
 use bytes::Bytes;
+
+use super::consent;
 
 /// Returns the traits of a scenario resource type.
 pub(crate) fn traits(type_name: &str) -> TypeTraits {
@@ -118,6 +121,10 @@ fn resource(text: &str) -> SetResource {
             "create_first" => policy.replacement = ReplacementPolicy::CreateFirst,
             "retain" => policy.deletion = DeletionPolicy::Retain,
             "no_replace" => policy.restricted.replace = true,
+            "stateless" => policy.stateful = Some(false),
+            "ignoring" => policy.ignore_changes = vec!["/size".into()],
+            "read_only" => policy.read_only = true,
+            "opt_in" => policy.allow_destructive_repair = Some(true),
             "renewed" => policy.always_update = true,
             other => match (other.strip_prefix("was_"), other.strip_prefix("at_")) {
                 (Some(name), _) => policy.moved_from = Some(name.into()),
@@ -174,7 +181,7 @@ fn resource(text: &str) -> SetResource {
 /// options (`on_failure=…`, `timeout=…`, `drift=…`).
 ///
 /// `automatic` marks an automatic revision that no user submitted, and `suspend` suspends the
-/// stack.
+/// stack. `opt_in` allows destructive repairs. See [`consent::parse`] for the kinds of consent.
 pub(crate) fn difference(words: &[&str]) -> Difference {
     let mut difference = Difference::default();
     for word in words {
@@ -202,6 +209,11 @@ pub(crate) fn difference(words: &[&str]) -> Difference {
             difference.imports.push(Import { resource, object });
         } else if *word == "automatic" {
             difference.automatic = true;
+        } else if let Some(consent) = consent::parse(word) {
+            difference.consent = consent;
+        } else if *word == "opt_in" {
+            let options = difference.options.get_or_insert_with(StackOptions::default);
+            options.allow_destructive_repair = true;
         } else if *word == "suspend" {
             difference.action = Some(StackAction::Suspend);
         } else if let Some(value) = word.strip_prefix("drift=") {

@@ -75,7 +75,8 @@ impl Engine {
             return self.finish_with(instance, lost, None);
         }
         env.complete_lost_calls(&call);
-        let response = env.world.perform(&call, env.now_ms);
+        let lie = false_response(instance, &call, env, rng);
+        let response = lie.unwrap_or_else(|| env.world.perform(&call, env.now_ms));
         let trace_line = Some(format!(
             "  world: {verb:?} of i{} by {engine}: {response:?}",
             call.instance
@@ -270,6 +271,32 @@ impl Engine {
         };
         self.finish_with(instance, result, None)
     }
+}
+
+/// Returns the response of a provider that lies about an update or a read, and changes no object.
+fn false_response(
+    instance: InstanceId,
+    call: &Call,
+    env: &mut EngineEnv,
+    rng: &mut SimRng,
+) -> Option<CallResponse> {
+    let mut happens = |percent| percent > 0 && rng.percent(percent);
+    let is_known = matches!(
+        env.rows.get(&RowKey::Instance(instance)),
+        Some(RowValue::Instance(row)) if row.seen_present
+    );
+    let reads = matches!(call.verb, CallKind::Update | CallKind::Read);
+    if reads && is_known && happens(env.faults.false_not_found) {
+        env.coverage.record("a provider falsely finds no object");
+        env.world.deny(call.instance);
+        return Some(CallResponse::Absent);
+    }
+    if call.verb == CallKind::Update && happens(env.faults.false_replace) {
+        env.coverage
+            .record("a provider falsely requires a replacement");
+        return Some(CallResponse::NeedsReplace);
+    }
+    None
 }
 
 /// Converts the response to an import into an action result. A failed import never has side

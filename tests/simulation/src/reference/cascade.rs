@@ -108,9 +108,8 @@ impl ReferenceModel<'_> {
 
     fn is_up_to_date(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
-        let mut upstream = self.resources[&row.resource].requires.iter();
         row.fingerprint.is_some()
             && row.fingerprint == self.desired_fingerprint(row.resource)
-            && upstream.all(|upstream| self.sees_as_settled(row.resource, *upstream))
+            && self.sees_all_as_settled(row.resource)
     }
 }

@@ -5,6 +5,7 @@
 //! state machine's queries, and uses only the row types and digest functions.
 
 mod cascade;
+mod holds;
 mod obstacles;
 mod queries;
 
@@ -47,7 +48,7 @@ pub enum Phase {
     Settled,
     /// The resource has exhausted its attempts or cannot be placed on a host.
     Failed,
-    /// An operator must resolve the instance's state.
+    /// An operator must resolve the instance's state or approve its replacement.
     OnHold,
     /// The resource is no longer declared but still has instances.
     Unwanted,
@@ -96,6 +97,8 @@ pub enum Obstacle {
     Signal,
     /// The resource is paused at a hook.
     Hook,
+    /// A deletion or replacement needs an operator's approval.
+    Held,
 }
 
 /// A view of the cluster state, computed from the rows alone.

@@ -58,6 +58,9 @@ impl ReferenceModel<'_> {
         if unsettled > 0 {
             return Some(Obstacle::UnsettledDependencies(unsettled));
         }
+        if current.is_some_and(|current| self.is_held(current)) {
+            return Some(Obstacle::Held);
+        }
         if self.hosts_differ(resource) {
             return Some(Obstacle::HostsDiffer);
         }
@@ -255,6 +258,9 @@ impl ReferenceModel<'_> {
             ObservedState::Absent => return Some(Obstacle::NotNeeded),
             ObservedState::Present { .. } => {}
         }
+        if self.is_held(instance) {
+            return Some(Obstacle::Held);
+        }
         let first = self.deletes_before_create(instance);
         let downstream = self.dependents.get(&instance).cloned().unwrap_or_default();
         let blocked = downstream
@@ -371,7 +377,8 @@ impl ReferenceModel<'_> {
                 // The leftover object is still deleted, but that does not fix the failure.
                 return Some(Phase::Failed);
             }
-            if self.needs_operator(current) {
+            let is_due = self.is_obsolete(current) || self.sees_all_as_settled(resource);
+            if self.needs_operator(current) || (self.is_held(current) && is_due) {
                 return Some(Phase::OnHold);
             }
             work.push((

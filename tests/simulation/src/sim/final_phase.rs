@@ -60,6 +60,9 @@ impl Sim {
         let mut attempts = 0;
         loop {
             self.run_until_quiescent(&mut rng, &mut rounds)?;
+            if self.approve_held(&mut rng, 100)? {
+                continue;
+            }
             if self.unblock_stacks(&mut attempts, rely_on_retries)? {
                 continue;
             }
@@ -88,25 +91,29 @@ impl Sim {
                     format!("still active after {MAX_ROUNDS} rounds: {stuck}"),
                 );
             }
-            for at in 0..self.engines.len() {
-                self.engines[at].frozen = false;
-                if self.engines[at].registration.is_none() || self.needs_registration(at) {
-                    self.register(at)?;
-                }
-                self.engines[at].lease_until_ms = self.now_ms + crate::config::LEASE_MS;
-            }
-            let mut progressed = self.run_leader_maintenance(rng)?;
-            progressed |= self.dispatch_all(rng)?;
-            progressed |= self.step_all_engines(rng)?;
-            while !self.pending_reports.is_empty() {
-                progressed = true;
-                self.deliver_reports(rng)?;
-            }
-            let queued = self.reference().wants_advance();
-            if !progressed && !queued && !self.advance_time_if_waiting() {
+            if !self.run_round(rng)? {
                 return Ok(());
             }
         }
+    }
+
+    /// Lets the leader and every engine take all available steps. Returns whether work may remain.
+    pub(super) fn run_round(&mut self, rng: &mut SimRng) -> Result<bool, Violation> {
+        for at in 0..self.engines.len() {
+            self.engines[at].frozen = false;
+            if self.engines[at].registration.is_none() || self.needs_registration(at) {
+                self.register(at)?;
+            }
+            self.engines[at].lease_until_ms = self.now_ms + crate::config::LEASE_MS;
+        }
+        let mut progressed = self.run_leader_maintenance(rng)?;
+        progressed |= self.dispatch_all(rng)?;
+        progressed |= self.step_all_engines(rng)?;
+        while !self.pending_reports.is_empty() {
+            progressed = true;
+            self.deliver_reports(rng)?;
+        }
+        Ok(progressed || self.reference().wants_advance() || self.advance_time_if_waiting())
     }
 
     fn dispatch_all(&mut self, rng: &mut SimRng) -> Result<bool, Violation> {

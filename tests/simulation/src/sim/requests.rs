@@ -59,10 +59,13 @@ impl Sim {
         let wall_ms = self.wall_ms();
         let mut users = std::mem::take(&mut self.users);
         let model = self.reference();
-        let (entries, declaration) = users.declare(&name, &generator, &model, rng, wall_ms);
+        let (mut entries, declaration) = users.declare(&name, &generator, &model, rng, wall_ms);
         let before = stack_named(&model, &name).map(|id| (id, model.stacks[&id].revision));
         let existing = before.map(|(id, _)| model.stacks[&id].deleting);
         self.users = users;
+        if let Some(last) = entries.last_mut().filter(|_| config.consent) {
+            self.choose_consent(last, rng);
+        }
         if existing == Some(true) {
             self.coverage
                 .record("a stack is redeclared during its deletion");

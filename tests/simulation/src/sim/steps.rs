@@ -49,6 +49,12 @@ pub enum StepKind {
     Reload,
     /// Old requests or revisions expire, a member id is allocated, or access control changes.
     Housekeeping,
+    /// The cluster works for several rounds without other events, so that stacks converge.
+    Converge,
+    /// A drift check reports drift that does not exist.
+    FalseDrift,
+    /// An operator approves some held actions.
+    Approve,
 }
 
 /// A step of a history.
@@ -81,6 +87,9 @@ pub fn plan(config: &Config, seed: u64) -> Vec<Step> {
         (StepKind::Delayed, 3),
         (StepKind::Reload, 2),
         (StepKind::Housekeeping, 2),
+        (StepKind::Converge, 14 * u64::from(config.consent)),
+        (StepKind::FalseDrift, 10 * u64::from(config.consent)),
+        (StepKind::Approve, 3 * u64::from(config.consent)),
     ];
     let weights = weights.map(|(kind, weight)| match kind {
         StepKind::Tamper | StepKind::Observe if config.deep => (kind, weight + 8),
@@ -178,6 +187,11 @@ impl Sim {
             StepKind::Delayed => self.commit_delayed(rng),
             StepKind::Reload => self.reload_twin(),
             StepKind::Housekeeping => self.run_housekeeping(rng),
+            StepKind::Converge => {
+                (0..rng.between(1, 10)).try_for_each(|_| self.run_round(rng).map(drop))
+            }
+            StepKind::FalseDrift => self.report_false_drift(rng),
+            StepKind::Approve => self.approve_held(rng, 60).map(drop),
         }
     }
 

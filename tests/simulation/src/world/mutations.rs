@@ -156,6 +156,10 @@ impl World {
             return CallResponse::Absent;
         };
         let tag = self.objects[&serial].tag;
+        let physical = self.objects[&serial].physical.clone();
+        if self.guarded.contains(&(tag, physical)) {
+            self.record_violation(format!("the object of i{tag} was deleted without consent"));
+        }
         let is_dependent = |o: &&FakeObject| o.tag != tag && o.dependencies.contains(&tag);
         let dependent = self.objects.values().find(is_dependent);
         let before = self.cascade_deletes.get(&tag);
@@ -176,6 +180,7 @@ impl World {
         if let Some(other) = dependent
             && call.in_time
             && !self.early_delete_allowed.contains(&tag)
+            && !self.is_denied(tag)
             && !self.may_have_duplicate(tag)
         {
             let violation = format!(

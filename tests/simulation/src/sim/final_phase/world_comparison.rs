@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_statemachine::command::DriftPolicy;
 use anneal_statemachine::id::{InstanceId, ResourceId};
-use anneal_statemachine::row::{ObservedState, Role};
+use anneal_statemachine::row::{ObservedState, ReportedDrift, Role};
 
 use crate::blueprint::{Blueprint, topological_order};
 use crate::invariants::{Violation, violated};
@@ -83,7 +83,9 @@ impl Sim {
                     || !self.world.is_unreported_duplicate(o)
             })
             .collect();
-        if row.drift.is_some() && drift == DriftPolicy::Report {
+        // A mark that waits for the next change hides other drift.
+        let is_marked = row.drift == Some(ReportedDrift::Marked);
+        if is_marked || (row.drift.is_some() && drift == DriftPolicy::Report) {
             return Ok(());
         }
         match &objects[..] {
@@ -108,7 +110,9 @@ impl Sim {
         let objects = self.world.objects.values();
         for object in objects.filter(|object| !self.world.is_unreported_duplicate(object)) {
             let is_ours = known.contains(&object.tag) || object.foreign;
-            if !is_ours && !self.retained_instances.contains(&object.tag) {
+            let is_left =
+                self.retained_instances.contains(&object.tag) || self.world.is_denied(object.tag);
+            if !is_ours && !is_left {
                 return violated("no orphans", format!("no instance tracks {object:?}"));
             }
         }

@@ -1,0 +1,189 @@
+//! The law that no stateful object is deleted or replaced without consent, and its converse: a
+//! submission without a plan is never held unless drift or an automatic change interferes.
+//!
+//! The oracle derives consent from the commands in the log. It must not read the causes and
+//! approvals that the state machine stores.
+
+mod ledger;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_statemachine::command::{CommandKind, DriftObservation};
+use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_statemachine::level::Feature;
+use anneal_statemachine::outcome::{Applied, Outcome};
+use anneal_statemachine::row::{InstanceRow, ObservedState, Role};
+
+use crate::coverage::Coverage;
+use crate::engines::kind_of;
+use crate::invariants::{Violation, violated};
+use crate::reference::{ReferenceModel, has_pending_changes};
+use crate::world::World;
+use ledger::{Ledger, StagedItems};
+
+/// The name of the invariant that every destruction of a stateful object has consent.
+pub const LAW: &str = "no stateful object is destroyed without consent";
+
+/// A committed log entry, with the states before and after the entry.
+pub struct Entry<'a> {
+    pub kind: &'a CommandKind,
+    pub applied: &'a Applied,
+    pub before: &'a ReferenceModel<'a>,
+    pub after: &'a ReferenceModel<'a>,
+}
+
+/// The consent that the log has given so far.
+#[derive(Default)]
+pub struct ConsentOracle {
+    staged: StagedItems,
+    ledgers: BTreeMap<StackId, Ledger>,
+    /// Instances whose create succeeded at some point.
+    in_use: BTreeSet<InstanceId>,
+    /// Obsolete instances whose deletion has had consent since they became obsolete.
+    released: BTreeSet<InstanceId>,
+}
+
+impl ConsentOracle {
+    /// Checks an entry, and tells the world which objects must not be deleted from now on.
+    pub fn check(
+        &mut self,
+        entry: &Entry,
+        world: &mut World,
+        coverage: &mut Coverage,
+    ) -> Result<(), Violation> {
+        let is_enforced = entry.after.level >= Feature::ConsentRequired.since();
+        self.staged.record(entry);
+        for id in entry.after.stacks.keys() {
+            let ledger = self.ledgers.entry(*id).or_default();
+            ledger.record_request(*id, entry, &self.staged);
+        }
+        for (id, row) in &entry.before.instances {
+            let resource = entry.before.resources[&row.resource];
+            if let Some(ledger) = self.ledgers.get_mut(&resource.stack) {
+                record_instance_change(ledger, entry, *id);
+            }
+        }
+        for (id, ledger) in &mut self.ledgers {
+            ledger.propagate(*id, entry, is_enforced);
+        }
+        for id in entry.after.instances.keys() {
+            self.check_instance(entry, *id, world, coverage)?;
+        }
+        self.ledgers
+            .retain(|id, _| entry.after.stacks.contains_key(id));
+        for (id, ledger) in &mut self.ledgers {
+            ledger.expire(*id, entry.after);
+        }
+        match is_enforced {
+            true => Ok(()),
+            false => check_no_consent_is_stored(entry.after),
+        }
+    }
+
+    fn check_instance(
+        &mut self,
+        entry: &Entry,
+        id: InstanceId,
+        world: &mut World,
+        coverage: &mut Coverage,
+    ) -> Result<(), Violation> {
+        let (row, old) = (entry.after.instances[&id], entry.before.instances.get(&id));
+        if row.observed == (ObservedState::Present { healthy: true }) && !row.tainted {
+            self.in_use.insert(id);
+        }
+        let resource = entry.after.resources[&row.resource];
+        let ledger = &self.ledgers[&resource.stack];
+        let was_stateful = old.is_none_or(|old| is_stateful(entry.before, old, world));
+        let needs_consent =
+            self.in_use.contains(&id) && was_stateful && is_stateful(entry.after, row, world);
+        let is_current = row.role == Role::Current;
+        let consent = ledger.consent(entry, id);
+        let is_replaced = !is_current && old.is_some_and(|it| it.role == Role::Current);
+        let is_deleted = row.delete_begun && old.is_some_and(|it| !it.delete_begun);
+        if is_replaced && old.is_some_and(|it| !it.delete_begun) {
+            self.released.remove(&id);
+        }
+        if !entry.after.is_obsolete(id) {
+            self.released.remove(&id);
+        } else if (is_current || is_replaced) && (consent.is_some() || !needs_consent) {
+            self.released.insert(id);
+        }
+        let is_guarded = needs_consent && !self.released.contains(&id);
+        if is_guarded && (is_replaced || is_deleted) {
+            let verb = if is_replaced { "replaced" } else { "deleted" };
+            let name = &resource.name;
+            return violated(LAW, format!("i{id} ({name}) is {verb}; {ledger:?}"));
+        }
+        if let Some(label) = consent.filter(|_| needs_consent && (is_replaced || is_deleted)) {
+            coverage.record(label);
+        }
+        if let Some(physical) = &row.physical_id {
+            let is_enforced = entry.after.level >= Feature::ConsentRequired.since();
+            world.guard(row.origin.0, physical, is_guarded && is_enforced);
+        }
+        let is_applied = !has_pending_changes(entry.after.stacks[&resource.stack]);
+        if is_applied && entry.after.is_held(id) && ledger.is_plain(entry.after, row.resource) {
+            let text = format!("i{id} ({}) is held; {ledger:?}", resource.name);
+            return violated("an undisturbed submission is never held", text);
+        }
+        Ok(())
+    }
+}
+
+fn is_stateful(model: &ReferenceModel, row: &InstanceRow, world: &World) -> bool {
+    let definition = model.definition(row.definition);
+    let type_name = &definition.expect("an instance has a definition").type_name;
+    let kind = &world.kinds[kind_of(world, type_name)];
+    let by_type = !kind.stateless && !kind.derived;
+    model.policy(row.resource).stateful.unwrap_or(by_type)
+}
+
+/// Records drift, the loss of an object and renames.
+fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
+    let (old, new) = (entry.before.instances[&id], entry.after.instances.get(&id));
+    if old.role != Role::Current {
+        return;
+    }
+    let name = &entry.before.resources[&old.resource].name;
+    let is_observed = match (entry.kind, &entry.applied.outcome) {
+        (CommandKind::Observe { items }, Outcome::Observed(accepted)) => {
+            items.iter().zip(accepted).any(|(item, accepted)| {
+                *accepted && item.instance == id && item.observation != DriftObservation::InSync
+            })
+        }
+        _ => false,
+    };
+    let is_lost = new.is_none()
+        && old.seen_present
+        && !old.delete_begun
+        && !old.tainted
+        && entry.before.is_desired(old.resource);
+    let is_repaired = new.is_some_and(|new| new.drift.is_none() && new.fingerprint.is_none());
+    if is_lost || (is_observed && is_repaired) {
+        ledger.record_automatic_change(name);
+    }
+    // Reported drift is repaired later. A probe can reveal drift too.
+    let is_unknown = new.is_some_and(|it| it.observed == ObservedState::Unknown && it.seen_present);
+    if (old.drift.is_some() && is_repaired) || is_unknown {
+        ledger.disturbed.insert(name.clone());
+    }
+    if let Some(new) = new.filter(|new| new.resource != old.resource)
+        && ledger.disturbed.contains(name)
+    {
+        let new_name = &entry.after.resources[&new.resource].name;
+        ledger.disturbed.insert(new_name.clone());
+    }
+}
+
+/// Checks that a cluster below the feature level writes the same rows as the previous release.
+fn check_no_consent_is_stored(model: &ReferenceModel) -> Result<(), Violation> {
+    let is_empty = (model.stacks.values()).all(|row| row.consent == Default::default())
+        && (model.instances.values()).all(|row| row.consent == Default::default())
+        && model.resources.values().all(|row| {
+            row.cause.is_none() && row.repairs.is_none() && row.automatic == Default::default()
+        });
+    match is_empty {
+        true => Ok(()),
+        false => violated("old feature levels store no consent", "a row has consent"),
+    }
+}

@@ -1,0 +1,294 @@
+//! The oracle's record of what users have consented to in a stack.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_statemachine::command::{
+    Approval, Change, ChangeStack, CommandKind, Consent, SetResource,
+};
+use anneal_statemachine::digest::Digest;
+use anneal_statemachine::id::{InstanceId, RequestId, ResourceId, StackId, Text};
+use anneal_statemachine::outcome::Outcome;
+use anneal_statemachine::row::ReportedDrift;
+
+use super::Entry;
+use crate::reference::{ReferenceModel, has_pending_changes};
+
+/// A resource's name and new definition. A removed or disabled resource has no definition.
+type Item = (Text, Option<Digest>);
+
+fn items(set: &[SetResource], remove: &[Text]) -> Vec<Item> {
+    let digest = |item: &SetResource| item.definition.as_ref().map(|it| it.digest);
+    let set = set.iter().map(|item| (item.name.clone(), digest(item)));
+    set.chain(remove.iter().map(|name| (name.clone(), None)))
+        .collect()
+}
+
+/// The items of each staged change.
+#[derive(Default)]
+pub(super) struct StagedItems(BTreeMap<RequestId, Vec<Item>>);
+
+impl StagedItems {
+    pub(super) fn record(&mut self, entry: &Entry) {
+        if let CommandKind::StagePart(part) = entry.kind {
+            let staged = self.0.entry(part.stage).or_default();
+            staged.extend(items(&part.set, &part.remove));
+        }
+    }
+}
+
+/// The consent in a stack. Resources are identified by name.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    /// The definitions of the newest revision.
+    declared: BTreeMap<Text, Digest>,
+    /// Instances that a plan or an operator has listed.
+    approved: BTreeSet<InstanceId>,
+    /// Instances that an operator has marked as unhealthy.
+    marked: BTreeSet<InstanceId>,
+    /// Resources that a user or a scaling signal has removed.
+    removed: BTreeSet<Text>,
+    /// Resources that a submission without a plan has changed, and their transitive dependents.
+    submitted: BTreeSet<Text>,
+    /// Resources that had settled when an automatic change reached them. Their pending change does
+    /// not follow from any submission.
+    repairing: BTreeSet<Text>,
+    /// Unsettled resources that are affected by any change other than a submission without a plan.
+    pub(super) disturbed: BTreeSet<Text>,
+    /// Resources that the current entry changes automatically.
+    newly_automatic: BTreeSet<Text>,
+    /// Set if the current entry is a submission without a plan.
+    is_submitting: bool,
+    /// Set until a change that started at an old feature level has converged.
+    predates_consent: bool,
+}
+
+impl Ledger {
+    /// Returns a coverage label for the consent to destroy an instance, or `None` without consent.
+    pub(super) fn consent(&self, entry: &Entry, id: InstanceId) -> Option<&'static str> {
+        let resource = entry.after.instances[&id].resource;
+        let name = &entry.after.resources[&resource].name;
+        let opts_in = |model: &ReferenceModel| {
+            let stack = model.stack_of(resource).map(|row| &row.options);
+            let opt_in = model.policy(resource).allow_destructive_repair;
+            opt_in.unwrap_or(stack.is_some_and(|options| options.allow_destructive_repair))
+        };
+        let is_desired = entry.after.is_desired(resource);
+        let is_submitted = self.predates_consent || self.submitted.contains(name);
+        if is_desired && is_submitted && !self.repairing.contains(name) {
+            Some("a submission destroys a stateful object")
+        } else if !is_desired && self.removed.contains(name) {
+            Some("a removal destroys a stateful object")
+        } else if self.approved.contains(&id) {
+            Some("an approval destroys a stateful object")
+        } else if self.marked.contains(&id) {
+            Some("a mark destroys a stateful object")
+        } else {
+            (self.disturbed.contains(name) && (opts_in(entry.before) || opts_in(entry.after)))
+                .then_some("an opt-in destroys a stateful object")
+        }
+    }
+
+    /// Returns whether users asked for the resource's pending change, and for no other reason.
+    pub(super) fn is_plain(&self, model: &ReferenceModel, id: ResourceId) -> bool {
+        let name = &model.resources[&id].name;
+        match model.is_desired(id) {
+            true => self.submitted.contains(name) && !self.disturbed.contains(name),
+            false => self.removed.contains(name),
+        }
+    }
+
+    /// Records the consent of a request to the stack `id`. Ignores rejected and repeated requests.
+    pub(super) fn record_request(&mut self, id: StackId, entry: &Entry, staged: &StagedItems) {
+        if entry.applied.rows.is_empty() {
+            return;
+        }
+        match (entry.kind, &entry.applied.outcome) {
+            (CommandKind::ChangeStack(change), Outcome::Stack(outcome)) if outcome.stack == id => {
+                self.record_change(id, entry, change, &[]);
+            }
+            (CommandKind::CommitStaged(commit), Outcome::Stack(outcome)) if outcome.stack == id => {
+                let staged = staged.0.get(&commit.stage).map_or(&[][..], Vec::as_slice);
+                self.record_change(id, entry, &commit.change, staged);
+            }
+            (
+                CommandKind::Approve {
+                    stack, approval, ..
+                },
+                Outcome::Accepted,
+            ) if *stack == id => {
+                self.approved.extend(&approval.destroy);
+            }
+            (
+                CommandKind::MarkHealth {
+                    stack,
+                    resource,
+                    unhealthy,
+                    ..
+                },
+                Outcome::Accepted,
+            ) if *stack == id => {
+                let instance = entry.before.current[&entry.before.names[&(id, resource.clone())]];
+                match unhealthy {
+                    true => self.marked.insert(instance),
+                    false => self.marked.remove(&instance),
+                };
+                self.disturbed.insert(resource.clone());
+                self.repairing.clear();
+            }
+            _ => {}
+        }
+    }
+
+    fn record_change(&mut self, id: StackId, entry: &Entry, change: &ChangeStack, staged: &[Item]) {
+        let difference = match &change.change {
+            Change::Create { difference }
+            | Change::Update { difference, .. }
+            | Change::Rollback { difference, .. } => difference,
+            Change::Delete { .. } | Change::Abandon { .. } => {
+                let declared = std::mem::take(&mut self.declared).into_keys();
+                let all: Vec<Text> = declared.chain(names(id, entry.before)).collect();
+                self.removed.extend(all.iter().cloned());
+                self.submitted.extend(all);
+                self.repairing.clear();
+                return;
+            }
+            _ => return,
+        };
+        self.is_submitting = difference.consent == Consent::Submission;
+        if let Consent::Plan { approval, replace } = &difference.consent {
+            self.record_plan(id, entry, approval, replace);
+        }
+        for instance in &self.marked {
+            let row = entry.before.instances.get(instance);
+            if let Some(row) = row.filter(|row| row.drift == Some(ReportedDrift::Marked)) {
+                // The deferred replacement becomes a part of this change.
+                let name = &entry.before.resources[&row.resource].name;
+                self.disturbed.insert(name.clone());
+                self.repairing.clear();
+                if difference.consent == Consent::Submission {
+                    self.submitted.insert(name.clone());
+                }
+            }
+        }
+        let items = items(&difference.set, &difference.remove);
+        for (name, definition) in staged.iter().chain(&items) {
+            let previous = match definition {
+                Some(definition) => self.declared.insert(name.clone(), *definition),
+                None => self.declared.remove(name),
+            };
+            if previous != *definition {
+                self.record_item(name, definition.is_none(), &difference.consent);
+            }
+        }
+    }
+
+    /// Records a plan, which consents to exactly what the plan lists. Earlier changes that are still
+    /// queued keep their consent.
+    fn record_plan(
+        &mut self,
+        id: StackId,
+        entry: &Entry,
+        listed: &Approval,
+        forced: &[InstanceId],
+    ) {
+        self.disturbed.extend(self.submitted.iter().cloned());
+        let stack = entry.before.stacks.get(&id);
+        if !stack.is_some_and(|row| has_pending_changes(row)) {
+            self.submitted.clear();
+        }
+        self.approved = listed.destroy.iter().copied().collect();
+        self.marked.extend(forced);
+        let forced = forced
+            .iter()
+            .filter_map(|id| entry.before.instances.get(id));
+        let forced = forced.map(|row| entry.before.resources[&row.resource].name.clone());
+        self.disturbed.extend(forced);
+    }
+
+    fn record_item(&mut self, name: &Text, is_removed: bool, consent: &Consent) {
+        match is_removed && *consent != Consent::Withheld {
+            true => self.removed.insert(name.clone()),
+            false => self.removed.remove(name),
+        };
+        match consent {
+            Consent::Submission => {
+                self.submitted.insert(name.clone());
+                self.repairing.clear();
+            }
+            Consent::Plan { .. } => drop(self.disturbed.insert(name.clone())),
+            Consent::Removals | Consent::Withheld => self.record_automatic_change(name),
+        }
+    }
+
+    /// Records drift of a resource, or a change by an automatic revision.
+    pub(super) fn record_automatic_change(&mut self, name: &Text) {
+        self.disturbed.insert(name.clone());
+        self.newly_automatic.insert(name.clone());
+    }
+
+    /// Extends changes to the dependents that reference a changed resource.
+    pub(super) fn propagate(&mut self, id: StackId, entry: &Entry, is_enforced: bool) {
+        let mut automatic = std::mem::take(&mut self.newly_automatic);
+        if !is_enforced {
+            self.predates_consent = true;
+            self.disturbed.extend(names(id, entry.after));
+            return;
+        }
+        add_dependents(&mut automatic, id, entry.after);
+        // Drift that is repaired by the entry of a submission may overlap with that submission.
+        let is_mixed = std::mem::take(&mut self.is_submitting);
+        let automatic = automatic.into_iter().filter(|_| !is_mixed);
+        self.repairing
+            .extend(automatic.filter(|name| is_settled(id, entry.before, name)));
+        add_dependents(&mut self.submitted, id, entry.after);
+        add_dependents(&mut self.disturbed, id, entry.after);
+    }
+
+    /// Ends the changes of settled resources, and all consent of a converged stack except marks.
+    pub(super) fn expire(&mut self, id: StackId, model: &ReferenceModel) {
+        self.repairing.retain(|name| !is_settled(id, model, name));
+        self.disturbed.retain(|name| !is_settled(id, model, name));
+        if model.is_converged(id) {
+            *self = Ledger {
+                declared: std::mem::take(&mut self.declared),
+                marked: std::mem::take(&mut self.marked),
+                ..Ledger::default()
+            };
+        }
+    }
+}
+
+fn names<'a>(id: StackId, model: &'a ReferenceModel) -> impl Iterator<Item = Text> + 'a {
+    let rows = model.resources.values().filter(move |row| row.stack == id);
+    rows.map(|row| row.name.clone())
+}
+
+/// Returns whether the resource matches the newest revision of its stack.
+fn is_settled(id: StackId, model: &ReferenceModel, name: &Text) -> bool {
+    let resource = model.names.get(&(id, name.clone()));
+    resource.is_some_and(|it| model.settled[it] && !has_pending_changes(model.stacks[&id]))
+}
+
+/// Adds the resources whose desired or applied definition references a member of `set`,
+/// transitively.
+fn add_dependents(set: &mut BTreeSet<Text>, id: StackId, model: &ReferenceModel) {
+    loop {
+        let dependent = model.resources.iter().find(|(resource, row)| {
+            if row.stack != id || set.contains(&row.name) {
+                return false;
+            }
+            let applied = model.current.get(resource);
+            let applied = applied.map(|instance| model.instances[instance].definition);
+            let desired = model.target_definition(**resource).map(|it| it.0);
+            let definitions = applied.into_iter().chain(desired);
+            definitions
+                .filter_map(|digest| model.definition(digest))
+                .flat_map(|definition| &definition.references)
+                .any(|reference| set.contains(&reference.resource))
+        });
+        match dependent {
+            Some((_, row)) => set.insert(row.name.clone()),
+            None => return,
+        };
+    }
+}

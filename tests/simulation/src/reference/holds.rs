@@ -1,0 +1,79 @@
+//! The reference model's view of held actions. The model trusts the consent that the rows record;
+//! the [oracle](crate::consent) checks that consent against the log.
+
+use anneal_statemachine::row::Hold;
+
+use super::*;
+
+impl ReferenceModel<'_> {
+    /// Returns whether the deletion or replacement of the instance waits for an approval.
+    pub fn is_held(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        if !self.is_idle_and_present(instance) || row.role != Role::Current {
+            return false;
+        }
+        match self.is_obsolete(instance) {
+            true => !self.may_delete(instance),
+            false => {
+                matches!(row.consent.hold.as_deref(), Some(Hold::Replacement { .. }))
+                    || self.is_type_change_due(instance)
+            }
+        }
+    }
+
+    /// Returns whether a brake has suspended the repair of the instance's drift.
+    pub fn is_repair_held(&self, instance: InstanceId) -> bool {
+        let hold = self.instances[&instance].consent.hold.as_deref();
+        matches!(hold, Some(Hold::MassVanish | Hold::RecurringDrift))
+            && self.is_idle_and_present(instance)
+            && !self.is_obsolete(instance)
+            && !self.is_held(instance)
+    }
+
+    fn is_idle_and_present(&self, instance: InstanceId) -> bool {
+        let observed = self.instances[&instance].observed;
+        matches!(observed, ObservedState::Present { .. }) && !self.in_flight(instance)
+    }
+
+    /// Returns whether the instance has an outdated type. With consent, the state machine would
+    /// already have replaced the instance.
+    fn is_type_change_due(&self, instance: InstanceId) -> bool {
+        let id = self.instances[&instance].resource;
+        !self.has_desired_type(instance)
+            && self.unsettling(id).is_none()
+            && self.sees_all_as_settled(id)
+    }
+
+    /// Returns whether the resource considers all of its dependencies settled.
+    pub fn sees_all_as_settled(&self, resource: ResourceId) -> bool {
+        let mut upstream = self.resources[&resource].requires.iter();
+        upstream.all(|upstream| self.sees_as_settled(resource, *upstream))
+    }
+
+    fn has_desired_type(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let type_name = |digest| self.definition(digest).map(|it| &it.type_name);
+        self.target_definition(row.resource)
+            .is_some_and(|(desired, _)| type_name(desired) == type_name(row.definition))
+    }
+
+    fn may_delete(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let (resource, policy) = (self.resources[&row.resource], self.policy(row.resource));
+        let converged_at = self.stacks[&resource.stack].consent.converged_at;
+        let desired = self.target_definition(row.resource);
+        let is_declared_stateless =
+            self.has_desired_type(instance) && desired.is_some_and(|(_, it)| !it.is_stateful());
+        let by_type = row.traits.is_stateful() && !is_declared_stateless;
+        row.consent.deletion_admitted
+            || row.delete_begun
+            || row.tainted
+            || row.consent.failed_create
+            || !policy.stateful.unwrap_or(by_type)
+            || policy.deletion == DeletionPolicy::Retain
+            || (desired.is_none() && resource.cause.is_some_and(|it| it.index() > converged_at))
+            || (converged_at == 0
+                && resource.automatic.started_at == 0
+                && (desired.is_none() || self.stacks[&resource.stack].consent.planned_at == 0))
+    }
+}
