@@ -165,7 +165,7 @@ impl ProviderRequest {
             request.discard_target();
         }
         let ended = match ended {
-            None => request.skip_ignored_update(rows)?,
+            None => request.finish_ignored_update(rows)?,
             ended => ended,
         };
         Ok(match ended {

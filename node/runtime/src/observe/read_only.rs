@@ -11,8 +11,8 @@ use serde_json::Value;
 /// can be arbitrarily large.
 const MAX_DIFFERENCES: usize = 20;
 
-/// Returns the attributes that have changed, each at the most specific path. `desired` is the stored
-/// value. The values of secret attributes are masked.
+/// Returns the attributes that have changed, each at the most specific path. `desired` is the
+/// stored value. The values of secret attributes are masked.
 pub(super) fn changed_results(
     stored: &[(Text, AttributeRow)],
     found: &ObjectState,

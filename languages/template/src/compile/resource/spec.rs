@@ -115,7 +115,7 @@ fn reject_external_id(resource: Entry<'_>, meta: &Meta, folder: &mut Folder<'_, 
         folder.error(
             node,
             "a nested stack or group cannot reference an existing stack; to use the outputs of \
-             another stack, read them with `anneal output` and pass them as parameters",
+             another stack, read them with `anneal stack outputs` and pass them as parameters",
         );
         folder.place.leave();
     }

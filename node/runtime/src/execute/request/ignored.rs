@@ -3,8 +3,11 @@
 use std::panic::AssertUnwindSafe;
 
 use anneal_definition::provider::ProviderConfig;
-use anneal_provider::{AcceptRequest, CallContext, Failure, FailureClass, FailureEffect, Values};
-use anneal_resource::{secrets::texts_at, values::canonical};
+use anneal_provider::{
+    AcceptRequest, CallContext, Failure, FailureClass, FailureEffect, IgnoredPaths, Values,
+};
+use anneal_resource::secrets::texts_at;
+use anneal_resource::values::{ResolvedValues, canonical};
 use anneal_statemachine::command::{ActionResult, ReportedObject, Value};
 use anneal_statemachine::row::{Action, AttributeRow};
 use anneal_store::replica::Rows;
@@ -12,6 +15,7 @@ use futures_util::FutureExt;
 
 use super::{MAX_PROPERTIES_BYTES, ProviderRequest};
 use crate::execute::call::wait_for_abort;
+use crate::execute::outcome::{self, ActionInputs};
 
 impl ProviderRequest {
     /// Returns whether `action` is an update of a managed object that has ignored paths.
@@ -19,7 +23,7 @@ impl ProviderRequest {
         action == Action::Update && self.external_id.is_none() && !self.snapshot.ignored.is_empty()
     }
 
-    /// Reverts the template's changes at the ignored paths, for an update or the probe of an update.
+    /// Reverts the template's changes at the ignored paths, for an update or for its probe.
     pub(super) fn keep_applied_values(&self, properties: &mut Values) {
         let assignment = &self.snapshot.assignment;
         if self.ignores_changes(assignment.lost_action.unwrap_or(assignment.action))
@@ -29,25 +33,51 @@ impl ProviderRequest {
         }
     }
 
-    /// Completes an update without a provider call if only ignored values have changed. The result
-    /// repeats the stored attributes, so no dependent is affected.
-    pub(super) fn skip_ignored_update(
+    /// Returns the result of an update that ends without a provider call, because only ignored
+    /// values have changed or because the update would expose a secret.
+    pub(super) fn finish_ignored_update(
         &self,
         rows: &Rows<'_>,
     ) -> std::io::Result<Option<ActionResult>> {
         let snapshot = &self.snapshot;
-        let is_unchanged = self.ignores_changes(snapshot.assignment.action)
-            && snapshot.is_intact
-            && self.prior_state.properties.as_ref() == Some(&self.properties);
-        let Some(used) = self.used.as_ref().filter(|_| is_unchanged) else {
-            return Ok(None);
-        };
-        let config = |body: &[u8]| ProviderConfig::of(body).ok();
-        let applied = rows.definition(snapshot.applied_definition)?;
-        if applied.is_none_or(|applied| config(&applied.body) != config(&self.definition.body)) {
+        if !self.ignores_changes(snapshot.assignment.action) {
             return Ok(None);
         }
-        let instance = snapshot.assignment.instance;
+        let applied = rows.definition(snapshot.applied_definition)?;
+        let Some((used, applied)) = self.used.as_ref().zip(applied) else {
+            return Ok(None);
+        };
+        if let Some(pointer) = self.exposed_secret(&applied.body, &used.secrets.at) {
+            return Ok(Some(outcome::permanent_failure(format!(
+                "`ignore_changes` keeps the secret at {pointer}, but the template no longer has a \
+                 secret there, so the value would not be masked. Use a hidden parameter for the \
+                 value, or stop ignoring it"
+            ))));
+        }
+        let config = |body: &[u8]| ProviderConfig::of(body).ok();
+        let is_unchanged = snapshot.is_intact
+            && self.prior_state.properties.as_ref() == Some(&self.properties)
+            && config(&applied.body) == config(&self.definition.body);
+        match is_unchanged {
+            true => self.stored_result(rows, used).map(Some),
+            false => Ok(None),
+        }
+    }
+
+    /// Returns the pointer to an ignored value that is secret in the applied definition, but is
+    /// outside `sensitive`. Secrets are masked by their position in the newest applied definition.
+    fn exposed_secret(&self, applied_body: &[u8], sensitive: &[String]) -> Option<String> {
+        let no_values = ResolvedValues::default();
+        let applied = self.evaluator.evaluate_partial(applied_body, &no_values);
+        let still_secret = IgnoredPaths::from_pointers(sensitive);
+        applied.ok()?.sensitive.into_iter().find(|pointer| {
+            self.snapshot.ignored.covers_pointer(pointer) && !still_secret.covers_pointer(pointer)
+        })
+    }
+
+    /// Returns a successful result that repeats the stored attributes, and so affects no dependent.
+    fn stored_result(&self, rows: &Rows<'_>, used: &ActionInputs) -> std::io::Result<ActionResult> {
+        let instance = self.snapshot.assignment.instance;
         let reference_id = rows.attribute(instance, None)?.map(|row| (None, row));
         let attributes = rows.attributes(instance)?.into_iter();
         let attributes = attributes.map(|(name, row)| (Some(name), row));
@@ -57,7 +87,7 @@ impl ProviderRequest {
             bytes: row.bytes,
             sensitive: row.sensitive,
         };
-        Ok(Some(ActionResult::Done(ReportedObject {
+        Ok(ActionResult::Done(ReportedObject {
             values: reference_id
                 .into_iter()
                 .chain(attributes)
@@ -65,7 +95,7 @@ impl ProviderRequest {
                 .collect(),
             inputs: used.inputs.clone(),
             ..ReportedObject::default()
-        })))
+        }))
     }
 
     /// Rebases an update on the values that the object has at the ignored paths now.
