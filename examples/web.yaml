@@ -97,8 +97,16 @@ resources:
         FILE: { list_join: ["/", [{ get_attr: [home, path] }, announced]] }
         INDEX: { get_attr: [index, digest] }
         ABOUT: { get_attr: [about, digest] }
-      create: echo "$INDEX $ABOUT" > "$FILE"
-      update: sleep 3; echo "$INDEX $ABOUT" > "$FILE"
+      create: |
+        echo "$INDEX $ABOUT" > "$FILE"
+        printf '{"file": "%s"}\n' "$FILE"
+      # A new root changes FILE, so the update removes the file that the previous run reported.
+      update: |
+        sleep 3
+        previous=$(printf %s "$ANNEAL_ATTRIBUTES" | sed -n 's/.*"file":"\([^"]*\)".*/\1/p')
+        [ "$previous" = "$FILE" ] || rm -f "$previous"
+        echo "$INDEX $ABOUT" > "$FILE"
+        printf '{"file": "%s"}\n' "$FILE"
       read: test -f "$FILE"
       delete: rm -f "$FILE"
 

@@ -3,6 +3,8 @@
 //! Hints are selected by the stable reason codes of rejections. This module does not depend on any
 //! individual command.
 
+use std::fmt::Display;
+
 use anneal_client::{Attempt, Error};
 
 use crate::exit::{FAILURE, Failure};
@@ -16,15 +18,7 @@ pub(crate) fn failure(error: Error) -> Failure {
         Error::OutcomeUnknown {
             request_id,
             attempts,
-        } => Failure::with_hint(
-            format!(
-                "the connection was lost after the request was sent; the request may have \
-                 been committed, or may still be (request ID {request_id}){}",
-                format_attempts(attempts)
-            ),
-            "check the result before retrying, with `anneal stack show NAME` or `anneal \
-             cluster status`",
-        ),
+        } => outcome_unknown(request_id, attempts),
         Error::Endpoints(error) => Failure::Usage(error.to_string()),
         other => match other.refusal() {
             Some(rejection) => {
@@ -85,21 +79,50 @@ fn unlisted(error: &Error) -> usize {
     more.map_or(0, |more| (more + 1).saturating_sub(error.problems().len()))
 }
 
+/// Hint for a cluster whose members respond but have no quorum.
+const NO_QUORUM_HINT: &str = "restart the unreachable members with their existing data directories. To see one member's \
+     local view, run `anneal cluster members --local`. If half or more of the members are \
+     permanently lost, see `anneal cluster recover --help`";
+
+fn lacks_quorum(attempts: &[Attempt]) -> bool {
+    let mut reasons = attempts.iter().filter_map(Attempt::reason);
+    reasons.any(|it| {
+        matches!(
+            it,
+            "no_leader" | "no_quorum" | "not_leader" | "leader_unreachable"
+        )
+    })
+}
+
+fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
+    let check = "check the result before retrying, with `anneal stack show NAME` or `anneal \
+                 cluster status`";
+    let (cause, hint) = match lacks_quorum(attempts) {
+        true => (
+            "no quorum confirmed the request",
+            format!("{NO_QUORUM_HINT}. Then {check}"),
+        ),
+        false => (
+            "the connection was lost after the request was sent",
+            check.to_owned(),
+        ),
+    };
+    let message = format!(
+        "{cause}; the request may have been committed, or may still be (request ID \
+         {request_id}){}",
+        format_attempts(attempts)
+    );
+    Failure::with_hint(message, hint)
+}
+
 fn unavailable(attempts: &[Attempt]) -> Failure {
-    // If a member responded, do not suggest `anneal serve`, which would bootstrap a separate
-    // cluster.
-    let has_members = attempts
-        .iter()
-        .any(|it| matches!(it.reason(), Some("no_leader" | "no_quorum" | "not_leader")));
-    let hint = match has_members {
-        true => {
-            "start the unreachable members. To see one member's local view, run `anneal \
-             cluster members --local`. If half or more of the members are permanently lost, \
-             see `anneal cluster recover --help`"
-        }
+    // Never suggest `anneal serve`, which would bootstrap a separate cluster. Members without a
+    // quorum may be too slow to say so, and then look the same as stopped members.
+    let hint = match lacks_quorum(attempts) {
+        true => NO_QUORUM_HINT,
         false => {
-            "specify the members with --endpoints or ANNEAL_ENDPOINTS (and --tls-ca if they use \
-             TLS), or start a member with `anneal serve --data-dir DIR`"
+            "check the addresses in --endpoints or ANNEAL_ENDPOINTS (and --tls-ca if the members \
+             use TLS), and restart stopped members with their existing data directories"
         }
     };
     Failure::with_hint(
@@ -243,6 +266,30 @@ mod tests {
         assert_eq!(unlisted(&rejected(all, MAX_LISTED_PROBLEMS)), 0);
         let named = "x.yaml:1:1: does not satisfy allowed_pattern: x (and 149 more)";
         assert_eq!(unlisted(&rejected(named, 1)), 0);
+    }
+
+    #[test]
+    fn unresponsive_members_never_lead_to_a_new_cluster() {
+        for why in ["no response within 1.0 s", "Connection refused"] {
+            let text = unavailable(&[Attempt {
+                endpoint: "127.0.0.1:1".into(),
+                why: why.into(),
+            }])
+            .to_string();
+            assert!(text.contains("existing data directories"), "{text}");
+            assert!(!text.contains("anneal serve"), "{text}");
+        }
+    }
+
+    #[test]
+    fn unconfirmed_request_names_the_missing_quorum() {
+        let attempt = Attempt {
+            endpoint: "127.0.0.1:1".into(),
+            why: "no quorum responded [no_quorum]".into(),
+        };
+        let text = outcome_unknown("7", &[attempt]).to_string();
+        assert!(text.contains("no quorum confirmed the request"), "{text}");
+        assert!(text.contains("restart the unreachable members"), "{text}");
     }
 
     #[test]

@@ -29,6 +29,11 @@ const DEFAULT_ENDPOINT: &str = "127.0.0.1:7400";
 const LOCAL_STATE_NOTICE: &str = "Using local state in ./.anneal. Drift is repaired only while a command is running. To use a \
  running cluster instead, pass --endpoints HOST:PORT.";
 
+/// Notice printed when a command's actions run in another process, whose environment variables may
+/// hold different credentials.
+const SHARED_MEMBER_NOTICE: &str = "note: `anneal ui` is running in this directory, so the actions run in that process, with its \
+ environment variables";
+
 /// How long to wait for the member at the default endpoint before treating it as absent or printing
 /// a notice.
 const DEFAULT_MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -139,7 +144,11 @@ impl CliContext {
             }
         };
         match result {
-            Err(Error::Unavailable(attempts)) => Err(no_cluster(&attempts)),
+            Err(Error::Unavailable(attempts)) => match TcpStream::connect(DEFAULT_ENDPOINT).await {
+                // A member is listening but does not respond, so the cluster exists.
+                Ok(_) => Err(failure(Error::Unavailable(attempts))),
+                Err(_) => Err(no_cluster(&attempts)),
+            },
             _ => Ok(session),
         }
     }
@@ -157,11 +166,6 @@ impl CliContext {
             ));
         }
         let is_new = !Embedded::exists();
-        // If no actions need to run, the command can use an embedded member that another process is
-        // already running.
-        if purpose == Purpose::RequestOnly && !is_new {
-            return self.open(purpose).await;
-        }
         let embedded = Embedded::open_or_create(purpose, self.template_limits).await?;
         if is_new && self.format() == OutputFormat::Table {
             let mut out = Out::new();
@@ -205,6 +209,13 @@ impl CliContext {
     }
 
     async fn connect_to_embedded(&self, embedded: Embedded, purpose: Purpose) -> Outcome<Session> {
+        if embedded.is_shared()
+            && purpose.executes_actions()
+            && self.format() == OutputFormat::Table
+        {
+            output::note(SHARED_MEMBER_NOTICE);
+        }
+        let has_engine = embedded.is_owned() && purpose != Purpose::RequestOnly;
         let session = Session {
             client: self
                 .client_builder(embedded.address())?
@@ -212,9 +223,7 @@ impl CliContext {
                 .map_err(usage_error)?,
             embedded: Some(embedded),
         };
-        if purpose != Purpose::RequestOnly
-            && let Err(failure) = self.wait_for_engine(&session.client).await
-        {
+        if has_engine && let Err(failure) = self.wait_for_engine(&session.client).await {
             session.close().await;
             return Err(failure);
         }
@@ -255,9 +264,27 @@ fn usage_error(error: EndpointError) -> Failure {
 }
 
 impl Session {
-    /// Returns `true` if the session uses the embedded cluster, which stops when its command exits.
+    /// Returns `true` if the session uses the local state in `./.anneal`.
     pub(crate) fn is_embedded(&self) -> bool {
         self.embedded.is_some()
+    }
+
+    /// Returns `true` if changes and retries continue after this command exits: in a cluster, or
+    /// while `anneal ui` runs the embedded member.
+    pub(crate) fn continues_in_background(&self) -> bool {
+        self.embedded.as_ref().is_none_or(Embedded::is_shared)
+    }
+
+    /// Returns `true` if this process runs the member, so no other command is using the local state.
+    pub(crate) fn owns_member(&self) -> bool {
+        self.embedded.as_ref().is_some_and(Embedded::is_owned)
+    }
+
+    /// Lets other commands execute their changes on the embedded member, if any.
+    pub(crate) fn share_member(&self) {
+        if let Some(embedded) = &self.embedded {
+            embedded.share();
+        }
     }
 
     /// Allows the embedded member to start executing actions. Call this after the change has been

@@ -1,8 +1,8 @@
 //! The embedded single-member cluster in `./.anneal`. `anneal up` creates this cluster when no
 //! endpoints are configured, and other commands then use it by default.
 //!
-//! The member runs only for the duration of one command. This module does not depend on any
-//! individual command.
+//! The member runs only for the duration of one command, and other commands can connect to the
+//! member meanwhile. This module does not depend on any individual command.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,6 +23,9 @@ use crate::{encryption_key, member_error, memory, output, providers};
 const DIRECTORY: &str = ".anneal";
 /// File in the state directory that holds the running member's address.
 const ADDRESS_FILE: &str = "address";
+/// File in the state directory whose presence means that the running member executes the changes of
+/// other commands.
+const SHARED_FILE: &str = "shared";
 /// File whose presence marks an initialized data directory.
 const VERSION_FILE: &str = "VERSION";
 /// Keeps the directory out of version control: its state contains secrets.
@@ -45,6 +48,8 @@ const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) enum Purpose {
     /// Serve reads and commit changes, but execute no actions.
     RequestOnly,
+    /// Run an engine that reads objects, but never execute an action.
+    ReadObjects,
     /// Execute actions immediately.
     Execute,
     /// Commit a change first, and execute actions only after [`Embedded::start_executing`].
@@ -64,6 +69,11 @@ impl Purpose {
             WaitMode::Unlimited | WaitMode::Limited(_) => Self::ChangeThenExecute,
         }
     }
+
+    /// Returns `true` if the command needs a member that executes actions.
+    pub(crate) fn executes_actions(self) -> bool {
+        matches!(self, Self::Execute | Self::ChangeThenExecute)
+    }
 }
 
 /// A handle to a running embedded member.
@@ -71,6 +81,8 @@ pub(crate) struct Embedded {
     address: String,
     /// `None` if another process runs the member.
     member: Option<Member>,
+    /// Whether another process runs the member and has [shared](Embedded::share) it.
+    is_shared: bool,
 }
 
 impl Embedded {
@@ -80,39 +92,61 @@ impl Embedded {
     }
 
     /// Opens the embedded cluster, or returns `None` if no local state exists.
-    ///
-    /// If another process is already running the member, it is shared only for
-    /// [`Purpose::RequestOnly`], because it stops when that process exits.
     pub(crate) async fn open_existing(
         purpose: Purpose,
         templates: TemplateLimits,
     ) -> Outcome<Option<Self>> {
-        if !Self::exists() {
-            return Ok(None);
+        match Self::exists() {
+            true => Self::open_or_create(purpose, templates).await.map(Some),
+            false => Ok(None),
         }
+    }
+
+    /// Opens the embedded cluster, creating the state directory if necessary.
+    ///
+    /// If another process is already running the member, this function connects to that member. A
+    /// command that executes actions does so only if the member is [shared](Self::share), because
+    /// any other member may stop at any moment.
+    pub(crate) async fn open_or_create(
+        purpose: Purpose,
+        templates: TemplateLimits,
+    ) -> Outcome<Self> {
         let error = match start(purpose, templates).await {
-            Ok(embedded) => return Ok(Some(embedded)),
+            Ok(embedded) => return Ok(embedded),
             Err(error) => error,
         };
+        let is_shared = shared_file().exists();
         match (&error, read_address_file()) {
             (MemberError::Directory(DirectoryError::InUse { .. }), Some(address))
-                if purpose == Purpose::RequestOnly =>
+                if is_shared || !purpose.executes_actions() =>
             {
-                Ok(Some(Self {
+                Ok(Self {
                     address,
                     member: None,
-                }))
+                    is_shared,
+                })
             }
             _ => Err(failure(error)),
         }
     }
 
-    /// Opens the embedded cluster, creating the state directory if necessary.
-    pub(crate) async fn open_or_create(
-        purpose: Purpose,
-        templates: TemplateLimits,
-    ) -> Outcome<Self> {
-        start(purpose, templates).await.map_err(failure)
+    /// Lets other commands execute their changes on this process's member. For commands that run
+    /// until the user stops them.
+    pub(crate) fn share(&self) {
+        if self.is_owned() {
+            // If the write fails, other commands report that the directory is in use.
+            let _ = std::fs::write(shared_file(), "");
+        }
+    }
+
+    /// Returns `true` if this process runs the member.
+    pub(crate) fn is_owned(&self) -> bool {
+        self.member.is_some()
+    }
+
+    /// Returns `true` if another process runs the member until the user stops that process.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.is_shared
     }
 
     /// Returns the member's listen address as `HOST:PORT`.
@@ -138,6 +172,7 @@ impl Embedded {
         // A stale address file only causes a refused connection, and the next start overwrites the
         // file.
         let _ = std::fs::remove_file(address_file());
+        let _ = std::fs::remove_file(shared_file());
         if is_busy(&member) {
             output::note("waiting for running actions to finish; press Ctrl-C to exit immediately");
         }
@@ -172,8 +207,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     };
     match purpose {
         Purpose::RequestOnly => config.capacity = 0,
-        Purpose::Execute | Purpose::ChangeThenExecute => {
-            config.assigns_after = (purpose == Purpose::ChangeThenExecute).then(Arc::default);
+        Purpose::ReadObjects | Purpose::Execute | Purpose::ChangeThenExecute => {
+            config.assigns_after = (purpose != Purpose::Execute).then(Arc::default);
             // Raise the feature level immediately, because there are no older members that the
             // upgrade could lock out.
             config.raise_level_after = Some(Duration::ZERO);
@@ -186,6 +221,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     // Written only after the start, because a member refuses to initialize a non-empty directory.
     write_gitignore();
     let member = member?;
+    // A process that was killed may have left the file behind.
+    let _ = std::fs::remove_file(shared_file());
     if purpose != Purpose::RequestOnly {
         // Wait for the feature level to be raised, so that the next request can use the newest
         // features. The level is not raised if the cluster has other members.
@@ -202,6 +239,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     Ok(Embedded {
         address,
         member: Some(member),
+        is_shared: false,
     })
 }
 
@@ -253,6 +291,10 @@ fn exit_immediately(code: u8) -> ! {
 
 fn address_file() -> PathBuf {
     Path::new(DIRECTORY).join(ADDRESS_FILE)
+}
+
+fn shared_file() -> PathBuf {
+    Path::new(DIRECTORY).join(SHARED_FILE)
 }
 
 fn read_address_file() -> Option<String> {

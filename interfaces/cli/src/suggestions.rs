@@ -13,16 +13,37 @@ use crate::command::Cli;
 /// Commands and flags from other tools, with the tip to print for each group.
 const TIPS: &[(&[&str], &str)] = &[
     (
-        &["plan", "diff", "--dry-run"],
-        "to preview changes, run: anneal up --preview",
+        &["diff", "--dry-run"],
+        "to preview changes, run: anneal plan",
     ),
     (
-        &["apply", "deploy"],
-        "to create or update a stack, run: anneal up -f FILE",
+        &["deploy"],
+        "to create or update a stack, run: anneal apply",
     ),
     (
-        &["destroy", "delete", "rm", "remove"],
-        "to delete a stack and its resources, run: anneal down STACK",
+        &["delete", "rm", "remove"],
+        "to delete a stack and its resources, run: anneal destroy --stack STACK",
+    ),
+    (
+        &["output"],
+        "to show a stack's outputs, run: anneal stack outputs STACK",
+    ),
+    (
+        &["refresh", "drift"],
+        "to detect drift, run: anneal stack check STACK --report-only",
+    ),
+    (
+        &["taint"],
+        "to replace a resource, run: anneal apply --replace RESOURCE",
+    ),
+    (
+        &["state"],
+        "to list a stack's resources, run: anneal stack resources STACK; to export the state: \
+         anneal stack export STACK",
+    ),
+    (
+        &["workspace"],
+        "to keep environments apart, give their stacks different names or pass --namespace NAME",
     ),
     (
         &["ps", "ls", "list", "status", "get"],
@@ -58,6 +79,21 @@ const TIPS: &[(&[&str], &str)] = &[
     ),
 ];
 
+/// Command groups to which [`TIPS`] apply, besides the top level. In other groups, a word such as
+/// `delete` does not refer to a stack.
+const STACK_GROUPS: [&str; 2] = ["stack", "resource"];
+
+/// Verbs with the same meaning. If a command group has one of them, that verb is suggested.
+const SYNONYMS: &[&[&str]] = &[
+    &["list", "ls", "ps", "members"],
+    &["delete", "destroy", "rm", "remove", "revoke"],
+    &["show", "describe", "inspect", "get", "status"],
+    &["create", "add", "new"],
+];
+
+/// Number of characters per typing error that a spelling suggestion tolerates.
+const CHARACTERS_PER_TYPO: usize = 4;
+
 /// Rewrites `help stack show` and `stack help` to the equivalent `--help` invocations.
 pub(crate) fn rewrite_help(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let Some(at) = arguments.iter().position(|word| word == "help") else {
@@ -82,22 +118,82 @@ fn command_at<'a>(tree: &'a Command, words: &[OsString]) -> Option<&'a Command> 
 /// Adds a tip to a clap error about an unknown subcommand or flag.
 pub(crate) fn with_tip(mut error: Error) -> Error {
     let unknown = |kind| match error.get(kind)? {
-        ContextValue::String(word) => Some(word.as_str()),
+        ContextValue::String(word) => Some(word.clone()),
         _ => None,
     };
-    // An unexpected positional argument may be an ordinary name, so only flags get a tip.
-    let flag = || unknown(ContextKind::InvalidArg).filter(|word| word.starts_with('-'));
-    let tip = unknown(ContextKind::InvalidSubcommand)
-        .or_else(flag)
-        .and_then(tip);
+    let tip = match unknown(ContextKind::InvalidSubcommand) {
+        Some(word) => {
+            // Clap's own suggestions are too loose: `output` resembles `up`.
+            error.remove(ContextKind::SuggestedSubcommand);
+            subcommand_tip(&Cli::command(), &command_path(&error), &word)
+        }
+        // An unexpected positional argument may be an ordinary name, so only flags get a tip.
+        None => unknown(ContextKind::InvalidArg)
+            .filter(|word| word.starts_with('-'))
+            .and_then(|word| tip(&word).map(String::from)),
+    };
     if let Some(tip) = tip {
-        // Remove clap's spelling suggestions, which would distract from the tip.
-        error.remove(ContextKind::SuggestedSubcommand);
         error.remove(ContextKind::SuggestedArg);
         let tips = ContextValue::StyledStrs(vec![tip.into()]);
         error.insert(ContextKind::Suggested, tips);
     }
     error
+}
+
+/// Returns the subcommands that precede the unknown word, such as `stack snapshot`. Clap reports
+/// them only in its usage line, after `Usage:` and the program's name.
+fn command_path(error: &Error) -> Vec<OsString> {
+    let usage = error.get(ContextKind::Usage).map(ToString::to_string);
+    let usage = usage.unwrap_or_default();
+    let words = usage.split_whitespace().skip(2);
+    let names = words.take_while(|word| !word.starts_with(['[', '<', '-']));
+    names.map(OsString::from).collect()
+}
+
+/// Suggests what to type instead of the unknown subcommand `word` of the group at `path`.
+fn subcommand_tip(tree: &Command, path: &[OsString], word: &str) -> Option<String> {
+    let group = command_at(tree, path)?;
+    let visible = group.get_subcommands().filter(|it| !it.is_hide_set());
+    let names: Vec<&str> = visible.map(Command::get_name).collect();
+    let sibling = |name: &str| {
+        let words = path.iter().map(|word| format!("{} ", word.display()));
+        format!("did you mean: anneal {}{name}", words.collect::<String>())
+    };
+    let synonyms = SYNONYMS.iter().find(|verbs| verbs.contains(&word));
+    let synonym = synonyms.and_then(|verbs| verbs.iter().find(|verb| names.contains(verb)));
+    let is_about_stacks = match path {
+        [] => true,
+        [group] => STACK_GROUPS.iter().any(|it| group == it),
+        _ => false,
+    };
+    let other_group = || {
+        tip(word)
+            .map(String::from)
+            .or_else(|| misplaced(tree, word))
+    };
+    synonym
+        .map(|verb| sibling(verb))
+        .or_else(|| is_about_stacks.then(other_group).flatten())
+        .or_else(|| misspelled(word, &names).map(sibling))
+}
+
+/// Suggests the command called `word` at the top level or in one of the [`STACK_GROUPS`].
+fn misplaced(tree: &Command, word: &str) -> Option<String> {
+    let has_word = |group: &Command| group.find_subcommand(word).is_some();
+    if has_word(tree) {
+        return Some(format!("did you mean: anneal {word}"));
+    }
+    let mut groups = STACK_GROUPS.into_iter();
+    let group = groups.find(|name| tree.find_subcommand(name).is_some_and(has_word))?;
+    Some(format!("did you mean: anneal {group} {word}"))
+}
+
+/// Returns the name that `word` abbreviates or misspells.
+fn misspelled<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
+    let distance = |name: &&str| strsim::damerau_levenshtein(word, name);
+    let tolerated = (word.chars().count() / CHARACTERS_PER_TYPO).max(1);
+    let is_near = |name: &&str| distance(name) <= tolerated || name.starts_with(word);
+    names.iter().copied().filter(is_near).min_by_key(distance)
 }
 
 fn tip(word: &str) -> Option<&'static str> {
@@ -132,6 +228,46 @@ mod tests {
             "anneal nothing help",
         ] {
             assert_eq!(rewrite(name), name);
+        }
+    }
+
+    /// Returns the tip that is printed for a command line, or an empty string.
+    fn tip_for(arguments: &str) -> String {
+        let arguments = ["anneal"].into_iter().chain(arguments.split(' '));
+        let error = Cli::command().try_get_matches_from(arguments);
+        let text = with_tip(error.expect_err("an unknown command")).to_string();
+        let tip = text
+            .lines()
+            .find_map(|line| line.trim().strip_prefix("tip: "));
+        tip.unwrap_or_default().to_owned()
+    }
+
+    #[test]
+    fn suggestions_name_the_command_with_the_same_meaning() {
+        for (arguments, command) in [
+            ("output", "anneal stack outputs"),
+            ("outputs", "anneal stack outputs"),
+            ("explain", "anneal stack explain"),
+            ("refresh", "anneal stack check"),
+            ("state", "anneal stack resources"),
+            ("taint", "--replace"),
+            ("stack up", "anneal up"),
+            ("stack ls", "anneal stack list"),
+            ("stack lsit", "anneal stack list"),
+            ("stacks", "anneal stack"),
+            ("token rm", "anneal token revoke"),
+            ("cluster list", "anneal cluster members"),
+            ("stack snapshot rm", "anneal stack snapshot delete"),
+        ] {
+            let tip = tip_for(arguments);
+            assert!(tip.contains(command), "{arguments}: {tip}");
+        }
+    }
+
+    #[test]
+    fn unrelated_commands_are_not_suggested() {
+        for arguments in ["upload", "console", "engine delete", "tls logs"] {
+            assert_eq!(tip_for(arguments), "", "{arguments}");
         }
     }
 

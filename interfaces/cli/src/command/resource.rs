@@ -15,7 +15,9 @@ use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
-use crate::follow::{CommittedChange, deletion_state, finish_resource_change};
+use crate::follow::{
+    CommittedChange, deletion_state, finish_resource_change, inspect_stack, note_held_actions,
+};
 use crate::output::progress::with_wait_notice;
 use crate::output::{Out, json, table};
 
@@ -212,7 +214,8 @@ impl Resource {
 
 impl Show {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| {
+        let stack = ctx.stack(&self.target.stack);
+        inspect_stack(ctx, &stack, async |client| {
             let resource = client
                 .show_resource(&self.target.name(ctx), self.read.options())
                 .await
@@ -220,7 +223,13 @@ impl Show {
             let secrets = self.read.show_secrets;
             let mut out = Out::new();
             match ctx.format() {
-                OutputFormat::Table => out.text(&table::resource(&resource, secrets))?,
+                OutputFormat::Table => {
+                    out.text(&table::resource(&resource, secrets))?;
+                    if !resource.held_action.is_empty() {
+                        out.flush()?;
+                        note_held_actions(&stack);
+                    }
+                }
                 OutputFormat::Json => out.json(&json::ResourceDetail::new(resource, secrets))?,
             }
             out.finish()
@@ -231,8 +240,8 @@ impl Show {
 
 impl Explain {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| {
-            let stack = ctx.stack(&self.target.stack);
+        let stack = ctx.stack(&self.target.stack);
+        inspect_stack(ctx, &stack, async |client| {
             let resource = Some(self.target.resource.as_str());
             show::explain(ctx, client, &stack, resource, &self.read).await
         })

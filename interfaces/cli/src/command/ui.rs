@@ -27,7 +27,8 @@ const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
 #[command(
     after_help = "The printed URL signs one browser in with your identity (see `anneal whoami`). The URL \
      can be used once and expires after five minutes. Every member serves the web UI at \
-     /ui/. With local state in ./.anneal, the UI is available until you press Ctrl-C."
+     /ui/. With local state in ./.anneal, the UI is available until you press Ctrl-C, and other \
+     commands in that directory run their actions in the UI's process."
 )]
 pub(crate) struct Ui {
     /// Print the URL without opening a browser
@@ -50,6 +51,7 @@ impl Ui {
             Ok(session) => session,
             Err(_) => ctx.open(Purpose::RequestOnly).await?,
         };
+        session.share_member();
         let outcome = async {
             let signed_in = session.client.sign_in().await.map_err(failure)?;
             let scheme = if signed_in.secure { "https" } else { "http" };
@@ -66,7 +68,7 @@ impl Ui {
             if !self.no_browser && has_display() {
                 open(&url).await;
             }
-            if session.is_embedded() {
+            if !session.continues_in_background() {
                 output::note("serving the web UI; press Ctrl-C to stop");
                 Interrupts::listen()?.next().await;
             }

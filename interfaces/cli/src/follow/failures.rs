@@ -22,6 +22,12 @@ pub(super) struct FailureReport {
     cause_indexes: HashMap<(String, String), usize>,
     on_hold: Option<String>,
     undeleted: Option<String>,
+    /// Number of resources with an action that needs approval.
+    held: usize,
+    /// Whether any resource is blocked for a reason other than a missing approval.
+    has_failures: bool,
+    /// Time of the first scheduled retry.
+    next_retry_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -59,20 +65,34 @@ impl FailureReport {
         self.causes.is_empty()
     }
 
+    /// Returns `true` if nothing has failed, and the stack only waits for held actions.
+    pub(super) fn only_needs_approval(&self) -> bool {
+        self.held > 0 && !self.has_failures
+    }
+
+    pub(super) fn next_retry_ms(&self) -> Option<u64> {
+        self.next_retry_ms
+    }
+
     fn add_resource(&mut self, resource: v1::Resource) {
-        let phase = resource.phase.replace('_', " ");
-        let reason = match classify::reason_states_failure(&resource) {
-            true => resource.reason,
-            false => format!("{phase}: {}", resource.reason),
-        };
-        let first = match resource.phase.as_str() {
-            "on_hold" => Some(&mut self.on_hold),
-            "unwanted" => Some(&mut self.undeleted),
-            _ => None,
-        };
-        if let Some(first) = first {
-            first.get_or_insert_with(|| resource.name.clone());
+        let retry_ms = Some(resource.retry_at_ms).filter(|time_ms| *time_ms > 0);
+        self.next_retry_ms = self.next_retry_ms.into_iter().chain(retry_ms).min();
+        let is_held = !resource.held_action.is_empty();
+        let is_undeleted = classify::cannot_be_deleted(&resource);
+        self.held += usize::from(is_held);
+        self.has_failures |= is_undeleted || resource.phase == "failed";
+        if is_undeleted {
+            self.undeleted.get_or_insert_with(|| resource.name.clone());
         }
+        if resource.phase == "on_hold" && !is_held {
+            self.has_failures = true;
+            self.on_hold.get_or_insert_with(|| resource.name.clone());
+        }
+        let states_cause = is_held || resource.phase == "settled";
+        let reason = match states_cause || classify::reason_states_failure(&resource) {
+            true => resource.reason,
+            false => format!("{}: {}", resource.phase.replace('_', " "), resource.reason),
+        };
         self.add(resource.name, resource.r#type, reason);
     }
 
@@ -108,6 +128,12 @@ impl FailureReport {
                 text::indented(&cause.reason, 4)
             ));
         }
+        if self.held > 0 {
+            text.push_str(&format!(
+                "\n  to review and release the held actions, run: anneal stack approve {}",
+                stack.name
+            ));
+        }
         if let Some(resource) = &self.on_hold {
             text.push_str(&format!(
                 "\n  check whether the object on hold exists, then run: anneal resource \
@@ -136,7 +162,7 @@ fn is_stuck(resource: &v1::Resource) -> bool {
     match resource.phase.as_str() {
         "failed" | "on_hold" => true,
         "unwanted" => !resource.reason.is_empty(),
-        _ => false,
+        _ => !resource.held_action.is_empty() || classify::cannot_be_deleted(resource),
     }
 }
 
@@ -152,6 +178,35 @@ mod tests {
             reason: reason.into(),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn held_actions_lead_to_approve_and_never_to_resolve() {
+        let coded = |code: &str| {
+            vec![v1::CodedMessage {
+                code: code.into(),
+                ..Default::default()
+            }]
+        };
+        let mut failures = FailureReport::default();
+        for (phase, action, code) in [
+            ("on_hold", "replace", "replacement_held"),
+            ("unwanted", "delete", "deletion_held"),
+            ("settled", "delete", "replaced_instance_remains"),
+            ("unwanted", "", "still_required"),
+        ] {
+            let blocked = v1::Resource {
+                held_action: action.into(),
+                reason_details: coded(code),
+                ..resource(code, phase, "reason")
+            };
+            assert!(is_stuck(&blocked), "{blocked:?}");
+            failures.add_resource(blocked);
+        }
+        let text = failures.text(&StackName::new("web"));
+        assert!(failures.only_needs_approval());
+        assert!(text.contains("anneal stack approve web"), "{text}");
+        assert!(!text.contains("resolve"), "{text}");
     }
 
     #[test]

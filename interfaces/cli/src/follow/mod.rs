@@ -4,6 +4,7 @@
 //! reports the result.
 
 mod failures;
+mod notes;
 mod refresh;
 mod report;
 mod summary;
@@ -23,6 +24,7 @@ use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::progress::Progress;
 
+pub(crate) use notes::{inspect_stack, note_held_actions};
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, report_reached};
@@ -143,6 +145,8 @@ enum WaitResult {
     TimedOut,
     /// The user pressed Ctrl-C, or the process received SIGTERM.
     Interrupted,
+    /// The process that ran the embedded member has exited.
+    MemberStopped,
 }
 
 /// Reports the committed change or, with `--wait`, waits for the stack to converge.
@@ -220,7 +224,7 @@ pub(crate) async fn finish_with_goal(
     let client = &session.client;
     let mut tracker = ChangeTracker::after(change.index, change.revision, goal);
     let mut end = wait_for_goal(
-        client,
+        session,
         &mut change,
         goal,
         wait_mode,
@@ -246,7 +250,7 @@ pub(crate) async fn finish_with_goal(
             // The refresh found drift, so wait for the repair.
             let remaining = wait_mode.remaining_after(started.elapsed());
             end = wait_for_goal(
-                client,
+                session,
                 &mut change,
                 goal,
                 remaining,
@@ -288,8 +292,15 @@ pub(crate) async fn wait_quietly(
 ) -> Outcome {
     let progress = Progress::on_stderr(ctx.json_progress_interval());
     let mut tracker = ChangeTracker::after(change.index, change.revision, goal);
-    let client = &session.client;
-    let end = wait_for_goal(client, &mut change, goal, wait_mode, progress, &mut tracker).await?;
+    let end = wait_for_goal(
+        session,
+        &mut change,
+        goal,
+        wait_mode,
+        progress,
+        &mut tracker,
+    )
+    .await?;
     match end {
         WaitResult::Reached(_) => Ok(()),
         other => report::report_result(ctx, session, &change, goal, other, &tracker).await,
@@ -298,13 +309,14 @@ pub(crate) async fn wait_quietly(
 
 /// Processes events from the tracker's current position until the wait is over.
 async fn wait_for_goal(
-    client: &Client,
+    session: &Session,
     change: &mut CommittedChange<'_>,
     goal: Goal,
     wait_mode: WaitMode,
     mut progress: Progress,
     tracker: &mut ChangeTracker,
 ) -> Outcome<WaitResult> {
+    let client = &session.client;
     let deadline = Instant::now() + wait_mode.limit();
     let mut interrupts = Interrupts::listen()?;
     let start_index = tracker.cursor().index.max(change.index);
@@ -371,6 +383,10 @@ async fn wait_for_goal(
                     drain_deletion_events(change, tracker, &mut progress).await?;
                 }
                 break classify_result(ended, change, tracker);
+            }
+            // A restarted embedded member listens on a different port, so retrying cannot succeed.
+            Err(Error::Unavailable(_)) if session.is_embedded() && !session.owns_member() => {
+                break WaitResult::MemberStopped;
             }
             Err(Error::Unavailable(_)) => progress.notice("no member is reachable; retrying"),
             // The earlier events are no longer retained, so continue from the current state.

@@ -27,7 +27,7 @@ pub(super) async fn report_committed(
             out.finish()?;
         }
     }
-    if session.is_embedded() && has_pending_work(session, change.stack, goal).await {
+    if !session.continues_in_background() && has_pending_work(session, change.stack, goal).await {
         let notice = "note: the embedded cluster stops when this command exits";
         output::note(&format!(
             "{notice}; {}",
@@ -49,7 +49,7 @@ async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> b
 
 /// Suggests the command that continues a change on an embedded cluster. The hint is never `anneal
 /// up`, which would submit a different revision.
-fn continuation_hint(stack: &StackName, goal: Goal) -> String {
+pub(super) fn continuation_hint(stack: &StackName, goal: Goal) -> String {
     let name = &stack.name;
     match goal {
         Goal::Deleted => format!("to delete the remaining resources, run: anneal down {name}"),
@@ -119,6 +119,11 @@ pub(super) async fn report_result(
             report_detached(ctx, session, change, goal, "timed out waiting").await
         }
         WaitResult::Interrupted => report_detached(ctx, session, change, goal, "interrupted").await,
+        WaitResult::MemberStopped => Err(Failure::GaveUp(format!(
+            "{}: `anneal ui` stopped before the change completed\n  {}",
+            change.stack,
+            continuation_hint(change.stack, goal)
+        ))),
     }
 }
 
@@ -162,13 +167,24 @@ impl Headline {
     fn line(self, name: &StackName, stack: &v1::Stack) -> String {
         let counts = stack.counts.unwrap_or_default();
         let revision = stack.revision;
-        let status = format!(
+        let mut status = format!(
             "{name}: {} at revision {revision}, {}",
             stack.status,
             text::counts(&counts)
         );
+        if stack.drifted > 0 {
+            status.push_str(&format!(", {} drifted", stack.drifted));
+        }
         match self {
             Self::Status => status,
+            Self::NoChanges if stack.drifted > 0 => {
+                let resources = text::pluralize(counts.total, "resource");
+                format!(
+                    "No changes to the template, but {} of {resources} drifted (revision \
+                     {revision}).",
+                    stack.drifted
+                )
+            }
             Self::NoChanges => {
                 let resources = text::pluralize(counts.total, "resource");
                 let verb = if counts.total == 1 { "is" } else { "are" };
@@ -191,8 +207,9 @@ pub(crate) async fn report_reached(
     summary: &ChangeSummary,
 ) -> Outcome {
     let stack = match observed.status.as_str() {
-        "converged" => observed,
-        // The observed state includes outputs only for a converged stack, so fetch the stack again.
+        "converged" if observed.held == 0 => observed,
+        // The observed state includes outputs only for a converged stack, and never says which
+        // action is held, so fetch the stack again.
         _ => {
             let result = session.client.show_stack(change.stack, Read::default());
             result.await.unwrap_or(observed)
@@ -208,10 +225,14 @@ pub(crate) async fn report_reached(
                 out.line("\nOutputs:")?;
                 out.text(&table::outputs(&stack.outputs, false))?;
             }
-            // A converged stack has a reason only if it has drift that was reported but not
-            // repaired.
+            // A converged stack has a reason only if it has unrepaired drift or held repairs.
             if stack.status == "converged" && !stack.reason.is_empty() {
-                output::note(&format!("note: {}", text::indented(&stack.reason, 2)));
+                out.flush()?;
+                output::note(&format!(
+                    "note: {}\n  for each resource's reason, run: anneal stack resources {}",
+                    text::indented(&stack.reason, 2),
+                    change.stack.name
+                ));
             }
         }
     }
@@ -262,9 +283,9 @@ async fn report_superseded(
             format!("{stack}: the stack is being deleted, so {operation} will not complete")
         }
         _ => {
-            let next = match session.is_embedded() {
-                true => continuation_hint(stack, Goal::Converged { revision: 0 }),
-                false => format!(
+            let next = match session.continues_in_background() {
+                false => continuation_hint(stack, Goal::Converged { revision: 0 }),
+                true => format!(
                     "to follow the newer change, run: anneal stack watch {}",
                     stack.name
                 ),
@@ -287,9 +308,9 @@ async fn report_detached(
     if ctx.format() == OutputFormat::Json {
         print_current_stack(session, change).await?;
     }
-    let hint = match session.is_embedded() {
-        true => continuation_hint(stack, goal),
-        false => format!(
+    let hint = match session.continues_in_background() {
+        false => continuation_hint(stack, goal),
+        true => format!(
             "the change continues in the cluster; to follow it, run: anneal stack watch {}",
             stack.name
         ),
@@ -343,7 +364,11 @@ async fn report_failed(
         print_current_stack(session, change).await?;
     }
     let failures = FailureReport::of_stack(&session.client, change.stack).await;
-    let mut message = format!("{}: failed", change.stack);
+    let verdict = match failures.only_needs_approval() {
+        true => "needs approval",
+        false => "failed",
+    };
+    let mut message = format!("{}: {verdict}", change.stack);
     let reason = match failures.is_empty() {
         true => observed.reason,
         false => output::classify::reason_without_resources(&observed),
@@ -359,12 +384,31 @@ async fn report_failed(
         });
     }
     message.push_str(&failures.text(change.stack));
-    message.push_str(&format!(
-        "\n  for details, run `anneal stack events {}`; to retry, run the same command again \
-         or use `anneal resource retry`",
-        change.stack.name
-    ));
+    if !failures.only_needs_approval() {
+        let retry = retry_hint(failures.next_retry_ms(), session.continues_in_background());
+        let name = &change.stack.name;
+        message.push_str(&format!(
+            "\n  {retry}\n  for details, run `anneal stack events {name}`"
+        ));
+    }
     Err(Failure::StackFailed(message))
+}
+
+/// States whether the failed actions are retried after this command exits. `next_retry_ms` is the
+/// time of the first scheduled retry.
+fn retry_hint(next_retry_ms: Option<u64>, continues_in_background: bool) -> String {
+    let manually = "run the same command again or use `anneal resource retry`";
+    match (next_retry_ms, continues_in_background) {
+        (Some(time_ms), true) => format!(
+            "retries continue in the background (next at {}), so the change may still be \
+             applied; to stop them, use `anneal stack pause`",
+            text::time(time_ms)
+        ),
+        (Some(_), false) => {
+            format!("with local state, retries stop when this command exits; to retry, {manually}")
+        }
+        (None, _) => format!("no retry is scheduled; to retry, {manually}"),
+    }
 }
 
 #[cfg(test)]

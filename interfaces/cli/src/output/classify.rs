@@ -5,6 +5,15 @@
 
 use anneal_client::{codes, v1};
 
+/// Wait reasons of a deletion that an operator can end by declaring the object absent.
+const RESOLVABLE_DELETION_CODES: [&str; 5] = [
+    codes::FAILED,
+    "on_hold",
+    "no_worker",
+    "type_unavailable",
+    "type_unavailable_on_host",
+];
+
 /// Whether a `created` event is about an imported object.
 pub(crate) fn is_import(event: &v1::Event) -> bool {
     match event.code.as_str() {
@@ -30,13 +39,31 @@ pub(crate) fn reason_states_failure(resource: &v1::Resource) -> bool {
         }
 }
 
+/// Returns whether deleting the resource or one of its replaced instances is blocked in a way that
+/// `anneal resource resolve` can end. A held deletion, or one that waits for a dependent, is not.
+pub(crate) fn cannot_be_deleted(resource: &v1::Resource) -> bool {
+    let is_resolvable = |details: &[v1::CodedMessage]| {
+        let mut codes = details.iter().map(|it| it.code.as_str());
+        codes.any(|code| RESOLVABLE_DELETION_CODES.contains(&code))
+    };
+    let details = &resource.reason_details;
+    let mut deposed = resource.deposed.iter();
+    deposed.any(|instance| is_resolvable(&instance.reason_details))
+        || (resource.phase == "unwanted" && (details.is_empty() || is_resolvable(details)))
+}
+
 /// Returns a stack's reason without the parts that list failed or held resources.
 pub(crate) fn reason_without_resources(stack: &v1::Stack) -> String {
     let parts: Vec<&str> = if stack.reason_details.is_empty() {
         let is_list = |part: &&str| part.starts_with("failed: ") || part.starts_with("on hold, ");
         stack.reason.split("; ").filter(|it| !is_list(it)).collect()
     } else {
-        let lists = [codes::RESOURCES_FAILED, codes::RESOURCES_ON_HOLD];
+        let lists = [
+            codes::RESOURCES_FAILED,
+            codes::RESOURCES_ON_HOLD,
+            codes::APPROVALS_PENDING,
+            codes::REPLACED_INSTANCE_BLOCKED,
+        ];
         let details = stack.reason_details.iter();
         let others = details.filter(|it| !lists.contains(&it.code.as_str()));
         others.map(|it| it.text.as_str()).collect()

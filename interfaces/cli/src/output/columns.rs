@@ -5,18 +5,25 @@
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
 use rustix::termios::tcgetwinsize;
 
-use super::text::cell;
+use super::text::{cell, indented, truncated};
 
 /// Number of spaces between columns.
 const GAP: u16 = 2;
 /// Minimum width of the last column. If less space is left, the last cell is printed below its row.
 const MIN_LAST_COLUMN_WIDTH: usize = 24;
-/// Indentation of a last cell that is printed below its row.
+/// Indentation of a cell that is printed below its row.
 const MARGIN: usize = 4;
+/// Name of the column that explains a status, and the maximum number of characters in its cells. The
+/// limit is generous, because the provider's error and the next command come last.
+const REASON_COLUMN: (&str, usize) = ("reason", 400);
 
-/// Column widths in characters, carried across pages so that a long listing stays aligned.
+/// The columns of a listing, carried across pages so that a long listing stays aligned.
 #[derive(Debug, Default)]
-pub(crate) struct ColumnWidths(Vec<u16>);
+pub(crate) struct ColumnWidths {
+    names: Vec<String>,
+    /// Widths in characters.
+    widths: Vec<u16>,
+}
 
 /// Renders a page of a listing. Pass `header` for the first page only. Lines are wrapped only on a
 /// terminal.
@@ -44,6 +51,24 @@ pub(crate) fn paragraph(text: &str, margin: usize) -> String {
     lines.map(|line| format!("{indent}{line}\n")).collect()
 }
 
+/// Sanitizes `text` and wraps its lines to the terminal width. Lines after the first are indented
+/// by `margin` spaces, and the caller indents the first line by at most as much.
+pub(crate) fn fit_to_terminal(text: &str, margin: usize) -> String {
+    fit_to_width(text, margin, terminal_columns())
+}
+
+fn fit_to_width(text: &str, margin: usize, columns: Option<usize>) -> String {
+    let width = columns.map_or(usize::MAX, |columns| columns.saturating_sub(margin));
+    let fit = |line: &str| match line.chars().count() <= width {
+        true => line.to_owned(),
+        false => wrap_words(line, width).join("\n"),
+    };
+    indented(
+        &text.lines().map(fit).collect::<Vec<_>>().join("\n"),
+        margin,
+    )
+}
+
 /// Returns the terminal width, or `None` if standard output is not a terminal and lines must not be
 /// wrapped.
 fn terminal_columns() -> Option<usize> {
@@ -57,55 +82,73 @@ fn terminal_columns() -> Option<usize> {
 fn page_with_width(
     header: Option<&[&str]>,
     rows: Vec<Vec<String>>,
-    widths: &mut ColumnWidths,
+    columns: &mut ColumnWidths,
     max_width: Option<usize>,
 ) -> String {
-    let upper = |words: &[&str]| -> Vec<String> {
-        let words = words.iter().map(|word| word.to_uppercase());
-        words.collect()
-    };
-    let cells = |row: Vec<String>| -> Vec<String> { row.iter().map(|text| cell(text)).collect() };
-    let header = header.map(upper).into_iter();
-    let mut rows: Vec<Vec<String>> = header.chain(rows.into_iter().map(cells)).collect();
-    let full = lines(&rows, widths);
-    let fits = |max_width: usize| full.iter().all(|line| line.chars().count() <= max_width);
-    let Some(max_width) = max_width.filter(|max_width| !fits(*max_width)) else {
-        return full.iter().map(|line| format!("{line}\n")).collect();
-    };
-    // Wrap only the last column, which holds the long text.
-    let last = rows.iter_mut().map(|row| row.pop().unwrap_or_default());
-    let last: Vec<String> = last.collect();
-    let before = widths.0.len().saturating_sub(1);
-    let start = widths.0.iter().take(before);
-    let start: usize = start.map(|width| usize::from(width + GAP)).sum();
-    let mut others = ColumnWidths(widths.0.iter().copied().take(before).collect());
-    let others = lines(&rows, &mut others);
-    let mut text = String::new();
-    for (line, last) in others.iter().zip(&last) {
-        text.push_str(&append_last_cell(line, last, start, max_width));
+    if let Some(header) = header {
+        columns.names = header.iter().map(|name| (*name).to_owned()).collect();
     }
-    text
+    let names = &columns.names;
+    let cells = |row: Vec<String>| -> Vec<String> {
+        let limited = |(index, text): (usize, &String)| match names.get(index) {
+            Some(name) if name == REASON_COLUMN.0 => truncated(text, REASON_COLUMN.1),
+            _ => cell(text),
+        };
+        row.iter().enumerate().map(limited).collect()
+    };
+    let titles = header.map(|_| names.iter().map(|name| name.to_uppercase()).collect());
+    let rows: Vec<Vec<String>> = titles
+        .into_iter()
+        .chain(rows.into_iter().map(cells))
+        .collect();
+    let full = lines(&rows, &mut columns.widths);
+    let fits = |max_width: usize| full.iter().all(|line| line.chars().count() <= max_width);
+    match max_width.filter(|max_width| !fits(*max_width)) {
+        None => full.iter().map(|line| format!("{line}\n")).collect(),
+        Some(width) => narrow_page(&rows, header.is_some(), columns, width),
+    }
 }
 
-/// Appends the word-wrapped last cell to its row, or places the cell below the row if space is
-/// short.
-fn append_last_cell(line: &str, last: &str, start: usize, width: usize) -> String {
-    let is_beside = start + MIN_LAST_COLUMN_WIDTH.min(last.chars().count()) <= width;
-    let margin = match is_beside {
-        true => start,
-        false => line.chars().take_while(|c| *c == ' ').count() + MARGIN,
+/// Renders rows that are wider than the terminal. The leading columns that fit stay aligned, and
+/// the last column is wrapped beside them if possible. Otherwise, the remaining cells are printed
+/// below their row as `name: value`.
+fn narrow_page(
+    rows: &[Vec<String>],
+    has_header: bool,
+    columns: &ColumnWidths,
+    width: usize,
+) -> String {
+    let widths = &columns.widths;
+    let last = widths.len().saturating_sub(1);
+    let start_of = |index: usize| -> usize {
+        let before = widths.iter().take(index);
+        before.map(|width| usize::from(width + GAP)).sum()
     };
-    let indent = " ".repeat(margin);
-    let mut parts = wrap_words(last, width.saturating_sub(margin)).into_iter();
-    let mut text = line.to_owned();
-    if is_beside && let Some(first) = parts.next() {
-        let missing = start.saturating_sub(line.chars().count());
-        text.push_str(&" ".repeat(missing));
-        text.push_str(&first);
-    }
-    text.push('\n');
-    for part in parts {
-        text.push_str(&format!("{indent}{part}\n"));
+    let fits = |count: &usize| start_of(*count) <= width + usize::from(GAP);
+    let aligned = (1..=last).rev().find(fits).unwrap_or(1);
+    let start = start_of(aligned);
+    let is_beside = aligned == last && start + MIN_LAST_COLUMN_WIDTH <= width;
+    let leading = rows
+        .iter()
+        .map(|row| row.iter().take(aligned).cloned().collect());
+    let mut leading_widths = widths.iter().copied().take(aligned).collect();
+    let leading = lines(&leading.collect::<Vec<_>>(), &mut leading_widths);
+    let mut text = String::new();
+    for (number, (line, row)) in leading.iter().zip(rows).enumerate() {
+        let rest = columns.names.iter().zip(row).skip(aligned);
+        let rest = rest.filter(|(_, cell)| !cell.is_empty());
+        text.push_str(line);
+        for (name, cell) in rest {
+            if is_beside {
+                text.push_str(&" ".repeat(start.saturating_sub(line.chars().count())));
+                text.push_str(&fit_to_width(cell, start, Some(width)));
+            } else if number > 0 || !has_header {
+                let margin = line.chars().take_while(|c| *c == ' ').count() + MARGIN;
+                let labelled = fit_to_width(&format!("{name}: {cell}"), margin, Some(width));
+                text.push_str(&format!("\n{}{labelled}", " ".repeat(margin)));
+            }
+        }
+        text.push('\n');
     }
     text
 }
@@ -126,7 +169,7 @@ fn wrap_words(text: &str, width: usize) -> Vec<String> {
 }
 
 /// Renders rows as aligned lines without trailing whitespace.
-fn lines(rows: &[Vec<String>], widths: &mut ColumnWidths) -> Vec<String> {
+fn lines(rows: &[Vec<String>], widths: &mut Vec<u16>) -> Vec<String> {
     let mut table = Table::new();
     table
         .load_style(presets::NOTHING)
@@ -137,13 +180,13 @@ fn lines(rows: &[Vec<String>], widths: &mut ColumnWidths) -> Vec<String> {
     let now = table.column_max_content_widths();
     for (index, column) in table.column_iter_mut().enumerate() {
         column.set_padding((0, GAP));
-        let before = widths.0.get(index).copied().unwrap_or(0);
+        let before = widths.get(index).copied().unwrap_or(0);
         let width = before.max(now.get(index).copied().unwrap_or(0));
         // The lower boundary includes the padding.
         column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(width + GAP)));
-        match widths.0.get_mut(index) {
+        match widths.get_mut(index) {
             Some(known) => *known = width,
-            None => widths.0.push(width),
+            None => widths.push(width),
         }
     }
     table
@@ -203,11 +246,44 @@ mod tests {
             ["B", host, ""],
         ];
         assert_eq!(
-            render(&rows, Some(50)),
+            render(&rows, Some(52)),
             format!(
-                "TYPE  HOST\n    DESCRIPTION\nA     {host}\n    zone=a disk=ssd rack=12 room=north\nB     {host}\n"
+                "TYPE  HOST\nA     {host}\n    description: zone=a disk=ssd rack=12 room=north\nB     {host}\n"
             )
         );
+    }
+
+    #[test]
+    fn no_line_exceeds_the_terminal_and_no_word_is_broken() {
+        let id = "/srv/applications/storefront/releases/current/site/about.html";
+        let error = "failed after 5 attempts: the directory is not empty ".repeat(4);
+        let row = [
+            "announcement",
+            "OS::Heat::RandomString",
+            "settled",
+            id,
+            &error,
+        ];
+        let header = ["name", "type", "phase", "physical id", "reason"];
+        for width in 66..=140 {
+            let rows = vec![row.map(String::from).to_vec()];
+            let columns = &mut ColumnWidths::default();
+            let text = page_with_width(Some(&header), rows, columns, Some(width));
+            assert!(
+                text.lines().all(|line| line.len() <= width),
+                "{width}:\n{text}"
+            );
+            let mut printed = text.split_whitespace();
+            for word in row.iter().flat_map(|cell| cell.split_whitespace()) {
+                assert!(printed.any(|it| it == word), "{word} at {width}:\n{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn block_values_keep_their_lines_and_wrap_between_words() {
+        let text = fit_to_width("one two three\na  b", 4, Some(12));
+        assert_eq!(text, "one two\n    three\n    a  b");
     }
 
     #[test]

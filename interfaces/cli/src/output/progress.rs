@@ -333,6 +333,7 @@ fn print(line: &str) -> Outcome {
 fn is_notable(event: &v1::Event) -> bool {
     match event.kind.as_str() {
         "failed" | "on_hold" | "halted" | "drifted" | "unknown" | "retrying" => true,
+        "approval_required" | "approved" => true,
         // The provider attached a remark to its result.
         "created" | "updated" => super::classify::has_remark(event),
         _ => false,

@@ -3,7 +3,7 @@
 
 use anneal_client::v1;
 
-use super::columns::listing;
+use super::columns::{fit_to_terminal, listing};
 use super::difference;
 use super::monitoring;
 use super::text::{self, value};
@@ -21,7 +21,7 @@ pub(crate) fn block(pairs: &[(&str, String)]) -> String {
             let margin = width + 3;
             let label = format!("{name}:");
             block.push_str(&format!("{label:<0$}", margin));
-            block.push_str(&text::indented(value, margin));
+            block.push_str(&fit_to_terminal(value, margin));
             block.push('\n');
             block
         })
@@ -119,6 +119,9 @@ fn options(options: Option<&v1::StackOptions>) -> String {
     if options.protect == Some(true) {
         settings.push("protect".into());
     }
+    if options.allow_destructive_repair == Some(true) {
+        settings.push("allow-destructive-repair".into());
+    }
     settings.join(" ")
 }
 
@@ -202,6 +205,11 @@ pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
         ("reason", resource.reason.clone()),
         ("physical id", resource.physical_id.clone()),
         ("observed", resource.observed.clone()),
+        (
+            "stateful",
+            if resource.stateful { "yes" } else { "" }.into(),
+        ),
+        ("held action", resource.held_action.clone()),
         ("instance", number(resource.instance)),
         ("desired since", desired(resource.desired_revision)),
         ("engine", number(resource.engine)),
@@ -318,7 +326,10 @@ pub(crate) fn engine_row(engine: &v1::Engine) -> Vec<String> {
     vec![
         engine.member_id.to_string(),
         engine.address.clone(),
-        engine.lease.clone(),
+        match engine.unreachable {
+            true => "unreachable".into(),
+            false => engine.lease.clone(),
+        },
         format!("{} of {}", engine.in_flight, engine.capacity),
         engine.host_id.clone(),
         engine.labels.join(" "),
@@ -426,64 +437,6 @@ fn releases(members: &[v1::MemberRelease]) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Formats the planned action for a resource, followed by the old and new property values.
-pub(crate) fn preview(resource: &v1::PreviewResource) -> String {
-    let changes = resource.changes.iter().flat_map(difference::of_change);
-    changes.fold(preview_line(resource), |mut text, line| {
-        text.push_str(&format!("\n        {line}"));
-        text
-    })
-}
-
-fn preview_line(resource: &v1::PreviewResource) -> String {
-    let sign = match resource.action.as_str() {
-        "create" => "+",
-        "update" => "~",
-        "replace" => "±",
-        "delete" => "-",
-        "take_back" => "<",
-        "import" => "=",
-        "refuse" => "!",
-        _ => " ",
-    };
-    let mut line = format!(
-        "  {sign} {:<9}  {}  ({})",
-        text::display_name(&resource.action),
-        resource.name,
-        resource.r#type
-    );
-    if !resource.properties.is_empty() {
-        line.push_str(&format!("  {}", resource.properties.join(", ")));
-    }
-    if !resource.because.is_empty() {
-        // Do not truncate: providers often put the most important detail last.
-        line.push_str(&format!("  because {}", text::one_line(&resource.because)));
-    } else if resource.depends_on_unknown {
-        line.push_str("  depends on a value known only after apply");
-    }
-    line
-}
-
-/// Formats the summary line of a preview.
-pub(crate) fn preview_summary(summary: &v1::PreviewSummary) -> String {
-    // These counts are non-zero only when importing a Terraform state.
-    let imports = match (summary.import, summary.refuse) {
-        (0, 0) => String::new(),
-        (import, 0) => format!("{import} to import, "),
-        (import, refuse) => format!("{import} to import, {refuse} not importable, "),
-    };
-    format!(
-        "{imports}{} to create, {} to update, {} to replace, {} to delete, {} to reuse, {} \
-         unchanged",
-        summary.create,
-        summary.update,
-        summary.replace,
-        summary.delete,
-        summary.take_back,
-        summary.unchanged
-    )
-}
-
 /// Formats the result of a drift check.
 pub(crate) fn check(reply: &v1::CheckReply) -> String {
     let mut text = String::new();
@@ -523,7 +476,7 @@ pub(crate) fn differences(drift: &v1::Drift) -> Vec<String> {
 pub(crate) fn explanation(subject: &str, reply: &v1::ExplainReply) -> String {
     let mut text = format!("{subject}: {}\n", reply.status);
     for reason in &reply.reasons {
-        text.push_str(&format!("  {}\n", text::indented(reason, 4)));
+        text.push_str(&format!("  {}\n", fit_to_terminal(reason, 4)));
     }
     if !reply.blockers.is_empty() {
         text.push_str(&format!("blocked by: {}\n", reply.blockers.join(", ")));

@@ -69,11 +69,20 @@ pub(crate) fn one_line(text: &str) -> String {
 
 /// Sanitizes `text`, joins its lines and truncates the result to fit a table cell.
 pub(crate) fn cell(text: &str) -> String {
+    truncated(text, CELL_CHARACTERS)
+}
+
+/// Sanitizes `text`, joins its lines and truncates the result to `limit` characters. The cut is
+/// made between words unless that would lose most of the text.
+pub(crate) fn truncated(text: &str, limit: usize) -> String {
     let line = one_line(text);
-    if line.chars().count() <= CELL_CHARACTERS {
+    if line.chars().count() <= limit {
         return line;
     }
-    let mut cut: String = line.chars().take(CELL_CHARACTERS - 1).collect();
+    let mut cut: String = line.chars().take(limit - 1).collect();
+    if let Some(space) = cut.rfind(' ').filter(|space| *space > cut.len() / 2) {
+        cut.truncate(space + 1);
+    }
     cut.push('…');
     cut
 }
@@ -200,6 +209,10 @@ mod tests {
         let cut = cell(&"ü".repeat(500));
         assert_eq!(cut.chars().count(), CELL_CHARACTERS);
         assert!(cut.ends_with('…'));
+        assert_eq!(
+            truncated("the directory is not empty", 24),
+            "the directory is not …"
+        );
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl StackLayout {
                     if let Some(resource) = state.resource_brief(*id)
                         && let Some(phase) = resource.phase
                     {
-                        phases.count(*node, resource.name, phase);
+                        phases.count(*node, resource.name, state.displayed_phase(*id, phase));
                         if has_drift && phase == Phase::Settled && resource.has_drifted() {
                             drifted[*node as usize] += 1;
                         }

@@ -70,13 +70,15 @@ impl Cluster for Api {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::ClusterStatus>, Status> {
+        let permit = Permit::from_request(&request)?;
         begin_read(&self.replica, authorize(request)?.local).await?;
         let cluster = self.replica.cluster();
         let (totals, feature_level, paused) = self
             .replica
             .read(|state| (Totals::of(state), state.feature_level(), state.is_paused()));
         let behind = cluster.last_log_index.saturating_sub(cluster.applied_index);
-        let (releases, alarms) = self.releases(feature_level).await;
+        let (releases, mut alarms) = self.releases(feature_level).await;
+        super::approvals::redact_alarms(&permit, &mut alarms);
         Ok(Response::new(v1::ClusterStatus {
             cluster_id: cluster.cluster_id,
             leader: cluster.leader.unwrap_or_default(),
@@ -240,6 +242,7 @@ impl Cluster for Api {
     ) -> Result<Response<v1::EnginesReply>, Status> {
         begin_read(&self.replica, authorize(request)?.local).await?;
         let membership = self.replica.membership();
+        let unreachable = self.unreachable_without_leader().await;
         let engines = self.replica.read(|state| {
             // Hide the expired engine of a removed member, unless resources remain on its host. The
             // operator then needs to see the host in order to forget it.
@@ -263,6 +266,8 @@ impl Cluster for Api {
                     },
                     in_flight: u32::try_from(view.in_flight).unwrap_or(u32::MAX),
                     labels: labels(&view.row.labels),
+                    unreachable: view.row.lease != LeaseState::Expired
+                        && unreachable.contains(&view.engine.member),
                 })
                 .collect()
         });
@@ -418,6 +423,17 @@ fn upgrade_error_status(error: RaiseError) -> Status {
 }
 
 impl Api {
+    /// Returns the members that do not respond, or none if a leader is active. Only a leader can
+    /// expire leases, so without a leader the stored leases of these members are outdated.
+    async fn unreachable_without_leader(&self) -> Vec<u64> {
+        if self.replica.has_active_leader() {
+            return Vec::new();
+        }
+        let members = self.replica.members().await.into_iter();
+        let unreachable = members.filter(|member| !member.reachable);
+        unreachable.map(|member| member.id).collect()
+    }
+
     /// Checks that the cluster this one was restored from has stopped. Otherwise both clusters
     /// would manage the same resources.
     async fn check_previous_cluster_stopped(&self) -> Result<(), Status> {

@@ -50,7 +50,8 @@ pub(super) fn explained_reason(reason: &v1::Reason) -> String {
     match (reason.resource.as_str(), reason.replaced_instance) {
         ("", 0) => text,
         ("", instance) => format!("replaced instance {instance}: {text}"),
-        (resource, _) => format!("{resource}: {text}"),
+        (resource, 0) => format!("{resource}: {text}"),
+        (resource, instance) => format!("{resource}: replaced instance {instance}: {text}"),
     }
 }
 

@@ -8,20 +8,23 @@ use std::{
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    id::{InstanceId, ResourceId, StackId, Text},
+    id::{InstanceId, ResourceId, RetrySubject, StackId, Text},
     message::Message,
     outcome::{Rejection, WaitReason},
-    view::Phase,
+    view::{Phase, ResourceView},
 };
 use anneal_store::replica::{Replica, Rows};
 use tonic::Status;
 
 use super::{
     coded::{coded, explained_reason},
-    resource::{last_error_message, pending_resource},
-    stack::{sample_resources, status_reason},
+    resource::{drift_reason, error_message, held_repair, last_error_message, pending_resource},
+    stack::reason::{approvals_pending, sample_resources, status_reason},
     stacks::stack_not_found,
-    wait::format_resource_wait,
+    wait::{
+        follows_error, format_resource_wait, instance_wait, is_blocked, replaced_instance,
+        resource_wait, wait_message,
+    },
 };
 use crate::status::{storage_error_status, to_status};
 
@@ -59,41 +62,166 @@ pub(crate) fn explain(
 
 /// An explanation to which the providers' error messages have not been added yet.
 struct PartialExplanation {
-    reply: v1::ExplainReply,
-    /// The failed resources, each with the index of its reason in `reply.reasons`.
-    failed: Vec<(usize, ResourceId, Option<InstanceId>)>,
+    status: &'static str,
+    entries: Vec<Entry>,
+    blockers: Vec<String>,
+}
+
+/// One reason of an explanation.
+struct Entry {
+    reason: v1::Reason,
+    /// The failed attempt whose error message completes the reason.
+    error: Option<ErrorSource>,
+    needs_approval: bool,
+}
+
+enum ErrorSource {
+    /// A resource and its current instance.
+    Resource(ResourceId, Option<InstanceId>),
+    ReplacedInstance(InstanceId),
 }
 
 impl PartialExplanation {
     /// Appends each provider error message to the corresponding reason.
-    fn with_error_messages(mut self, rows: &Rows<'_>) -> std::io::Result<v1::ExplainReply> {
-        for (position, resource, current) in self.failed {
-            let message = last_error_message(rows, resource, current)?;
-            let reason = &mut self.reply.reason_details[position];
-            reason.messages.extend(message.as_ref().map(coded));
+    fn with_error_messages(self, rows: &Rows<'_>) -> std::io::Result<v1::ExplainReply> {
+        let mut reason_details = Vec::new();
+        for mut entry in self.entries {
+            let error = match entry.error {
+                Some(ErrorSource::Resource(id, current)) => last_error_message(rows, id, current)?,
+                Some(ErrorSource::ReplacedInstance(id)) => {
+                    error_message(rows, RetrySubject::Instance(id))?
+                }
+                None => None,
+            };
+            entry.reason.messages.extend(error.as_ref().map(coded));
+            reason_details.push(entry.reason);
         }
-        self.reply.reasons = self
-            .reply
-            .reason_details
-            .iter()
-            .map(explained_reason)
-            .collect();
-        Ok(self.reply)
+        Ok(v1::ExplainReply {
+            status: self.status.to_owned(),
+            reasons: reason_details.iter().map(explained_reason).collect(),
+            reason_details,
+            blockers: self.blockers,
+        })
     }
 }
 
-/// Builds an explanation entry for `resource`. An empty name means the resource that the client
-/// asked about.
-fn about(resource: &str, messages: Vec<v1::CodedMessage>) -> v1::Reason {
-    v1::Reason {
-        messages,
-        resource: resource.to_owned(),
-        ..Default::default()
+impl Entry {
+    /// Builds an entry about the resource that the client asked about.
+    fn new(messages: Vec<v1::CodedMessage>) -> Self {
+        Self {
+            reason: v1::Reason {
+                messages,
+                ..Default::default()
+            },
+            error: None,
+            needs_approval: false,
+        }
+    }
+
+    fn about_stack(messages: Vec<v1::CodedMessage>) -> Self {
+        let mut entry = Self::new(messages);
+        entry.reason.is_about_stack = true;
+        entry
+    }
+
+    /// Makes the entry refer to the resource `name`.
+    fn about(mut self, name: &str) -> Self {
+        name.clone_into(&mut self.reason.resource);
+        self
     }
 }
 
-fn current_instance(state: &StateMachine, id: ResourceId) -> Option<InstanceId> {
-    Some(state.resource(id)?.current?.id)
+/// Builds entries from the state at one point in time.
+struct Explainer<'s> {
+    state: &'s StateMachine,
+    now_ms: u64,
+}
+
+impl Explainer<'_> {
+    fn resource_entry(&self, view: &ResourceView<'_>, wait: &WaitReason) -> Entry {
+        let held_repair = held_repair(self.state, view);
+        let needs_approval = held_repair.is_some() || matches!(wait, WaitReason::Held(_));
+        let drift = drift_reason(view.current.as_ref()).filter(|_| *wait == WaitReason::Settled);
+        let first = drift.unwrap_or_else(|| self.message(view, wait));
+        let mut messages = format_resource_wait(first, view);
+        messages.extend(held_repair.as_ref().map(coded));
+        let current = view.current.map(|current| current.id);
+        Entry {
+            error: follows_error(wait).then_some(ErrorSource::Resource(view.id, current)),
+            needs_approval,
+            ..Entry::new(messages)
+        }
+    }
+
+    fn instance_entry(&self, view: &ResourceView<'_>, id: InstanceId, wait: &WaitReason) -> Entry {
+        let mut entry = Entry::new(vec![coded(&self.message(view, wait))]);
+        entry.reason.replaced_instance = id.0;
+        entry.error = follows_error(wait).then_some(ErrorSource::ReplacedInstance(id));
+        entry.needs_approval = matches!(wait, WaitReason::Held(_));
+        entry
+    }
+
+    /// Converts a wait reason to a message, with instructions if the object's state is unknown.
+    fn message(&self, view: &ResourceView<'_>, wait: &WaitReason) -> Message {
+        match (wait, self.state.stack(view.stack)) {
+            (WaitReason::OnHold(instance), Some(stack)) => Message::ResolveRequired {
+                instance: instance.0,
+                stack: stack.row.name.clone(),
+                resource: view.name.clone(),
+            },
+            _ => wait_message(self.state, view, wait, self.now_ms),
+        }
+    }
+
+    /// Explains how a resource keeps its stack from converging, and returns the entry with its
+    /// [priority](blocker_priority). Returns `None` if nothing is left to do for the resource.
+    fn blocker_entry(&self, id: ResourceId) -> Option<(u8, Entry)> {
+        let view = self.state.resource(id)?;
+        let phase = self.state.displayed_phase(id, view.phase?);
+        let wait = resource_wait(self.state, &view)?;
+        let replaced = replaced_instance(self.state, id).filter(|(_, replaced)| {
+            matches!(wait, WaitReason::Settled | WaitReason::PredecessorFirst(_))
+                || (is_blocked(replaced) && !is_blocked(&wait))
+        });
+        let (entry, wait) = match replaced {
+            Some((instance, wait)) => (self.instance_entry(&view, instance, &wait), wait),
+            None => (self.resource_entry(&view, &wait), wait),
+        };
+        let phase = match (wait, phase) {
+            _ if entry.needs_approval => Phase::OnHold,
+            (WaitReason::OnHold(_), _) => Phase::OnHold,
+            (WaitReason::Failed { .. }, _) => Phase::Failed,
+            (WaitReason::Settled, Phase::Settled) => return None,
+            (_, phase) => phase,
+        };
+        Some((blocker_priority(phase), entry.about(view.name)))
+    }
+
+    /// Follows the chain of dependencies from `id` to the root cause: a resource that waits for no
+    /// other. `path` is the chain to follow, if one leads to a failure.
+    fn dependency_entries(&self, id: ResourceId, path: &[ResourceId]) -> Vec<Entry> {
+        let steps = match path.is_empty() {
+            true => MAX_CHAIN_DEPTH,
+            false => path.len(),
+        };
+        let (mut entries, mut at) = (Vec::new(), id);
+        for step in 0..steps {
+            let next = path.get(step).copied();
+            let next = next.or_else(|| first_blocker(self.state, at));
+            let Some(below) = next.and_then(|next| self.state.resource(next)) else {
+                break;
+            };
+            let is_link = matches!(
+                resource_wait(self.state, &below),
+                Some(WaitReason::Requires { .. })
+            );
+            if !is_link || entries.is_empty() {
+                entries.extend(self.blocker_entry(below.id).map(|(_, entry)| entry));
+            }
+            at = below.id;
+        }
+        entries
+    }
 }
 
 pub(crate) fn resource_not_found(name: &str) -> Status {
@@ -103,63 +231,22 @@ pub(crate) fn resource_not_found(name: &str) -> Status {
 
 fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<PartialExplanation> {
     let view = state.stack(stack)?;
-    let mut reasons = Vec::new();
-    let stack_reason = status_reason(state, &view, now_ms);
-    if !stack_reason.is_empty() {
-        reasons.push(v1::Reason {
-            is_about_stack: true,
-            ..about("", stack_reason)
-        });
-    }
-    let mut found: Vec<(u8, v1::Reason, String, ResourceId)> = sample_resources(state, stack)
-        .filter_map(|id| {
-            let resource = state.resource(id)?;
-            let phase = resource.phase.filter(|phase| *phase != Phase::Settled)?;
-            let wait_reason = state.explain(id)?;
-            let name = resource.name.to_string();
-            let wait_reason = on_hold_instructions(&wait_reason, &view.row.name, &name)
-                .unwrap_or_else(|| {
-                    format_resource_wait(&wait_reason, resource.fallback_reason, now_ms)
-                });
-            Some((blocker_priority(phase), about(&name, wait_reason), name, id))
-        })
+    let explainer = Explainer { state, now_ms };
+    let sample = sample_resources(state, stack);
+    let mut found: Vec<_> = sample
+        .filter_map(|id| explainer.blocker_entry(id))
         .collect();
-    found.sort_by_cached_key(|(priority, wait_reason, ..)| {
-        (*priority, explained_reason(wait_reason))
-    });
+    found.sort_by_cached_key(|(priority, entry)| (*priority, explained_reason(&entry.reason)));
     found.truncate(MAX_BLOCKERS);
-    let blockers = found.iter().map(|(_, _, name, _)| name.clone()).collect();
-    let failed = (reasons.len()..).zip(&found);
-    let failed = failed
-        .filter(|(_, (priority, ..))| *priority == blocker_priority(Phase::Failed))
-        .map(|(position, (.., id))| (position, *id, current_instance(state, *id)))
-        .collect();
-    reasons.extend(found.into_iter().map(|(_, wait_reason, ..)| wait_reason));
+    let names = found.iter().map(|(_, entry)| entry.reason.resource.clone());
+    let blockers = names.collect();
+    let summary = Some(status_reason(state, &view, now_ms)).filter(|it| !it.is_empty());
+    let summary = summary.map(Entry::about_stack).into_iter();
     Some(PartialExplanation {
-        reply: v1::ExplainReply {
-            status: view.status.as_str().to_owned(),
-            reason_details: reasons,
-            blockers,
-            ..Default::default()
-        },
-        failed,
+        status: view.status.as_str(),
+        entries: summary.chain(found.into_iter().map(|it| it.1)).collect(),
+        blockers,
     })
-}
-
-/// Returns instructions for the operator if the resource is on hold.
-fn on_hold_instructions(
-    wait_reason: &WaitReason,
-    stack: &str,
-    resource: &str,
-) -> Option<Vec<v1::CodedMessage>> {
-    let WaitReason::OnHold(instance) = wait_reason else {
-        return None;
-    };
-    Some(vec![coded(&Message::ResolveRequired {
-        instance: instance.0,
-        stack: stack.into(),
-        resource: resource.into(),
-    })])
 }
 
 /// Returns the sort key for a blocker. Resources that need operator action come first, and those
@@ -185,12 +272,9 @@ fn explain_declared(
 ) -> Option<PartialExplanation> {
     let resource = pending_resource(state, stack, name)?;
     Some(PartialExplanation {
-        reply: v1::ExplainReply {
-            status: resource.phase,
-            reason_details: vec![about("", resource.reason_details)],
-            ..Default::default()
-        },
-        failed: Vec::new(),
+        status: Phase::Waiting.as_str(),
+        entries: vec![Entry::new(resource.reason_details)],
+        blockers: Vec::new(),
     })
 }
 
@@ -200,61 +284,30 @@ fn explain_resource(
     now_ms: u64,
 ) -> Option<PartialExplanation> {
     let view = state.resource(id)?;
-    let wait_reason = state.explain(id)?;
-    let mut failed = Vec::new();
-    if matches!(
-        wait_reason,
-        WaitReason::Failed { .. } | WaitReason::BackingOff { .. }
-    ) {
-        failed.push((0, id, current_instance(state, id)));
+    let explainer = Explainer { state, now_ms };
+    let wait = resource_wait(state, &view)?;
+    let replaced = state.deposed(id).filter_map(|deposed| {
+        let wait = instance_wait(state, deposed.id)?;
+        Some(explainer.instance_entry(&view, deposed.id, &wait))
+    });
+    let replaced: Vec<Entry> = replaced.collect();
+    let mut entries = Vec::new();
+    // A resource is not "settled" in the user's sense while a replaced instance remains.
+    let has_drift = drift_reason(view.current.as_ref()).is_some();
+    if wait != WaitReason::Settled || has_drift || replaced.is_empty() {
+        entries.push(explainer.resource_entry(&view, &wait));
     }
-    let stack = &state.stack(view.stack)?.row.name;
-    let own = on_hold_instructions(&wait_reason, stack, view.name)
-        .unwrap_or_else(|| format_resource_wait(&wait_reason, view.fallback_reason, now_ms));
-    let mut reasons = vec![about("", own)];
     let path = path_to_failure(state, id);
-    let blockers = blockers(state, id, path.first().copied());
-    // Follow the chain of dependencies to the root cause: a resource that waits for no other.
-    let mut at = id;
-    let steps = if path.is_empty() {
-        MAX_CHAIN_DEPTH
-    } else {
-        path.len()
-    };
-    for step in 0..steps {
-        let next = path.get(step).copied();
-        let Some(next) = next.or_else(|| first_blocker(state, at)) else {
-            break;
-        };
-        let (Some(below), Some(wait_reason)) = (state.resource(next), state.explain(next)) else {
-            break;
-        };
-        if !matches!(wait_reason, WaitReason::Requires { .. }) || reasons.len() < 2 {
-            if matches!(wait_reason, WaitReason::Failed { .. }) {
-                failed.push((reasons.len(), next, current_instance(state, next)));
-            }
-            reasons.push(about(
-                below.name,
-                format_resource_wait(&wait_reason, None, now_ms),
-            ));
-        }
-        at = next;
-    }
-    for deposed in state.deposed(id) {
-        let wait_reason = state.explain_instance(deposed.id);
-        reasons.extend(wait_reason.map(|wait_reason| v1::Reason {
-            replaced_instance: deposed.id.0,
-            ..about("", format_resource_wait(&wait_reason, None, now_ms))
-        }));
+    entries.extend(explainer.dependency_entries(id, &path));
+    entries.extend(replaced);
+    if entries.iter().any(|entry| entry.needs_approval) {
+        let advice = approvals_pending(&state.stack(view.stack)?);
+        entries.push(Entry::about_stack(vec![coded(&advice)]));
     }
     Some(PartialExplanation {
-        reply: v1::ExplainReply {
-            status: view.phase?.as_str().to_owned(),
-            reason_details: reasons,
-            blockers,
-            ..Default::default()
-        },
-        failed,
+        status: state.displayed_phase(id, view.phase?).as_str(),
+        entries,
+        blockers: blockers(state, id, path.first().copied()),
     })
 }
 

@@ -1,7 +1,11 @@
 //! Filters for resource listings.
 
 use anneal_proto::v1;
-use anneal_statemachine::view::{Phase, PhaseCounts, ResourceBrief};
+use anneal_statemachine::{
+    StateMachine,
+    id::ResourceId,
+    view::{Phase, PhaseCounts, ResourceBrief},
+};
 use tonic::Status;
 
 use crate::overview::template_path;
@@ -40,10 +44,16 @@ impl<'r> ResourceFilter<'r> {
     }
 
     /// Whether the resource passes the filter. The cheapest conditions are tested first.
-    pub(super) fn matches(&self, resource: &ResourceBrief<'_>) -> bool {
+    pub(super) fn matches(
+        &self,
+        state: &StateMachine,
+        id: ResourceId,
+        resource: &ResourceBrief<'_>,
+    ) -> bool {
         let (name, part) = (resource.name, &self.name_contains);
         let is_wanted = |type_name: &str| self.types.iter().any(|it| it == type_name);
-        (self.phases.is_empty() || resource.phase.is_some_and(|it| self.phases.contains(&it)))
+        let has_phase = |phase| self.phases.contains(&state.displayed_phase(id, phase));
+        (self.phases.is_empty() || resource.phase.is_some_and(has_phase))
             && (!self.drifted || resource.has_drifted())
             && (part.is_empty() || name.to_lowercase().contains(part))
             && (self.place.is_empty() || template_path(name).eq(self.place.split('/')))

@@ -65,7 +65,7 @@ fn node(state: &StateMachine, id: ResourceId) -> Option<v1::GraphNode> {
     Some(v1::GraphNode {
         name: view.name.to_string(),
         r#type: view.type_name.map(Text::to_string).unwrap_or_default(),
-        phase: view.phase?.as_str().to_owned(),
+        phase: state.displayed_phase(id, view.phase?).as_str().to_owned(),
         requires,
     })
 }

@@ -258,6 +258,7 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
         let Some(phase) = resource.phase else {
             continue;
         };
+        let phase = state.displayed_phase(resource.id, phase);
         let below = found.get_or_insert(NestedSummary {
             phase,
             failed: None,

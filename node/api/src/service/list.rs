@@ -3,7 +3,7 @@
 
 use anneal_planner::submit::{namespace, stored_head};
 use anneal_proto::v1;
-use anneal_statemachine::{StateMachine, id::StackId, view::StackView};
+use anneal_statemachine::{StateMachine, access::Role, id::StackId, view::StackView};
 use tonic::{Code, Status};
 
 use super::{
@@ -11,7 +11,7 @@ use super::{
     stack::{StackSnapshot, snapshot_stack},
 };
 use crate::{
-    access::permit::Permit,
+    access::{disclosure::Disclosure, permit::Permit},
     status::{status, to_status},
 };
 
@@ -64,7 +64,7 @@ impl Api {
         });
         Ok(v1::ListStacksReply {
             stacks: snapshot
-                .map(|snapshot| self.list_entry(snapshot, message.describe))
+                .map(|snapshot| self.list_entry(snapshot, message.describe, permit))
                 .collect(),
             next_page_token,
         })
@@ -74,13 +74,22 @@ impl Api {
 impl Api {
     /// Returns the list entry for a stack, including the template's description if `describe` is
     /// set.
-    fn list_entry(&self, snapshot: StackSnapshot, describe: bool) -> v1::Stack {
+    fn list_entry(&self, snapshot: StackSnapshot, describe: bool, permit: &Permit) -> v1::Stack {
         let head = snapshot.head.filter(|_| describe);
         let head = head.and_then(|digest| stored_head(&self.replica, digest).ok());
-        v1::Stack {
+        let mut stack = v1::Stack {
             description: head.unwrap_or_default().description,
             ..snapshot.stack
-        }
+        };
+        let disclosure = match permit
+            .caller
+            .has_role(Role::Operator, Some(&stack.namespace))
+        {
+            true => Disclosure::Generated,
+            false => Disclosure::Redacted,
+        };
+        self.add_provider_details(&mut stack, disclosure);
+        stack
     }
 }
 

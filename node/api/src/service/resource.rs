@@ -15,7 +15,7 @@ use anneal_statemachine::{
     message::{Message, stored::decode_failure},
     outcome::WaitReason,
     row::{Action, AttributeRow, InstanceRow, ObservedState, ReportedDrift, RowKey, RowValue},
-    view::{InstanceView, Phase},
+    view::{InstanceView, Phase, ResourceView},
 };
 use anneal_store::replica::{Replica, Rows};
 
@@ -23,7 +23,7 @@ use super::{
     coded::{add_cause, coded, differences, resource_reason, set_failure},
     mask::MASK,
     stack_action::inherited_action,
-    wait::format_resource_wait,
+    wait::{format_resource_wait, instance_wait, replaced_instance, resource_wait, wait_message},
 };
 
 /// Maximum number of dependency or dependent names copied each time the state lock is taken. A
@@ -50,6 +50,10 @@ pub(crate) struct ResourceSnapshot {
     /// or was marked healthy.
     drift_since: Option<u64>,
     deposed: Vec<InstanceId>,
+    /// The replaced instance whose reason completes the resource's own reason.
+    blocking_instance: Option<InstanceId>,
+    /// Why the repair of the drift needs approval. Appended after the details of the drift.
+    held_repair: Option<Message>,
 }
 
 /// The level of detail of a resource message.
@@ -72,14 +76,23 @@ pub(crate) fn snapshot_resource(
     detail: ResourceDetail,
 ) -> Option<ResourceSnapshot> {
     let view = state.resource(id)?;
-    let phase = view.phase?;
+    let phase = state.displayed_phase(id, view.phase?);
     let current = view.current.as_ref();
-    let wait = state.explain(id);
-    let assignment_in_flight = current.and_then(|current| current.row.assignment.as_deref());
-    let assignment_in_flight = assignment_in_flight.filter(|assignment| !assignment.lost);
+    let wait = resource_wait(state, &view);
+    let replaced = replaced_instance(state, id).filter(|(instance, _)| match &wait {
+        Some(WaitReason::PredecessorFirst(predecessor)) => predecessor == instance,
+        Some(WaitReason::Settled) => drift_reason(current).is_none(),
+        _ => false,
+    });
+    // If only a replaced instance is left to delete, its deletion is the resource's pending action.
+    let pending = replaced.as_ref().map(|(_, wait)| wait).or(wait.as_ref());
+    let assignment_in_flight = current
+        .filter(|current| state.queued_behind(current.id).is_none())
+        .and_then(|current| current.row.assignment.as_deref())
+        .filter(|assignment| !assignment.lost);
     let settled = phase == Phase::Settled;
     let deposed: Vec<InstanceView<'_>> = state.deposed(id).collect();
-    let last = last_action(phase, current.map(|current| current.row), wait.as_ref());
+    let last = last_action(phase, current.map(|current| current.row), pending);
     // Report an action as failed once it runs past the stack's timeout, even though it may still
     // succeed.
     let is_timed_out = phase == Phase::InFlight && state.is_timed_out(view.stack);
@@ -99,11 +112,17 @@ pub(crate) fn snapshot_resource(
     };
     let reason_details = match (&wait, settled) {
         (_, true) | (None, _) => drift_reason(current).iter().map(coded).collect(),
-        (Some(wait), false) => format_resource_wait(wait, view.fallback_reason, detail.now_ms),
+        (Some(WaitReason::Settled), false) if replaced.is_some() => Vec::new(),
+        (Some(wait), false) => {
+            format_resource_wait(wait_message(state, &view, wait, detail.now_ms), &view)
+        }
     };
+    let type_name = view
+        .type_name
+        .or_else(|| state.resource_brief(id)?.type_name());
     let resource = v1::Resource {
         name: view.name.to_string(),
-        r#type: view.type_name.map(Text::to_string).unwrap_or_default(),
+        r#type: type_name.map(Text::to_string).unwrap_or_default(),
         phase: phase.as_str().to_owned(),
         physical_id: current.map_or_else(String::new, |current| physical_id(current.row)),
         desired_revision: view.desired.map_or(0, |desired| desired.revision.0),
@@ -116,7 +135,7 @@ pub(crate) fn snapshot_resource(
         attributes: Vec::new(),
         deposed: deposed
             .iter()
-            .map(|it| deposed_to_proto(state, it, detail.now_ms))
+            .map(|it| deposed_to_proto(state, &view, it, detail.now_ms))
             .collect(),
         instance: current.map_or(0, |current| current.id.0),
         host: current
@@ -131,14 +150,7 @@ pub(crate) fn snapshot_resource(
             })
             .to_owned(),
         attempts: view.attempts,
-        retry_at_ms: match wait {
-            Some(WaitReason::BackingOff { not_before_ms, .. }) => not_before_ms,
-            Some(WaitReason::Failed {
-                retry_at_ms: again_ms,
-                ..
-            }) => again_ms.unwrap_or_default(),
-            _ => 0,
-        },
+        retry_at_ms: next_retry_ms(state, view.stack, pending).unwrap_or_default(),
         hook: view
             .at_hook
             .map_or_else(String::new, |hook| hook.as_str().to_owned()),
@@ -157,6 +169,10 @@ pub(crate) fn snapshot_resource(
         declared_type: String::new(),
         properties_json: String::new(),
         drifted: current.is_some_and(|current| current.row.drift.is_some()),
+        stateful: current.is_some_and(|current| state.is_stateful(current.id)),
+        held_action: (current.into_iter().chain(&deposed))
+            .find_map(|instance| state.hold_reason(instance.id))
+            .map_or_else(String::new, |reason| reason.action().to_owned()),
     };
     let (requires, required_by) = match detail.edges {
         false => Default::default(),
@@ -177,12 +193,33 @@ pub(crate) fn snapshot_resource(
         reference_definition: current
             .filter(|current| current.row.traits.is_reference())
             .map(|current| current.row.definition),
-        has_failures: view.attempts > 0 || phase == Phase::Failed || phase == Phase::Unwanted,
+        has_failures: view.attempts > 0
+            || matches!(phase, Phase::Failed | Phase::Unwanted)
+            || !deposed.is_empty(),
         drift_since: current
             .filter(|current| current.row.marked_healthy || has_drift_event(current.row.drift))
             .map(|current| current.row.last_change),
         deposed: deposed.iter().map(|it| it.id).collect(),
+        blocking_instance: replaced.map(|(instance, _)| instance),
+        held_repair: held_repair(state, &view),
     })
+}
+
+/// Returns the time of the next attempt, or `None` if no retry is scheduled or the stack is stopped.
+fn next_retry_ms(state: &StateMachine, stack: StackId, wait: Option<&WaitReason>) -> Option<u64> {
+    let due_ms = match wait? {
+        WaitReason::BackingOff { not_before_ms, .. } => *not_before_ms,
+        WaitReason::Failed { retry_at_ms, .. } => (*retry_at_ms)?,
+        _ => return None,
+    };
+    state.stack(stack)?.blocker.is_none().then_some(due_ms)
+}
+
+/// Returns why the repair of a resource's drift needs approval. The resource stays settled, so no
+/// wait reason reports the hold.
+pub(super) fn held_repair(state: &StateMachine, view: &ResourceView<'_>) -> Option<Message> {
+    let reason = state.hold_reason(view.current?.id)?;
+    (!reason.is_destructive()).then(|| reason.message())
 }
 
 /// Derives Heat's action and status for a resource from the resource's current state.
@@ -321,7 +358,7 @@ pub(super) fn action_name(action: Action) -> &'static str {
     }
 }
 
-fn drift_reason(current: Option<&InstanceView<'_>>) -> Option<Message> {
+pub(super) fn drift_reason(current: Option<&InstanceView<'_>>) -> Option<Message> {
     Some(match current?.row.drift? {
         ReportedDrift::Vanished => Message::DriftVanished,
         ReportedDrift::Changed => Message::DriftChanged,
@@ -331,11 +368,15 @@ fn drift_reason(current: Option<&InstanceView<'_>>) -> Option<Message> {
     })
 }
 
-fn deposed_to_proto(state: &StateMachine, deposed: &InstanceView<'_>, now_ms: u64) -> v1::Deposed {
-    let reason = state.explain_instance(deposed.id);
-    let reason_details = reason.map_or_else(Vec::new, |reason| {
-        format_resource_wait(&reason, None, now_ms)
-    });
+fn deposed_to_proto(
+    state: &StateMachine,
+    view: &ResourceView<'_>,
+    deposed: &InstanceView<'_>,
+    now_ms: u64,
+) -> v1::Deposed {
+    let wait = instance_wait(state, deposed.id);
+    let message = wait.map(|wait| wait_message(state, view, &wait, now_ms));
+    let reason_details: Vec<_> = message.iter().map(coded).collect();
     v1::Deposed {
         instance: deposed.id.0,
         physical_id: physical_id(deposed.row),
@@ -367,6 +408,7 @@ impl ResourceSnapshot {
         if self.has_failures {
             self.add_error_messages(rows)?;
         }
+        self.add_remaining_work();
         self.resource.requires = std::mem::take(&mut self.requires).into_sorted_names(replica);
         self.resource.required_by =
             std::mem::take(&mut self.required_by).into_sorted_names(replica);
@@ -438,6 +480,27 @@ impl ResourceSnapshot {
         }
         add_cause(&mut shown.reason, &mut shown.reason_details, &message);
         Ok(())
+    }
+
+    /// Appends the reasons that the resource's phase does not reveal: a held repair, and a replaced
+    /// instance that still exists.
+    fn add_remaining_work(&mut self) {
+        let shown = &mut self.resource;
+        let details = &mut shown.reason_details;
+        details.extend(self.held_repair.iter().map(coded));
+        let blocking = self.blocking_instance.map(|id| id.0);
+        if let Some(deposed) = shown
+            .deposed
+            .iter()
+            .find(|it| Some(it.instance) == blocking)
+        {
+            if details.is_empty() {
+                let instance = deposed.instance;
+                details.push(coded(&Message::ReplacedInstanceRemains { instance }));
+            }
+            details.extend_from_slice(&deposed.reason_details);
+        }
+        shown.reason = resource_reason(details);
     }
 
     fn stack_hides_values(&mut self, replica: &Replica) -> bool {
@@ -538,7 +601,11 @@ pub(crate) fn last_error_message(
     }
 }
 
-fn error_message(rows: &Rows<'_>, subject: RetrySubject) -> std::io::Result<Option<Message>> {
+/// Returns the provider's message for the last failed attempt of `subject`.
+pub(super) fn error_message(
+    rows: &Rows<'_>,
+    subject: RetrySubject,
+) -> std::io::Result<Option<Message>> {
     Ok(match rows.get(&RowKey::Retry(subject))? {
         Some(RowValue::Retry(row)) if !row.message.is_empty() => Some(decode_failure(&row.message)),
         _ => None,

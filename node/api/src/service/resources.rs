@@ -56,7 +56,7 @@ fn next_batch(
     for id in state.resources_after(stack, after).take(SCANNED_PER_LOCK) {
         let resource = state.resource_brief(id);
         last = resource.map(|resource| resource.name).or(last);
-        if !resource.is_some_and(|resource| filter.matches(&resource)) {
+        if !resource.is_some_and(|resource| filter.matches(state, id, &resource)) {
             continue;
         }
         let Some(snapshot) = snapshot_resource(state, id, detail) else {

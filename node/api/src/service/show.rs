@@ -43,12 +43,13 @@ impl Api {
             let values = state.stack(id)?.row.parameters;
             Some((stack::snapshot_stack(state, id, now_ms)?, values))
         });
-        let Some((snapshot, values)) = snapshot else {
+        let Some((mut snapshot, values)) = snapshot else {
             return find_deleted(stack_not_found(&message.name));
         };
         if !message.path.is_empty() {
             return self.show_nested(snapshot.stack, message, disclosure).await;
         }
+        self.add_provider_details(&mut snapshot.stack, disclosure);
         let renderer = self.output_renderer(id, disclosure);
         let parameters = parameters(&renderer, (snapshot.head, values));
         Ok(v1::Stack {

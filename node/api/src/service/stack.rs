@@ -1,7 +1,7 @@
 //! Converts stacks to protocol messages. In-memory state is copied under the state lock, and the
 //! message is completed after the lock is released.
 
-use std::collections::HashSet;
+pub(super) mod reason;
 
 use anneal_planner::submit::{StackReader as _, SubmitError, read_parameters, stored_head};
 use anneal_proto::v1;
@@ -9,25 +9,14 @@ use anneal_statemachine::{
     StateMachine,
     command::{DriftPolicy, OnFailure, StackAction, StackOptions},
     digest::Digest,
-    id::{ResourceId, StackId, Text},
-    message::Message,
-    outcome::WaitReason,
+    id::{StackId, Text},
     row::{DeletedStackRow, StackActionResult, StackRow, StopReason},
-    view::{Phase, StackView, Status},
+    view::Status,
 };
 
-use super::{
-    coded::{coded, stack_reason},
-    mask::MASK,
-    outputs::OutputRenderer,
-};
+use self::reason::status_reason;
+use super::{coded::stack_reason, mask::MASK, outputs::OutputRenderer};
 use crate::overview::counts_to_proto;
-
-/// Maximum number of failed resources named in a stack's status reason.
-const MAX_NAMED_RESOURCES: usize = 3;
-/// Maximum number of resources scanned for a status reason. Every listing computes the reason, so
-/// the scan must be cheap.
-const MAX_RESOURCES_SCANNED: usize = 1000;
 
 /// A stack message without outputs, and the digest of the template head that defines the outputs.
 pub(crate) struct StackSnapshot {
@@ -52,7 +41,7 @@ pub(crate) fn snapshot_stack(
         status: view.status.as_str().to_owned(),
         reason: stack_reason(&reason_details),
         reason_details,
-        counts: Some(counts_to_proto(&view.counts)),
+        counts: Some(counts_to_proto(&state.displayed_counts(id))),
         outputs: Vec::new(),
         options: Some(options_to_proto(&view.row.options)),
         settled_revision: view.row.settled_revision.0,
@@ -190,135 +179,5 @@ pub(crate) fn options_to_proto(options: &StackOptions) -> v1::StackOptions {
         parallelism: Some(options.parallelism.unwrap_or_default()),
         protect: Some(options.protect),
         allow_destructive_repair: Some(options.allow_destructive_repair),
-    }
-}
-
-/// Returns the reasons why the stack has not converged, most important first.
-pub(crate) fn status_reason(
-    state: &StateMachine,
-    view: &StackView<'_>,
-    now_ms: u64,
-) -> Vec<v1::CodedMessage> {
-    let mut reasons = Vec::new();
-    if let Some(stops) = view.blocker {
-        reasons.push(stops.message());
-    }
-    for (phase, count) in [
-        (Phase::Failed, view.counts.failed),
-        (Phase::OnHold, view.counts.on_hold),
-    ] {
-        if count > 0 {
-            reasons.push(summarize_phase(state, view.id, phase, count));
-        }
-    }
-    if let Some(host) = view.lost_host {
-        reasons.push(Message::HostUnavailable { host: host.clone() });
-    }
-    if reasons.is_empty() && !view.can_progress && view.status != Status::Converged {
-        reasons.extend(first_wait_reason(state, view.id, view.row, now_ms));
-    }
-    if reasons.is_empty() && view.status == Status::Converging && view.running == 0 {
-        reasons.extend(missing_label(state, view.id));
-    }
-    if view.drifted > 0 {
-        reasons.push(Message::ResourcesDrifted {
-            count: view.drifted as u64,
-        });
-    }
-    reasons.iter().map(coded).collect()
-}
-
-/// Returns a bounded sample of resources for explaining a stack's status: the first resources by
-/// name, plus resources with failed attempts.
-pub(super) fn sample_resources(
-    state: &StateMachine,
-    stack: StackId,
-) -> impl Iterator<Item = ResourceId> {
-    let first = state
-        .resources_after(stack, None)
-        .take(MAX_RESOURCES_SCANNED);
-    let mut visited = HashSet::new();
-    let all = first.chain(
-        state
-            .resources_with_failures(stack)
-            .take(MAX_RESOURCES_SCANNED),
-    );
-    all.filter(move |id| visited.insert(*id))
-}
-
-fn summarize_phase(state: &StateMachine, stack: StackId, phase: Phase, count: u64) -> Message {
-    let names: Vec<String> = sample_resources(state, stack)
-        .filter_map(|id| state.resource_brief(id))
-        .filter(|resource| resource.phase == Some(phase))
-        .take(MAX_NAMED_RESOURCES)
-        .map(|resource| resource.name.to_string())
-        .collect();
-    let more = count.saturating_sub(names.len() as u64);
-    let first = names.first().map(|name| name.as_str().into());
-    let names = first.is_some().then(|| names.join(", ").into());
-    match phase {
-        Phase::OnHold => Message::ResourcesOnHold { first, names, more },
-        _ => Message::ResourcesFailed { first, names, more },
-    }
-}
-
-/// Finds the first ready resource that cannot start because no engine has a required label, and
-/// returns its wait reason.
-fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
-    let label_reason = |id| {
-        let resource = state.resource(id)?;
-        let reason = state
-            .explain(id)
-            .filter(|_| resource.phase == Some(Phase::Ready))?;
-        let is_missing = matches!(reason, WaitReason::LabelMissing { .. });
-        is_missing.then(|| blocked(resource.name, &reason.message(0), false))
-    };
-    let mut ids = state
-        .resources_after(stack, None)
-        .take(MAX_RESOURCES_SCANNED);
-    ids.find_map(label_reason)
-}
-
-/// Returns the wait reason of the first unsettled resource. Used when the stack is stuck although
-/// no resource has failed.
-fn first_wait_reason(
-    state: &StateMachine,
-    stack: StackId,
-    row: &StackRow,
-    now_ms: u64,
-) -> Option<Message> {
-    let wait_reason = |id| {
-        let resource = state.resource(id)?;
-        let unwanted = resource.phase == Some(Phase::Unwanted);
-        if resource.phase == Some(Phase::Settled) {
-            return None;
-        }
-        let reason = state.explain(id)?.message(now_ms);
-        Some(blocked(resource.name, &reason, unwanted && row.deleting))
-    };
-    state
-        .resources_after(stack, None)
-        .take(MAX_RESOURCES_SCANNED)
-        .find_map(wait_reason)
-}
-
-/// Builds a message that names the resource blocking a stack and explains why it is waiting.
-fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
-    let (resource, cause, reason) = (
-        resource.clone(),
-        wait.code().into(),
-        wait.to_string().into(),
-    );
-    match is_deleting {
-        true => Message::DeletionBlocked {
-            resource,
-            cause,
-            reason,
-        },
-        false => Message::ResourceBlocked {
-            resource,
-            cause,
-            reason,
-        },
     }
 }

@@ -1,24 +1,94 @@
-//! Formats wait reasons for users. Deadlines are shown as remaining durations, because the state
-//! machine's clock means nothing to a user.
+//! Determines and formats the reasons why a resource is waiting. Deadlines are shown as remaining
+//! durations, because the state machine's clock means nothing to a user.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
-    id::Text,
+    StateMachine,
+    id::{InstanceId, ResourceId},
     message::{Message, stored::decode_failure},
     outcome::WaitReason,
+    view::ResourceView,
 };
 
 use super::coded::coded;
 
-/// Formats a resource's wait reason. If a replacement failed and the previous definition is being
-/// recreated, `put_back` holds the replacement's error.
-pub(crate) fn format_resource_wait(
+/// Returns the reason why a resource is waiting. An action that is queued on an engine counts as
+/// waiting, not as running.
+pub(super) fn resource_wait(state: &StateMachine, view: &ResourceView<'_>) -> Option<WaitReason> {
+    let queued = view.current.and_then(|it| state.queued_behind(it.id));
+    queued.or_else(|| state.explain(view.id))
+}
+
+/// Like [`resource_wait`], but for the deletion of a replaced instance.
+pub(super) fn instance_wait(state: &StateMachine, id: InstanceId) -> Option<WaitReason> {
+    let queued = state.queued_behind(id);
+    queued.or_else(|| state.explain_instance(id))
+}
+
+/// Returns whether a wait will not end without an operator, or only if a retry succeeds.
+pub(super) fn is_blocked(wait: &WaitReason) -> bool {
+    matches!(
+        wait,
+        WaitReason::Failed { .. } | WaitReason::OnHold(_) | WaitReason::Held(_)
+    )
+}
+
+/// Returns whether the last attempt failed, so that the provider's error explains the wait.
+pub(super) fn follows_error(wait: &WaitReason) -> bool {
+    matches!(
+        wait,
+        WaitReason::Failed { .. } | WaitReason::BackingOff { .. }
+    )
+}
+
+/// Returns the replaced instance of a resource that most needs attention, with its wait reason.
+pub(super) fn replaced_instance(
+    state: &StateMachine,
+    id: ResourceId,
+) -> Option<(InstanceId, WaitReason)> {
+    let deposed = state.deposed(id);
+    let waits = deposed.filter_map(|it| Some((it.id, instance_wait(state, it.id)?)));
+    waits
+        .filter(|(_, wait)| *wait != WaitReason::Settled)
+        .min_by_key(|(_, wait)| (!is_blocked(wait), !follows_error(wait)))
+}
+
+/// Converts the wait reason of a resource, or of one of its instances, to a message.
+pub(super) fn wait_message(
+    state: &StateMachine,
+    view: &ResourceView<'_>,
     wait: &WaitReason,
-    put_back: Option<&Text>,
     now_ms: u64,
+) -> Message {
+    match (wait, state.stack(view.stack)) {
+        (WaitReason::OutOfService, Some(stack)) => out_of_service(state, &stack.row.name),
+        _ => wait.message(now_ms),
+    }
+}
+
+/// Explains why no engine accepts work. Engines also refuse work while their member shuts down, and
+/// undraining does not help then.
+pub(super) fn out_of_service(state: &StateMachine, stack: &str) -> Message {
+    match state.drained().is_empty() {
+        true => Message::EnginesStopped {
+            stack: stack.into(),
+        },
+        false => Message::EnginesDrained,
+    }
+}
+
+/// Formats a resource's wait reason. If a replacement failed and the previous definition is being
+/// recreated, the replacement's error follows.
+pub(super) fn format_resource_wait(
+    wait: Message,
+    view: &ResourceView<'_>,
 ) -> Vec<v1::CodedMessage> {
-    let mut messages = vec![wait.message(now_ms)];
-    if let Some(failure) = put_back {
+    with_fallback(wait, view.fallback_reason.map(|failure| &**failure))
+}
+
+fn with_fallback(wait: Message, failure: Option<&str>) -> Vec<v1::CodedMessage> {
+    let mut messages = vec![wait];
+    if let Some(failure) = failure {
         messages.extend([Message::Restoring, decode_failure(failure)]);
     }
     messages.iter().map(coded).collect()
@@ -30,7 +100,7 @@ mod tests {
     use crate::service::coded::resource_reason;
 
     fn format_wait_reason(wait: &WaitReason, now_ms: u64) -> String {
-        resource_reason(&format_resource_wait(wait, None, now_ms))
+        resource_reason(&with_fallback(wait.message(now_ms), None))
     }
 
     #[test]
@@ -48,11 +118,7 @@ mod tests {
             "an interrupted call may still take effect for 10 min"
         );
         assert_eq!(
-            resource_reason(&format_resource_wait(
-                &backing_off,
-                Some(&"no room".into()),
-                1_000
-            )),
+            resource_reason(&with_fallback(backing_off.message(1_000), Some("no room"))),
             "retrying in 4 s, after attempt 2: restoring the previous definition: no room"
         );
         assert_eq!(format_wait_reason(&WaitReason::Settled, 0), "settled");

@@ -9,6 +9,7 @@ use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
+use crate::follow::{inspect_stack, note_held_actions};
 use crate::output::listing::Listing;
 use crate::output::{json, table};
 
@@ -82,7 +83,7 @@ pub(crate) enum Phase {
     Settled,
     /// All regular attempts have failed.
     Failed,
-    /// Waiting for an operator to resolve the resource's state.
+    /// Waiting for an operator to resolve the resource's state or to approve a replacement.
     OnHold,
     /// No longer declared, and waiting to be deleted.
     Unwanted,
@@ -106,21 +107,27 @@ pub(crate) struct Resources {
 impl Resources {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let phase = self.phase.and_then(|phase| phase.to_possible_value());
-        ctx.with_session(Purpose::RequestOnly, async |client| {
-            let stack = ctx.stack(&self.target.stack);
+        let stack = ctx.stack(&self.target.stack);
+        inspect_stack(ctx, &stack, async |client| {
             // Tables omit the details, so request the brief form.
             let brief = ctx.format() == OutputFormat::Table;
             let mut pages = client.list_resources(&stack, self.read.options(), brief);
             let mut listing = Listing::open(ctx.format(), table::RESOURCE_COLUMNS);
+            let mut has_held = false;
             while let Some(mut page) = pages.next().await.map_err(failure)? {
                 if let Some(phase) = &phase {
                     page.retain(|resource: &v1::Resource| resource.phase == phase.get_name());
                 }
+                has_held |= page.iter().any(|it| !it.held_action.is_empty());
                 listing.page(page, table::resource_row, |resource| {
                     json::Resource::new(resource, self.read.show_secrets)
                 })?;
             }
-            listing.close("no resources")
+            listing.close("no resources")?;
+            if has_held && ctx.format() == OutputFormat::Table {
+                note_held_actions(&stack);
+            }
+            Ok(())
         })
         .await
     }

@@ -11,6 +11,7 @@ use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
+use crate::follow::inspect_stack;
 use crate::output::listing::Listing;
 use crate::output::{self, Out, dot, json, table, text};
 
@@ -30,8 +31,8 @@ pub(crate) struct Show {
 
 impl Show {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| {
-            let stack = ctx.stack(&self.target.stack);
+        let stack = ctx.stack(&self.target.stack);
+        inspect_stack(ctx, &stack, async |client| {
             let mut out = Out::new();
             if self.template {
                 let text = client
@@ -239,8 +240,8 @@ pub(crate) struct Explain {
 
 impl Explain {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| {
-            let stack = ctx.stack(&self.target.stack);
+        let stack = ctx.stack(&self.target.stack);
+        inspect_stack(ctx, &stack, async |client| {
             explain(ctx, client, &stack, None, &self.read).await
         })
         .await

@@ -1,0 +1,50 @@
+//! Notes that read-only commands print after a stack's state, when the state alone would mislead.
+
+use anneal_client::{Goal, Read, StackName};
+
+use super::report::continuation_hint;
+use crate::cli::OutputFormat;
+use crate::context::{CliContext, Session};
+use crate::embedded::Purpose;
+use crate::exit::Outcome;
+use crate::output;
+
+/// Runs a read-only `operation` on `stack`. With local state, adds a note if the stack has
+/// unfinished work, because the state then lists actions and retries that no process is running.
+pub(crate) async fn inspect_stack(
+    ctx: &CliContext,
+    stack: &StackName,
+    operation: impl AsyncFnOnce(&anneal_client::Client) -> Outcome,
+) -> Outcome {
+    let session = ctx.open(Purpose::RequestOnly).await?;
+    let outcome = operation(&session.client).await;
+    if outcome.is_ok() && ctx.format() == OutputFormat::Table && session.owns_member() {
+        note_unfinished_work(&session, stack).await;
+    }
+    session.close().await;
+    outcome
+}
+
+async fn note_unfinished_work(session: &Session, stack: &StackName) {
+    let Ok(found) = session.client.show_stack(stack, Read::default()).await else {
+        return;
+    };
+    let goal = match found.status.as_str() {
+        _ if found.stuck => return,
+        "converging" => Goal::Converged { revision: 0 },
+        "deleting" => Goal::Deleted,
+        _ => return,
+    };
+    output::note(&format!(
+        "note: no command is running in this directory, so no action is in progress; {}",
+        continuation_hint(stack, goal)
+    ));
+}
+
+/// Tells the user how to review and release held actions.
+pub(crate) fn note_held_actions(stack: &StackName) {
+    output::note(&format!(
+        "note: to review and release the held actions, run: anneal stack approve {}",
+        stack.name
+    ));
+}

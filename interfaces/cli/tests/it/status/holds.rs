@@ -1,0 +1,107 @@
+//! Tests that every view of a stack shows its held actions and its reported drift.
+
+use std::fs;
+
+use super::{Project, assert_says};
+
+const APPROVE: &str = "anneal stack approve app";
+
+/// A server that is replaced whenever its port is recreated, because the port's id changes.
+const SERVER: &str = r#"  port:
+    type: Anneal::Command
+    properties:
+      create: 'touch HOME/port; echo "{\"id\": \"$ANNEAL_INSTANCE_ID\"}"'
+      read: test -e HOME/port
+      delete: rm -f HOME/port
+  server:
+    type: Anneal::Command
+    properties:
+      environment: { PORT: { get_resource: port } }
+      create: 'true'
+      delete: touch HOME/destroyed
+  dns: { type: OS::Heat::None, depends_on: server }
+"#;
+
+#[test]
+fn held_replacement_is_explained_everywhere_and_leads_to_approve() {
+    let project = Project::local(SERVER);
+    project.run("up app.yaml", 0);
+    fs::remove_file(project.path("port")).expect("the port exists");
+    let why = "replacement needs approval";
+    let up = project.run("up app.yaml", 3);
+    let expected = [
+        "server  approval required",
+        "app: needs approval",
+        why,
+        APPROVE,
+    ];
+    assert_says(&up, &expected, &["resolve", "failed", "retry"]);
+    for arguments in [
+        "stack list",
+        "stack show app",
+        "stack explain app",
+        "stack resources app",
+        "resource show app server",
+        "resource explain app server",
+        "resource explain app dns",
+    ] {
+        let text = project.run(arguments, 0);
+        assert_says(&text, &["server", why, APPROVE], &["resolve"]);
+    }
+    let server = project.json("resource show app server");
+    assert_eq!(server["held_action"], "replace");
+    assert_eq!(server["stateful"], true);
+    assert_eq!(project.json("resource show app dns")["stateful"], false);
+    assert!(!project.path("destroyed").exists());
+
+    project.run("stack approve app --yes", 0);
+    assert_says(&project.run("up app.yaml", 0), &[], &["approv"]);
+    let events = project.run("stack events app", 0);
+    assert_says(&events, &["server  approved  approved by an operator"], &[]);
+}
+
+#[test]
+fn held_recreations_are_shown_although_the_stack_is_converged() {
+    let names = ["a", "b", "c", "d", "e"];
+    let object = |name| {
+        format!(
+            "  {name}:
+    type: Anneal::Command
+    properties: {{ create: touch HOME/{name}, read: test -e HOME/{name} }}
+"
+        )
+    };
+    let project = Project::local(&names.map(object).concat());
+    project.run("up app.yaml", 0);
+    for name in names {
+        fs::remove_file(project.path(name)).expect("the object exists");
+    }
+    for arguments in [
+        "up app.yaml",
+        "stack list",
+        "stack explain app",
+        "stack resources app",
+        "resource show app a",
+        "resource explain app a",
+    ] {
+        let expected = ["recreation needs approval", APPROVE];
+        assert_says(&project.run(arguments, 0), &expected, &["up to date"]);
+    }
+    assert_eq!(project.json("stack show app")["status"], "converged");
+}
+
+#[test]
+fn reported_drift_is_shown_by_up_and_list() {
+    let page = "  page: { type: Anneal::File, properties: { path: HOME/page, content: one } }\n";
+    let project = Project::local(page);
+    project.run("up app.yaml --drift report", 0);
+    fs::write(project.path("page"), "edited").expect("a file");
+    for (arguments, phrase) in [
+        ("up app.yaml", "1 of 1 settled, 1 drifted"),
+        ("up app.yaml --no-refresh", "but 1 of 1 resource drifted"),
+        ("stack list", "1 drifted (reported, not repaired)"),
+        ("resource explain app page", "differs from the template"),
+    ] {
+        assert_says(&project.run(arguments, 0), &[phrase], &["up to date"]);
+    }
+}

@@ -1,0 +1,118 @@
+//! Tests for local state after an interrupted command, and while `anneal ui` is running.
+
+use std::fs;
+
+use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, wait_for_path};
+use rustix::process::Signal;
+
+use super::{Project, assert_says, wait_for_text};
+
+/// Two commands in a chain. The first one waits for the file `go`.
+const CHAIN: &str = "  a:
+    type: Anneal::Command
+    properties:
+      create: 'touch HOME/begun; until [ -e HOME/go ]; do sleep 0.05; done'
+      timeout_seconds: 120
+  b: { type: Anneal::Command, depends_on: a, properties: { create: 'touch HOME/b' } }
+";
+
+const FILE: &str =
+    "  page: { type: Anneal::File, properties: { path: HOME/page, content: one } }\n";
+
+/// Presses Ctrl-C while the first command of [`CHAIN`] runs, and waits for `process` to exit.
+fn interrupt_during_first_action(project: &Project, process: &mut Daemon) {
+    wait_for_path(&project.path("begun"));
+    let address = fs::read_to_string(project.path(".anneal/address")).expect("an address");
+    process.signal(Signal::INT);
+    project.wait_for(&format!("--endpoints {address} engine list"), "draining");
+    fs::write(project.path("go"), "").expect("a file");
+    exit_code(process);
+}
+
+fn exit_code(process: &mut Daemon) -> Option<i32> {
+    let status = eventually("the command exits", TEST_TIMEOUT, || {
+        process.exit_status().ok_or_else(|| process.log())
+    });
+    status.code()
+}
+
+fn start_ui(project: &Project) -> Daemon {
+    let ui = project.spawn("ui --no-browser", "ui.log");
+    wait_for_text("serving the web UI", || ui.log());
+    ui
+}
+
+#[test]
+fn interrupted_up_is_explained_by_the_missing_command_not_by_a_drain() {
+    let project = Project::local(CHAIN);
+    interrupt_during_first_action(&project, &mut project.spawn("up app.yaml", "up.log"));
+    let advice = "anneal stack resume app --wait";
+    assert_says(&project.run("stack list", 0), &[advice], &["drain"]);
+    for arguments in [
+        "stack explain app",
+        "stack resources app",
+        "stack show app",
+        "resource explain app b",
+        "resource show app b",
+    ] {
+        let expected = ["no engine is running", "no command is running", advice];
+        assert_says(&project.run(arguments, 0), &expected, &["drain"]);
+    }
+    project.run("stack resume app --wait", 0);
+    assert!(project.path("b").exists());
+    assert_says(&project.run("stack show app", 0), &[], &["is running"]);
+}
+
+#[test]
+fn drained_member_is_still_explained_by_the_drain() {
+    let project = Project::in_cluster(FILE);
+    project.run("cluster drain 1", 0);
+    project.run("stack create app -f app.yaml", 0);
+    project.wait_for("stack explain app", "anneal cluster undrain");
+}
+
+#[test]
+fn up_and_down_work_while_the_ui_is_running() {
+    let project = Project::local(FILE);
+    project.run("up app.yaml", 0);
+    let mut ui = start_ui(&project);
+    project.write_template(&FILE.replace("one", "two"));
+    assert_says(
+        &project.run("up app.yaml", 0),
+        &["`anneal ui` is running"],
+        &[],
+    );
+    assert_eq!(
+        fs::read_to_string(project.path("page")).expect("a file"),
+        "two"
+    );
+    project.run("down app", 0);
+    assert!(!project.path("page").exists());
+
+    // A killed UI must not make later commands believe that their member is shared.
+    ui.kill();
+    project.write_template(CHAIN);
+    let mut up = project.spawn("up app.yaml", "up.log");
+    wait_for_path(&project.path("begun"));
+    assert_says(
+        &project.run("down app", 1),
+        &["wait for the other command"],
+        &[],
+    );
+    fs::write(project.path("go"), "").expect("a file");
+    assert_eq!(exit_code(&mut up), Some(0));
+}
+
+#[test]
+fn up_stops_waiting_when_the_ui_is_stopped() {
+    let project = Project::local(FILE);
+    project.run("up app.yaml", 0);
+    let mut ui = start_ui(&project);
+    project.write_template(CHAIN);
+    let mut up = project.spawn("up app.yaml --no-refresh", "up.log");
+    wait_for_path(&project.path("begun"));
+    ui.kill();
+    assert_eq!(exit_code(&mut up), Some(4), "{}", up.log());
+    assert_says(&up.log(), &["`anneal ui` stopped", "stack resume app"], &[]);
+    fs::write(project.path("go"), "").expect("a file");
+}

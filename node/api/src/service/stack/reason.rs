@@ -1,0 +1,286 @@
+//! Computes the reason for a stack's status: why the stack has not converged, and which drift or
+//! held actions remain in a stack that has.
+
+use std::collections::HashSet;
+
+use anneal_proto::{codes, v1};
+use anneal_statemachine::{
+    StateMachine,
+    id::{InstanceId, ResourceId, RetrySubject, StackId, Text},
+    message::Message,
+    outcome::WaitReason,
+    row::LeaseState,
+    view::{Phase, StackView, Status},
+};
+
+use crate::{
+    access::disclosure::Disclosure,
+    service::{
+        Api,
+        coded::{coded, stack_reason},
+        resource::error_message,
+        wait::{out_of_service, replaced_instance, resource_wait, wait_message},
+    },
+};
+
+/// Maximum number of failed resources named in a stack's status reason.
+const MAX_NAMED_RESOURCES: usize = 3;
+/// Maximum number of resources scanned for a status reason. Every listing computes the reason, so
+/// the scan must be cheap.
+const MAX_RESOURCES_SCANNED: usize = 1000;
+
+/// Returns the reasons for the stack's status, most important first. The reasons quote no provider,
+/// so they need no redaction.
+pub(crate) fn status_reason(
+    state: &StateMachine,
+    view: &StackView<'_>,
+    now_ms: u64,
+) -> Vec<v1::CodedMessage> {
+    let mut reasons = Vec::from_iter(view.blocker.map(|blocker| blocker.message()));
+    reasons.extend(summarize_phase(state, view, Phase::Failed));
+    reasons.extend(summarize_phase(state, view, Phase::OnHold));
+    if view.held > 0 {
+        reasons.push(approvals_pending(view));
+    }
+    reasons.extend(failed_deletion(state, view.id).map(|failed| failed.message(None)));
+    if let Some(host) = view.lost_host {
+        reasons.push(Message::HostUnavailable { host: host.clone() });
+    }
+    if reasons.is_empty() && !view.can_progress && view.status != Status::Converged {
+        reasons.extend(first_wait_reason(state, view, now_ms));
+    }
+    let is_active = matches!(view.status, Status::Converging | Status::Deleting);
+    if reasons.is_empty() && is_active && view.running == 0 {
+        reasons.extend(missing_label(state, view.id).or_else(|| missing_engine(state, view)));
+    }
+    if view.drifted > 0 {
+        reasons.push(Message::ResourcesDrifted {
+            count: view.drifted as u64,
+        });
+    }
+    reasons.iter().map(coded).collect()
+}
+
+/// Builds the message that tells the operator how to release the stack's held actions.
+pub(crate) fn approvals_pending(view: &StackView<'_>) -> Message {
+    Message::ApprovalsPending {
+        stack: view.row.name.clone(),
+        count: view.held as u64,
+    }
+}
+
+/// Returns a bounded sample of resources for explaining a stack's status: the first resources by
+/// name, plus resources with failed attempts or held actions.
+pub(crate) fn sample_resources(
+    state: &StateMachine,
+    stack: StackId,
+) -> impl Iterator<Item = ResourceId> {
+    let first = state.resources_after(stack, None);
+    let failed = state.resources_with_failures(stack);
+    let held = held_instances(state, stack).map(|(_, owner)| owner);
+    let all = first.take(MAX_RESOURCES_SCANNED);
+    let all = all.chain(failed.take(MAX_RESOURCES_SCANNED)).chain(held);
+    let mut visited = HashSet::new();
+    all.filter(move |id| visited.insert(*id))
+}
+
+/// Returns a bounded sample of a stack's held instances, with their resources.
+fn held_instances(
+    state: &StateMachine,
+    stack: StackId,
+) -> impl Iterator<Item = (InstanceId, ResourceId)> {
+    let held = state.held_after(stack, InstanceId(0));
+    held.take(MAX_RESOURCES_SCANNED)
+        .filter_map(|(id, _)| Some((id, state.instance(id)?.row.resource)))
+}
+
+/// Names the resources that have failed or are on hold. Resources that need approval are also in
+/// the phase `on_hold`, but are left to [`approvals_pending`].
+fn summarize_phase(state: &StateMachine, view: &StackView<'_>, phase: Phase) -> Option<Message> {
+    let has_phase = |id| {
+        state
+            .resource_brief(id)
+            .is_some_and(|it| it.phase == Some(phase))
+    };
+    let (count, held) = match phase {
+        Phase::OnHold if view.counts.on_hold > 0 => {
+            let held = held_instances(state, view.id).filter(|(id, owner)| {
+                has_phase(*owner) && state.deposed(*owner).all(|it| it.id != *id)
+            });
+            (view.counts.on_hold, held.map(|(_, owner)| owner).collect())
+        }
+        Phase::Failed => (view.counts.failed, HashSet::new()),
+        _ => return None,
+    };
+    let count = count.checked_sub(held.len() as u64).filter(|it| *it > 0)?;
+    let names: Vec<&str> = sample_resources(state, view.id)
+        .filter(|id| has_phase(*id) && !held.contains(id))
+        .filter_map(|id| Some(&**state.resource_brief(id)?.name))
+        .take(MAX_NAMED_RESOURCES)
+        .collect();
+    let more = count.saturating_sub(names.len() as u64);
+    let first = names.first().map(|name| Text::from(*name));
+    let names = first.is_some().then(|| names.join(", ").into());
+    Some(match phase {
+        Phase::OnHold => Message::ResourcesOnHold { first, names, more },
+        _ => Message::ResourcesFailed { first, names, more },
+    })
+}
+
+/// A replaced instance whose deletion has failed. No phase counts the failure, because the
+/// instance's resource may be settled.
+struct FailedDeletion {
+    resource: Text,
+    instance: InstanceId,
+    wait: Message,
+}
+
+impl FailedDeletion {
+    fn message(&self, error: Option<&str>) -> Message {
+        let reason = match error {
+            Some(error) => format!("{}: {error}", self.wait),
+            None => self.wait.to_string(),
+        };
+        Message::ReplacedInstanceBlocked {
+            resource: self.resource.clone(),
+            instance: self.instance.0,
+            cause: self.wait.code().into(),
+            reason: reason.into(),
+        }
+    }
+}
+
+fn failed_deletion(state: &StateMachine, stack: StackId) -> Option<FailedDeletion> {
+    let retrying = state.resources_with_failures(stack);
+    retrying.take(MAX_RESOURCES_SCANNED).find_map(|id| {
+        let (instance, wait @ WaitReason::Failed { .. }) = replaced_instance(state, id)? else {
+            return None;
+        };
+        Some(FailedDeletion {
+            resource: state.resource_brief(id)?.name.clone(),
+            instance,
+            wait: wait.message(0),
+        })
+    })
+}
+
+/// Finds the first ready resource that cannot start because no engine has a required label, and
+/// returns its wait reason.
+fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
+    let label_reason = |id| {
+        let resource = state.resource(id)?;
+        let reason = state
+            .explain(id)
+            .filter(|_| resource.phase == Some(Phase::Ready))?;
+        let is_missing = matches!(reason, WaitReason::LabelMissing { .. });
+        is_missing.then(|| blocked(resource.name, &reason.message(0), false))
+    };
+    let mut ids = state
+        .resources_after(stack, None)
+        .take(MAX_RESOURCES_SCANNED);
+    ids.find_map(label_reason)
+}
+
+/// Returns a message if no engine in the cluster accepts work.
+fn missing_engine(state: &StateMachine, view: &StackView<'_>) -> Option<Message> {
+    let mut engines = state.engines();
+    let has_engine = engines.any(|engine| engine.row.lease == LeaseState::Live);
+    (!has_engine).then(|| out_of_service(state, &view.row.name))
+}
+
+/// Returns the wait reason of the first unsettled resource or replaced instance. Used when the
+/// stack is stuck although nothing has failed or is held.
+fn first_wait_reason(state: &StateMachine, stack: &StackView<'_>, now_ms: u64) -> Option<Message> {
+    let wait_reason = |id| {
+        let resource = state.resource(id)?;
+        let wait = match resource_wait(state, &resource)? {
+            WaitReason::Settled => replaced_instance(state, id)?.1,
+            wait => wait,
+        };
+        let is_deleting = resource.phase == Some(Phase::Unwanted) && stack.row.deleting;
+        let reason = wait_message(state, &resource, &wait, now_ms);
+        Some(blocked(resource.name, &reason, is_deleting))
+    };
+    state
+        .resources_after(stack.id, None)
+        .take(MAX_RESOURCES_SCANNED)
+        .find_map(wait_reason)
+}
+
+/// Builds a message that names the resource blocking a stack and explains why it is waiting.
+fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
+    let (resource, cause, reason) = (
+        resource.clone(),
+        wait.code().into(),
+        wait.to_string().into(),
+    );
+    match is_deleting {
+        true => Message::DeletionBlocked {
+            resource,
+            cause,
+            reason,
+        },
+        false => Message::ResourceBlocked {
+            resource,
+            cause,
+            reason,
+        },
+    }
+}
+
+impl Api {
+    /// Extends a stack's reason with the details that quote a provider: the first held action, and
+    /// the error of a failed deletion. The details are redacted according to `disclosure`.
+    pub(crate) fn add_provider_details(&self, stack: &mut v1::Stack, disclosure: Disclosure) {
+        let id = StackId(stack.id);
+        let position = |stack: &v1::Stack, code| {
+            let mut details = stack.reason_details.iter();
+            details.position(|message| message.code == code)
+        };
+        let redacted = |resource: &str, message: &Message| {
+            let mut text = message.to_string();
+            if let Some(redactor) = self.redactor(id, disclosure) {
+                redactor.load_resource(resource);
+                redactor.text(&mut text);
+            }
+            text
+        };
+        if let Some(at) = position(stack, codes::REPLACED_INSTANCE_BLOCKED)
+            && let Some((failed, error)) = self.deletion_error(id)
+        {
+            let error = redacted(&failed.resource, &error);
+            stack.reason_details[at] = coded(&failed.message(Some(&error)));
+        }
+        if let Some(at) = position(stack, codes::APPROVALS_PENDING)
+            && let Some((resource, hold)) = self.replica.read(|state| first_hold(state, id))
+        {
+            let message = Message::ResourceBlocked {
+                cause: hold.code().into(),
+                reason: redacted(&resource, &hold).into(),
+                resource,
+            };
+            stack.reason_details.insert(at + 1, coded(&message));
+        }
+        stack.reason = stack_reason(&stack.reason_details);
+    }
+
+    /// Returns the stack's first failed deletion with the provider's error. A storage error yields
+    /// `None`, because the stack's reason is still true without the error.
+    fn deletion_error(&self, stack: StackId) -> Option<(FailedDeletion, Message)> {
+        self.replica.read_then(
+            |state| failed_deletion(state, stack),
+            |failed, rows| {
+                let failed = failed?;
+                let error = error_message(rows, RetrySubject::Instance(failed.instance)).ok()??;
+                Some((failed, error))
+            },
+        )
+    }
+}
+
+/// Returns the resource name and the reason of a stack's first held action.
+fn first_hold(state: &StateMachine, stack: StackId) -> Option<(Text, Message)> {
+    let (id, reason) = state.held_after(stack, InstanceId(0)).next()?;
+    let owner = state.resource_brief(state.instance(id)?.row.resource)?;
+    Some((owner.name.clone(), reason.message()))
+}
