@@ -1,6 +1,6 @@
 //! The `Stacks` service.
 
-use std::{pin::Pin, sync::Arc};
+use std::pin::Pin;
 
 use anneal_planner::{
     submit::{StackReader as _, SubmitError, author, namespace, request_id},
@@ -163,17 +163,7 @@ impl Stacks for Api {
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<Self::PreviewStream>, Status> {
-        let received = self.receive(request).await?;
-        begin_read(&self.replica, false).await?;
-        let memory = received.memory.clone();
-        let preview = anneal_planner::submitter::preview(&self.submitter, Arc::new(received)).await;
-        let items = preview.map_err(to_status)?.into_iter().map(move |item| {
-            // Keep the memory reservation until the last item is sent.
-            let _ = &memory;
-            Ok(item)
-        });
-        let items = futures_util::stream::iter(items);
-        Ok(Response::new(Box::pin(items)))
+        self.handle_preview(request).await
     }
 
     async fn validate(

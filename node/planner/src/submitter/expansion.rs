@@ -21,6 +21,7 @@ use anneal_store::replica::Replica;
 use serde_json::Value;
 
 use super::{ChangeContext, Submitter, propose::ChangeKind};
+use crate::preview::check_removals;
 use crate::submit::{
     blobs,
     error::SubmitError,
@@ -259,8 +260,16 @@ fn compile_with_known(
     known: &[(Text, Value)],
     header: &v1::SubmitHeader,
 ) -> Result<PreparedChange, SubmitError> {
-    let error = match recompile(compiler, replica, current.clone(), with_known, header) {
-        Err(error @ (SubmitError::Invalid(_) | SubmitError::Argument(_))) => error,
+    let prepared = recompile(compiler, replica, current.clone(), with_known, header);
+    let checked = prepared.and_then(|prepared| {
+        check_removals(replica, current, &prepared.difference).map(|()| prepared)
+    });
+    let error = match checked {
+        Err(
+            error @ (SubmitError::Invalid(_)
+            | SubmitError::Argument(_)
+            | SubmitError::RemovesStateful { .. }),
+        ) => error,
         prepared => return prepared,
     };
     let mut before = stored_parameters(replica, current)?;
