@@ -61,6 +61,9 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
         SubmitError::Protected { .. } => {
             status(Code::FailedPrecondition, "resource_protected", &message)
         }
+        SubmitError::RemovesStateful { .. } => {
+            status(Code::FailedPrecondition, "stack_protected", &message)
+        }
         SubmitError::Deleting(_) => status(Code::FailedPrecondition, "deleting", &message),
         SubmitError::RevisionGone(_) => status(Code::NotFound, "revision_gone", &message),
         SubmitError::TooBusy(_) => status(Code::Aborted, "too_busy", &message),

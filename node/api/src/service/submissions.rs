@@ -1,27 +1,32 @@
-//! Receives template submissions on the leader. Other members stream them on to the leader.
+//! Receives submissions and previews on the leader. Other members stream them on to the leader.
+
+mod drift_monitor;
 
 use std::{
     collections::VecDeque,
+    pin::Pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    task::{Context, Poll},
     time::Duration,
 };
 
 use anneal_planner::{
     submit::{ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable},
-    submitter::SubmitOutcome,
+    submitter::{SubmitOutcome, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
 use anneal_statemachine::{StateMachine, id::Revision, level::Feature};
 use tokio::{task::spawn_blocking, time::timeout};
-use tokio_stream::StreamExt as _;
-use tonic::{Request, Response, Status, Streaming};
+use tokio_stream::{Stream, StreamExt as _};
+use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
 use super::{
     Api,
     forward::{CallRoute, LEADER_LOST, RemoteLeader, route_call},
+    reads::begin_read,
 };
 use crate::{
     access::{
@@ -30,6 +35,9 @@ use crate::{
     },
     status::to_status,
 };
+
+/// The response stream of a preview.
+type PreviewItems = Pin<Box<dyn Stream<Item = Result<v1::PreviewItem, Status>> + Send>>;
 
 /// An upload that sends no data for this long is aborted, which frees its memory.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,25 +49,61 @@ impl Api {
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
         if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
-            return self.forward_submission(leader, request).await;
+            let send =
+                |channel, chunks| async move { StacksClient::new(channel).submit(chunks).await };
+            return self.forward_submission(leader, request, send).await;
         }
         let received = self.receive(request).await?;
+        let submitter = match received.is_planned() {
+            true => self.planning_submitter().await?,
+            false => self.submitter.clone(),
+        };
         // Respond explicitly on shutdown, so that the client can tell a shutdown from a crash.
         let outcome = tokio::select! {
             biased;
-            outcome = self.submitter.submit(received) => outcome,
+            outcome = submitter.submit(received) => outcome,
             () = self.stop.cancelled() => Err(stopping()),
         };
         Ok(Response::new(submit_reply(outcome.map_err(to_status)?)))
     }
 
+    /// Previews a submission on the leader. The leader verifies a plan when the plan is applied, so
+    /// both steps must read the same objects.
+    pub(crate) async fn handle_preview(
+        &self,
+        request: Request<Streaming<v1::SubmitChunk>>,
+    ) -> Result<Response<PreviewItems>, Status> {
+        if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
+            let send = |channel, chunks| async move {
+                let mut client = StacksClient::new(channel).max_decoding_message_size(usize::MAX);
+                client.preview(chunks).await
+            };
+            let response = self.forward_submission(leader, request, send).await?;
+            return Ok(Response::new(Box::pin(response.into_inner())));
+        }
+        let received = self.receive(request).await?;
+        begin_read(&self.replica, false).await?;
+        let memory = received.memory.clone();
+        let items = preview(&self.planning_submitter().await?, Arc::new(received)).await;
+        let items = items.map_err(to_status)?.into_iter().map(move |item| {
+            // Keep the memory reservation until the last item is sent.
+            let _ = &memory;
+            Ok(item)
+        });
+        Ok(Response::new(Box::pin(tokio_stream::iter(items))))
+    }
+
     /// Streams a submission to the leader. Dropping the future resets that stream, which cancels
     /// the compilation there.
-    async fn forward_submission(
+    async fn forward_submission<T, Answer>(
         &self,
         leader: RemoteLeader,
         request: Request<Streaming<v1::SubmitChunk>>,
-    ) -> Result<Response<v1::SubmitReply>, Status> {
+        send: impl FnOnce(Channel, Request<ForwardedChunks>) -> Answer,
+    ) -> Result<Response<T>, Status>
+    where
+        Answer: Future<Output = Result<Response<T>, Status>>,
+    {
         let permit = Permit::from_request(&request)?;
         let mut chunks = SubmissionStream::of(request);
         // The first chunk must be an authorized header; a second header is rejected.
@@ -80,10 +124,8 @@ impl Api {
                 chunk
             }
         });
-        let chunks = tokio_stream::iter(first).chain(rest);
-        let outcome = leader.forward_without_timeout(chunks, |channel, chunks| async move {
-            StacksClient::new(channel).submit(chunks).await
-        });
+        let chunks = ForwardedChunks(Box::pin(tokio_stream::iter(first).chain(rest)));
+        let outcome = leader.forward_without_timeout(chunks, send);
         outcome.await.map_err(|mut status| {
             if !uploaded.load(Ordering::Relaxed) {
                 // The leader had not begun to compile, so this submission did not crash it.
@@ -157,6 +199,18 @@ impl Api {
         header.delegated = serde_json::to_string(&delegation)
             .map_err(|error| Status::internal(error.to_string()))?;
         Ok(())
+    }
+}
+
+/// The chunks that are streamed to the leader. A named type, because the compiler cannot prove that
+/// a future holding the bare trait object is `Send`.
+struct ForwardedChunks(Pin<Box<dyn Stream<Item = v1::SubmitChunk> + Send>>);
+
+impl Stream for ForwardedChunks {
+    type Item = v1::SubmitChunk;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.as_mut().poll_next(context)
     }
 }
 

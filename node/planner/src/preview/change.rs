@@ -6,7 +6,10 @@ use std::{cell::Cell, collections::BTreeSet};
 use anneal_definition::PartlyEvaluated;
 use anneal_proto::v1;
 use anneal_provider::{TypeSchema, Values};
-use anneal_resource::secrets::{Secrets, contains_secret};
+use anneal_resource::{
+    mask::MaskedDifference,
+    secrets::{Secrets, contains_secret},
+};
 use serde_json::Value as Json;
 
 /// Placeholder shown instead of a secret.
@@ -45,7 +48,7 @@ impl SecretMask<'_> {
 }
 
 /// Returns `pointer` relative to `property`, or `None` if the pointer refers to another property.
-fn relative_pointer<'p>(pointer: &'p str, property: &str) -> Option<&'p str> {
+pub(super) fn relative_pointer<'p>(pointer: &'p str, property: &str) -> Option<&'p str> {
     if pointer.is_empty() {
         return Some(pointer);
     }
@@ -99,6 +102,24 @@ pub(super) fn property_changes(
         });
     }
     changes
+}
+
+/// Returns the change that repairs a drifted value.
+pub(super) fn drift_change(difference: &MaskedDifference) -> v1::PropertyChange {
+    let hidden = difference.is_hidden();
+    let json = |text: &str| match serde_json::from_str::<Json>(text) {
+        _ if hidden => Json::from(MASK).to_string(),
+        Ok(_) => text.to_owned(),
+        // Long values are truncated.
+        Err(_) => Json::from(text).to_string(),
+    };
+    v1::PropertyChange {
+        property: difference.path.trim_start_matches('/').to_owned(),
+        before: json(&difference.found),
+        after: json(&difference.desired),
+        hidden,
+        ..Default::default()
+    }
 }
 
 /// Returns the names of the planned attributes that contain a secret.

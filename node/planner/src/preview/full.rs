@@ -15,6 +15,7 @@ use anneal_store::replica::Replica;
 use bytes::Bytes;
 use serde_json::Value as Json;
 
+use super::NESTED_TYPE;
 use crate::submit::{
     Compiler, PreparedChange, StackReader as _, SubmitError, each_desired, read_fragment,
     read_head, read_parameters,
@@ -23,8 +24,6 @@ use crate::submit::{
 
 /// Placeholder shown instead of a secret.
 const MASK: &str = "******";
-/// Resource type of a nested stack or group that another resource refers to.
-const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Adds the template's description and parameter values to `summary`.
 ///

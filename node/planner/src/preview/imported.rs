@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use anneal_definition::{KnownValue, Lookup, PartlyEvaluated};
 use anneal_provider::{ImportRequest, ObjectState, PlannedAction, Prior, PropertyPath, Values};
+use anneal_resource::ignore::ignored_paths;
 use anneal_statemachine::{
     StateMachine,
     command::{Definition, ExistingObject, Import},
@@ -16,9 +17,10 @@ use tokio::runtime::Handle;
 
 use super::{
     change::{self, SecretMask},
+    planned_change::PlannedChange,
     planner::Planner,
     read_call::MAX_CONCURRENT_READS,
-    resource::{PlannedChange, evaluate},
+    resource::evaluate,
 };
 use crate::submit::SubmitError;
 
@@ -114,6 +116,16 @@ impl Planner<'_> {
         let top = |paths: &[PropertyPath]| -> BTreeSet<String> {
             let names = paths.iter().filter_map(PropertyPath::top);
             names.map(str::to_owned).collect()
+        };
+        // An engine accepts differences that the resource ignores.
+        let ignored = ignored_paths(Some(&definition.policy));
+        let action = match action {
+            PlannedAction::Replace { because }
+                if !because.is_empty() && because.iter().all(|path| ignored.covers(path)) =>
+            {
+                PlannedAction::Nothing
+            }
+            action => action,
         };
         Ok(match action {
             PlannedAction::Nothing => PlannedChange {

@@ -5,43 +5,62 @@
 
 mod cascade;
 mod change;
+mod effects;
 mod full;
+mod groups;
+mod ignored;
 mod import;
 mod imported;
-mod indirect;
 mod leftover;
+mod observe;
+mod pending;
+mod planned_change;
 mod planned_values;
 mod planner;
+mod protection;
 mod read_call;
+mod read_only;
 mod refresh;
+mod replace;
 mod resource;
+mod stack_plan;
+mod uncertain;
 
-use std::collections::BTreeSet;
+use std::collections::{HashMap, HashSet};
 
+use anneal_definition::Lookup;
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     command::Difference,
     id::{StackId, Text},
-    row::DesiredRow,
+    level::Feature,
 };
 use anneal_store::replica::Replica;
 
 pub use self::cascade::plan_cascade;
 pub use self::full::given_properties;
 pub use self::import::preview_import;
-pub(crate) use self::leftover::{LeftoverResults, LeftoverSearch};
+pub use self::observe::{DriftMonitor, ObjectDrift, StackDrift};
+pub(crate) use self::{
+    effects::PlanEffects,
+    leftover::{LeftoverResults, LeftoverSearch},
+    protection::{affects_protected_stack, check_protected, check_removals},
+};
 use self::{
     full::PreviewDetails,
-    planner::{Planner, StackPlan},
+    planner::Planner,
+    stack_plan::{PlanOptions, Refresh, StackPlan},
 };
 use crate::submit::{
-    Compiler, ConstraintChecks, PAGE, PreparedChange, ReceivedSubmission, SubmitError,
-    UnknownValues, plan_id,
+    Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, SubmitError, UnknownValues,
+    plan_id,
     values::{SecretScope, StackValues},
-    with_effects,
+    with_consent, with_effects,
 };
-use anneal_definition::Lookup;
+
+/// Resource type of a nested stack or group that another resource refers to.
+const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Estimated memory per resource in a preview, changed or not, in bytes.
 const RESOURCE_BYTES: usize = 600;
@@ -76,9 +95,31 @@ fn with_difference(prepared: &PreparedChange, difference: Difference) -> Prepare
     }
 }
 
+/// Maps the new name of each resource that `difference` renames to its old name.
+fn renames(difference: &Difference) -> HashMap<Text, Text> {
+    let removed: HashSet<&Text> = difference.remove.iter().collect();
+    let renames = difference.set.iter().filter_map(|set| {
+        let before = set.definition.as_ref()?.policy.moved_from.as_ref()?;
+        (removed.contains(before)).then(|| (set.name.clone(), before.clone()))
+    });
+    renames.collect()
+}
+
+/// Returns a warning that the update may change more in `resource` than the preview shows.
+fn incomplete_warning(resource: &str, message: String) -> v1::Problem {
+    v1::Problem {
+        severity: "warning".to_owned(),
+        field: format!("resources.{resource}"),
+        code: anneal_template::ProblemCode::PreviewIncomplete.to_string(),
+        message,
+        ..Default::default()
+    }
+}
+
 /// The part of a preview that is computed on a blocking thread.
 pub(crate) struct Draft {
-    /// The summary, without the counts per action.
+    /// The summary, without the counts per action. `has_changes` covers only the stored template
+    /// and options.
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
     /// Custom constraint checks that providers still have to perform.
@@ -87,16 +128,135 @@ pub(crate) struct Draft {
     pub(crate) left: LeftoverSearch,
 }
 
-/// Compiles a submission and plans the change to each resource. This function blocks.
-pub(crate) fn draft(
-    compiler: &Compiler,
-    replica: &Replica,
-    received: &ReceivedSubmission,
-) -> Result<Draft, SubmitError> {
-    let mut prepared = compiler.prepare(received, replica)?;
-    let questions = std::mem::take(&mut prepared.constraint_checks);
-    let left = {
-        let registry = &compiler.registry;
+/// The providers, state and observations from which plans are computed. All methods block.
+pub(crate) struct PlanSources<'a> {
+    pub(crate) compiler: &'a Compiler,
+    pub(crate) replica: &'a Replica,
+    pub(crate) monitor: Option<&'a dyn DriftMonitor>,
+}
+
+impl PlanSources<'_> {
+    /// Compiles a submission and plans the change to each resource.
+    pub(crate) fn draft(&self, received: &ReceivedSubmission) -> Result<Draft, SubmitError> {
+        let (compiler, replica, header) = (self.compiler, self.replica, &received.header);
+        let mut prepared = compiler.prepare(received, replica)?;
+        if let Some(current) = &prepared.base {
+            check_removals(replica, current, &prepared.difference)?;
+        }
+        let questions = std::mem::take(&mut prepared.constraint_checks);
+        let left = self.leftover_search(&prepared)?;
+        reserve_memory(received, replica, &prepared)?;
+        let base = prepared.base.as_ref();
+        let mut summary = v1::PreviewSummary {
+            base_revision: base.map_or(0, |now| now.revision.0),
+            warnings: prepared.warnings.clone(),
+            observed_ms: self.observed_ms(&prepared).unwrap_or_default(),
+            has_changes: prepared.difference != Difference::default()
+                || header.verb() == v1::Verb::Delete
+                || base.is_some_and(|now| now.deleting),
+            ..Default::default()
+        };
+        if header.in_full {
+            full::describe(&mut summary, &prepared, replica)?;
+        }
+        let declared = header.in_full.then(|| PreviewDetails::of(&prepared));
+        let imported = import::imported_ids(&prepared.difference);
+        let refresh = self.default_refresh(header, &prepared);
+        let (plan_id, plan) = self.plan(header, prepared, refresh)?;
+        summary.plan_id = plan_id;
+        summary.refreshed = plan.is_refreshed;
+        summary.unknown_groups = plan.unknown_groups;
+        summary.warnings.extend(plan.warnings);
+        let mut resources = plan.resources;
+        if let Some(declared) = declared {
+            resources = declared.complete(compiler, replica, resources)?;
+        }
+        import::label_imports(&imported, &mut resources);
+        Ok(Draft {
+            summary,
+            resources,
+            questions,
+            left,
+        })
+    }
+
+    /// Plans a submission as a preview would, checks the result against the header's plan id if
+    /// there is one, and returns the effects of the plan.
+    ///
+    /// # Errors
+    /// Returns an error if the plan is stale, storage cannot be read, memory is exhausted, or a
+    /// provider fails to produce a plan.
+    pub(crate) fn verify(
+        &self,
+        received: &ReceivedSubmission,
+        prepared: &PreparedChange,
+    ) -> Result<PlanEffects, SubmitError> {
+        reserve_memory(received, self.replica, prepared)?;
+        let header = &received.header;
+        let plan = |refresh| {
+            let owned = with_difference(prepared, prepared.difference.clone());
+            let (id, plan) = self.plan(header, owned, refresh)?;
+            plan.plan_error.map_or(Ok((id, plan.effects)), Err)
+        };
+        let refresh = self.default_refresh(header, prepared);
+        let (now, effects) = plan(refresh)?;
+        let Some(expected) = header.plan_id.as_ref().filter(|it| **it != now) else {
+            return Ok(effects);
+        };
+        // The preview may have read every object, for example before the first background scan.
+        if refresh == Refresh::Changed
+            && let (refreshed, effects) = plan(Refresh::All)?
+            && refreshed == *expected
+        {
+            return Ok(effects);
+        }
+        let plan_id = expected.clone();
+        Err(SubmitError::PlanStale { plan_id, now })
+    }
+
+    /// Plans every resource, and returns the plan with its id.
+    fn plan(
+        &self,
+        header: &v1::SubmitHeader,
+        prepared: PreparedChange,
+        refresh: Refresh,
+    ) -> Result<(String, StackPlan), SubmitError> {
+        let level = self.replica.read(StateMachine::feature_level);
+        if !header.replace.is_empty() && level < Feature::ConsentRequired.since() {
+            let message = "replacing a resource on request requires a higher cluster feature \
+                           level: run `anneal cluster upgrade` first";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
+        let id = plan_id(&header.namespace, &header.name, &prepared);
+        let options = PlanOptions {
+            refresh,
+            replace: &header.replace,
+            monitor: self.monitor,
+        };
+        let plan = Planner::new(self.compiler, self.replica, prepared)?.plan_all(&options)?;
+        let id = with_effects(id, &plan.varying, &plan.value_digests);
+        let effects = &plan.effects;
+        let id = with_consent(id, header.verb(), &effects.approval, &effects.replace);
+        Ok((id, plan))
+    }
+
+    /// Returns the age of the stack's background observations, if the stack is being observed.
+    fn observed_ms(&self, prepared: &PreparedChange) -> Option<u64> {
+        let current = prepared.base.as_ref();
+        let current = current.filter(|it| it.options.observe_interval_ms > 0)?;
+        self.monitor?.observed_ms(current.id)
+    }
+
+    fn default_refresh(&self, header: &v1::SubmitHeader, prepared: &PreparedChange) -> Refresh {
+        match header.refresh || self.observed_ms(prepared).is_none() {
+            true => Refresh::All,
+            false => Refresh::Changed,
+        }
+    }
+
+    fn leftover_search(&self, prepared: &PreparedChange) -> Result<LeftoverSearch, SubmitError> {
+        let (frontend, replica) = (&*self.compiler.frontend, self.replica);
+        let registry = &self.compiler.registry;
         let values = prepared.base.as_ref().map(|now| StackValues {
             replica,
             registry,
@@ -104,160 +264,15 @@ pub(crate) fn draft(
             secret: SecretScope::Any,
         });
         let values = values.as_ref().map(|values| values as &dyn Lookup);
-        let left = LeftoverSearch::for_change(
-            &*compiler.frontend,
-            registry,
-            replica,
-            &prepared.difference,
-            values.unwrap_or(&UnknownValues),
-        )?;
-        match &prepared.base {
+        let values = values.unwrap_or(&UnknownValues);
+        let left =
+            LeftoverSearch::for_change(frontend, registry, replica, &prepared.difference, values)?;
+        Ok(match &prepared.base {
             // While the cluster is paused, earlier submissions have not adopted their objects yet.
             Some(now) if replica.read(StateMachine::is_paused) => left.merge(
-                LeftoverSearch::for_stack(&*compiler.frontend, registry, replica, now.id)?,
+                LeftoverSearch::for_stack(frontend, registry, replica, now.id)?,
             ),
             _ => left,
-        }
-    };
-    reserve_memory(received, replica, &prepared)?;
-    let header = &received.header;
-    let mut summary = v1::PreviewSummary {
-        plan_id: plan_id(&header.namespace, &header.name, &prepared),
-        base_revision: prepared.base.as_ref().map_or(0, |now| now.revision.0),
-        warnings: prepared.warnings.clone(),
-        ..Default::default()
-    };
-    if header.in_full {
-        full::describe(&mut summary, &prepared, replica)?;
-    }
-    let declared = header.in_full.then(|| PreviewDetails::of(&prepared));
-    let imported = import::imported_ids(&prepared.difference);
-    let StackPlan {
-        mut resources,
-        value_digests: found,
-        ..
-    } = Planner::new(compiler, replica, prepared)?.plan_all()?;
-    let deferred = indirect::deferred_warnings(&resources);
-    summary.warnings.extend(deferred);
-    summary.plan_id = with_effects(summary.plan_id, &resources, &found);
-    if let Some(declared) = declared {
-        resources = declared.complete(compiler, replica, resources)?;
-    }
-    import::label_imports(&imported, &mut resources);
-    Ok(Draft {
-        summary,
-        resources,
-        questions,
-        left,
-    })
-}
-
-/// Computes the plan id that a preview of the submission would return now.
-///
-/// # Errors
-/// Returns an error if storage cannot be read, memory is exhausted, or a provider fails to produce
-/// a plan.
-pub(crate) fn current_plan_id(
-    compiler: &Compiler,
-    replica: &Replica,
-    received: &ReceivedSubmission,
-    prepared: &PreparedChange,
-) -> Result<String, SubmitError> {
-    reserve_memory(received, replica, prepared)?;
-    let header = &received.header;
-    let plan_id = plan_id(&header.namespace, &header.name, prepared);
-    let owned = with_difference(prepared, prepared.difference.clone());
-    let plan = Planner::new(compiler, replica, owned)?.plan_all()?;
-    match plan.plan_error {
-        Some(error) => Err(error),
-        None => Ok(with_effects(plan_id, &plan.resources, &plan.value_digests)),
-    }
-}
-
-/// Returns the protected resources among those that the change sets. A resource is protected either
-/// individually or through its stack.
-pub(crate) fn protected_resources(replica: &Replica, prepared: &PreparedChange) -> BTreeSet<Text> {
-    let Some(current) = &prepared.base else {
-        return BTreeSet::new();
-    };
-    let set = prepared.difference.set.iter().map(|set| &set.name);
-    match current.options.protect {
-        true => set.cloned().collect(),
-        false => filter_protected(replica, current.id, set),
-    }
-}
-
-/// Returns the subset of `names` that is currently protected.
-fn filter_protected<'a>(
-    replica: &Replica,
-    stack: StackId,
-    mut names: impl Iterator<Item = &'a Text>,
-) -> BTreeSet<Text> {
-    let mut protected = BTreeSet::new();
-    if replica.read(|state| state.protected(stack)) == 0 {
-        return protected;
-    }
-    loop {
-        let page: Vec<&Text> = names.by_ref().take(PAGE).collect();
-        if page.is_empty() {
-            return protected;
-        }
-        replica.read(|state| {
-            let declared = |name: &Text| state.declared(stack, name);
-            let page = page.into_iter();
-            let page = page.filter(|name| declared(name).is_some_and(DesiredRow::is_protected));
-            protected.extend(page.cloned());
-        });
-    }
-}
-
-/// Rejects a change that would replace a protected resource, as far as planning can predict
-/// replacements.
-///
-/// # Errors
-/// Returns [`SubmitError::Protected`] for the first such resource.
-pub(crate) fn check_protected(
-    compiler: &Compiler,
-    replica: &Replica,
-    prepared: &PreparedChange,
-) -> Result<(), SubmitError> {
-    let protected = protected_resources(replica, prepared);
-    let set = prepared.difference.set.iter();
-    let set = set.filter(|set| protected.contains(&set.name));
-    let is_stack_protected = prepared.base.as_ref().is_some_and(|it| it.options.protect);
-    let removes_protection = match is_stack_protected {
-        true => prepared
-            .difference
-            .options
-            .as_ref()
-            .is_some_and(|it| !it.protect),
-        false => set
-            .clone()
-            .any(|set| set.definition.as_ref().is_some_and(|it| !it.policy.protect)),
-    };
-    let first = if removes_protection {
-        // This change also removes the protection, so no later check will catch a replacement. Plan
-        // all of its indirect effects now.
-        let planner = Planner::new(
-            compiler,
-            replica,
-            with_difference(prepared, prepared.difference.clone()),
-        )?;
-        planner.first_replaced_among(|name| is_stack_protected || protected.contains(name))?
-    } else {
-        let protected_changes = Difference {
-            set: set.cloned().collect(),
-            ..Difference::default()
-        };
-        Planner::new(
-            compiler,
-            replica,
-            with_difference(prepared, protected_changes),
-        )?
-        .first_replaced()?
-    };
-    match first {
-        Some((name, because)) => Err(SubmitError::Protected { name, because }),
-        None => Ok(()),
+        })
     }
 }

@@ -23,12 +23,11 @@ impl<'a> PlannedValues<'a> {
     fn planned_value(&self, resource: &str, attribute: Option<&str>) -> Option<Option<KnownValue>> {
         let (change, _) = self.planner.planned(resource)?;
         let attributes = change.attributes.as_ref()?;
-        let is_replaced = matches!(change.action, "create" | "replace");
         Some(match attribute {
             None if change.reference_id.is_some() => change.reference_id.clone(),
-            // An in-place update preserves the id.
-            None if !is_replaced => return None,
+            None if !change.may_change_id() => return None,
             None => None,
+            Some(name) if change.kept_attributes.contains(name) => return None,
             Some(name) => attributes.get(name).map(|value| KnownValue {
                 value: value.clone(),
                 sensitive: change.secret_attributes.contains(name),

@@ -30,16 +30,27 @@ impl Planner<'_> {
         let provider =
             provider.ok_or(format!("this member has no provider for type {type_name}"))?;
         let configured = self.provider_config(definition);
-        let (_lease, lease) = watch::channel(BootTime::NEVER);
-        let ctx = read_only_context(self.replica(), resource, &configured, READ_TIMEOUT, lease);
-        match tokio::time::timeout(READ_TIMEOUT, call(&**provider, &ctx)).await {
-            Ok(result) => result.map_err(|failure| masked(failure.message, &configured.secrets)),
-            Err(_) => Err(format!(
+        let call = async |ctx: CallContext| call(&**provider, &ctx).await;
+        match call_with_timeout(self.replica(), resource, &configured, call).await {
+            Some(result) => result.map_err(|failure| masked(failure.message, &configured.secrets)),
+            None => Err(format!(
                 "the provider did not respond within {} s",
                 READ_TIMEOUT.as_secs()
             )),
         }
     }
+}
+
+/// Runs `call` with a read-only context. Returns `None` if the call times out.
+pub(super) async fn call_with_timeout<T>(
+    replica: &Replica,
+    resource: &str,
+    configured: &ResolvedConfig,
+    call: impl AsyncFnOnce(CallContext) -> T,
+) -> Option<T> {
+    let (_lease, lease) = watch::channel(BootTime::NEVER);
+    let ctx = read_only_context(replica, resource, configured, READ_TIMEOUT, lease);
+    tokio::time::timeout(READ_TIMEOUT, call(ctx)).await.ok()
 }
 
 /// Returns the context for a read-only call. The call changes no object, so the context has no real

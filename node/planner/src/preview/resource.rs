@@ -1,7 +1,7 @@
 //! Plans the action for a single resource (create, update, replace, reuse or no change) and
 //! explains the choice. Uses the provider's plan, or the type's schema if no plan is available.
 
-use std::collections::BTreeSet;
+use std::{cell::Cell, collections::BTreeSet};
 
 use anneal_definition::{
     Evaluator, KnownValue, Lookup, PartlyEvaluated, body::external_id as stands_for,
@@ -14,82 +14,20 @@ use anneal_resource::{
     secrets::{Secrets, masked},
     values::canonical,
 };
-use anneal_statemachine::{
-    command::Definition,
-    digest::{Digest, value_digest},
-    id::{InstanceId, Text},
-    row::{InstanceRow, ObservedState},
-};
+use anneal_statemachine::{command::Definition, digest::value_digest, id::Text, row::InstanceRow};
 use tokio::runtime::Handle;
 
 use super::{
     change::{self, SecretMask},
+    planned_change::{PlannedChange, ResourceInstances, may_exist},
     planner::Planner,
     refresh::DriftedAttribute,
 };
 use crate::submit::{SubmitError, property_path};
 
-/// The planned change to a resource.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct PlannedChange {
-    pub(super) action: &'static str,
-    pub(super) properties: Vec<String>,
-    /// Old and new property values, with secrets masked.
-    pub(super) changes: Vec<v1::PropertyChange>,
-    pub(super) reason: String,
-    pub(super) has_unknown_values: bool,
-    /// New attribute values that are already known, or `None` if no attribute changes.
-    pub(super) attributes: Option<Values>,
-    /// Names of the attributes that contain a secret.
-    pub(super) secret_attributes: BTreeSet<String>,
-    /// The value that references to an imported object resolve to. Needed because the object is not
-    /// in the stored state yet.
-    pub(super) reference_id: Option<KnownValue>,
-    /// The provider's planning error, for types whose changes cannot be predicted from the schema.
-    pub(super) plan_error: Option<String>,
-    /// Digest of the refreshed values of the changed properties, including values that are not
-    /// displayed.
-    pub(super) value_digest: Option<Digest>,
-}
-
-/// The existing instances of a resource.
-#[derive(Debug, Clone, Default)]
-pub(super) struct ResourceInstances {
-    pub(super) current: Option<(InstanceId, InstanceRow, Text)>,
-    /// Healthy deposed instances.
-    pub(super) deposed: Vec<InstanceRow>,
-}
-
-impl PlannedChange {
-    pub(super) fn new(action: &'static str) -> Self {
-        Self {
-            action,
-            ..Self::default()
-        }
-    }
-
-    fn set_plan_error(&mut self, error: String) {
-        if !self.reason.is_empty() {
-            self.reason += "; ";
-        }
-        self.reason += &format!("the provider failed to plan the change: {error}");
-        self.plan_error = Some(error);
-    }
-
-    /// Notes that the resource was renamed from `before`. An otherwise unchanged resource gets the
-    /// action `take_back`.
-    pub(super) fn note_rename(&mut self, before: &str) {
-        let because = std::mem::take(&mut self.reason);
-        self.reason = match (self.action, because.as_str()) {
-            ("unchanged", _) => {
-                self.action = "take_back";
-                format!("renamed from {before}; the existing object is kept")
-            }
-            (_, "") => format!("renamed from {before}"),
-            (_, because) => format!("renamed from {before}; {because}"),
-        };
-    }
-}
+/// Maximum size of the values shown for a new resource, in bytes. Each resource must fit in one
+/// gRPC message.
+const MAX_NEW_VALUES_BYTES: usize = 1 << 20;
 
 impl Planner<'_> {
     /// Plans the change that brings a resource in line with `definition`.
@@ -100,20 +38,23 @@ impl Planner<'_> {
         instances: &ResourceInstances,
         lookup: &dyn Lookup,
     ) -> Result<PlannedChange, SubmitError> {
-        let can_reuse_deposed = instances
-            .deposed
-            .iter()
-            .any(|it| it.definition == definition.digest);
+        let reuse = self.plan_reuse(definition, instances, lookup)?;
         let current = instances.current.as_ref();
         let is_being_deleted = current.is_some_and(|(_, row, _)| row.delete_begun || row.tainted);
         let current = current.filter(|(_, row, _)| may_exist(row) && !is_being_deleted);
         let Some((instance, row, type_name)) = current else {
-            return match self.imported(name) {
-                _ if can_reuse_deposed => Ok(PlannedChange::new("take_back")),
-                Some(read) => self.plan_import(definition, read, lookup),
-                None => self.plan_create(definition, is_being_deleted, lookup),
+            return match (reuse, self.imported(name)) {
+                (Some(reuse), _) => Ok(reuse),
+                (None, Some(read)) => self.plan_import(definition, read, lookup),
+                (None, None) => self.plan_create(definition, is_being_deleted, lookup),
             };
         };
+        if let Some(reuse) = reuse
+            .clone()
+            .filter(|_| row.definition != definition.digest)
+        {
+            return Ok(reuse);
+        }
         if **type_name != *definition.type_name {
             let because = format!(
                 "the type changes from {type_name} to {}",
@@ -124,19 +65,21 @@ impl Planner<'_> {
                 ..self.plan_replace(definition)
             });
         }
-        let after = evaluate(self.evaluator, &definition.body, lookup)?;
+        let mut after = self.evaluate_update(definition, instances)?;
         let applied_body = self.applied_body(row)?;
         let values = self.values();
-        let before = match self.applied_properties(*instance)? {
+        let mut before = match self.applied_properties(*instance)? {
             Some(properties) => properties,
             None => evaluate(self.evaluator, &applied_body, &values)?.properties,
         };
         let mut changed = changed_properties(&before, &after);
-        if changed.is_empty() && row.definition == definition.digest {
+        let is_applied = row.definition == definition.digest
+            || self.skips_ignored_update(definition, &applied_body);
+        if changed.is_empty() && is_applied && !instances.needs_update {
             return Ok(PlannedChange::new("unchanged"));
         }
-        if can_reuse_deposed {
-            return Ok(PlannedChange::new("take_back"));
+        if let Some(reuse) = reuse {
+            return Ok(reuse);
         }
         let external_id = stands_for(&definition.body);
         if external_id != stands_for(&applied_body) {
@@ -161,13 +104,12 @@ impl Planner<'_> {
         }
         let (mut attributes, mut drifted) = (Values::new(), Vec::new());
         let planned = match self.refresh(name, definition, (*instance, row))? {
-            Ok(Some(found)) => {
-                let prior = Prior {
-                    properties: Some(&before),
-                    attributes: None,
-                    physical_id: row.physical_id.as_deref(),
-                    private: &found.private,
-                };
+            Ok(Some(mut found)) => {
+                let prior = prior_state(row, Some(&before), &found.private);
+                if let Some(accepted) = self.accept_changes(name, definition, prior, &mut after) {
+                    (before, found.private) = (accepted.properties, accepted.private);
+                }
+                let prior = prior_state(row, Some(&before), &found.private);
                 let planned = self.provider_plan(definition, Some(prior), &after);
                 if let Ok((_, planned)) = &planned {
                     drifted = self.drifted_attributes(
@@ -183,6 +125,7 @@ impl Planner<'_> {
             Ok(None) => {
                 return Ok(PlannedChange {
                     reason: "the object no longer exists".to_owned(),
+                    drifted: true,
                     ..self.plan_create(definition, false, lookup)?
                 });
             }
@@ -192,6 +135,7 @@ impl Planner<'_> {
         let mut planned_change = PlannedChange {
             has_unknown_values: !after.unknown.is_empty(),
             attributes: Some(Values::new()),
+            drifted: !drifted.is_empty(),
             ..PlannedChange::new("update")
         };
         match planned {
@@ -199,7 +143,10 @@ impl Planner<'_> {
                 planned_change.action = "replace";
                 let paths: Vec<String> = because.iter().map(PropertyPath::to_string).collect();
                 planned_change.reason = format!("{} cannot be changed in place", paths.join(", "));
-                self.plan_replacement_attributes(definition, &after, &mut planned_change);
+                planned_change.forcing = because;
+                // The new object gets the template's values, even for ignored properties.
+                let created = evaluate(self.evaluator, &definition.body, lookup)?;
+                self.plan_replacement_attributes(definition, &created, &mut planned_change);
             }
             Ok((PlannedAction::Update { changed: paths }, attributes)) => {
                 changed.extend(
@@ -227,6 +174,38 @@ impl Planner<'_> {
         planned_change.value_digest = Some(value_digest(&canonical(&attributes.into())));
         planned_change.properties = changed.into_iter().collect();
         Ok(planned_change)
+    }
+
+    /// Plans the reuse of a deposed instance that already has the desired properties, if any.
+    fn plan_reuse(
+        &self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        lookup: &dyn Lookup,
+    ) -> Result<Option<PlannedChange>, SubmitError> {
+        for (id, row, _) in instances.deposed.iter().rev() {
+            if row.definition != definition.digest || row.fingerprint.is_none() {
+                continue;
+            }
+            let after = evaluate(self.evaluator, &definition.body, lookup)?;
+            let applied = self.applied_properties(*id)?;
+            if applied.is_some_and(|before| !changed_properties(&before, &after).is_empty()) {
+                continue;
+            }
+            let stored = self.stored_object(*id)?;
+            let reference_id = stored.reference_id.map(|id| KnownValue {
+                value: id.into(),
+                sensitive: !stored.secret_attributes.is_empty(),
+            });
+            return Ok(Some(PlannedChange {
+                attributes: Some(stored.attributes),
+                secret_attributes: stored.secret_attributes.into_iter().collect(),
+                reference_id,
+                restored: Some(*id),
+                ..PlannedChange::new("take_back")
+            }));
+        }
+        Ok(None)
     }
 
     /// Requests a plan from the provider. Errors are returned as messages, with secrets masked.
@@ -332,20 +311,20 @@ impl Planner<'_> {
         ))
     }
 
-    fn plan_create(
+    pub(super) fn plan_create(
         &self,
         definition: &Definition,
         is_being_deleted: bool,
         lookup: &dyn Lookup,
     ) -> Result<PlannedChange, SubmitError> {
-        let unknown = match definition.references.is_empty() {
-            true => false,
-            false => !evaluate(self.evaluator, &definition.body, lookup)?
-                .unknown
-                .is_empty(),
-        };
+        let shows_values = self.live.is_some() && self.value_budget.get() > 0;
+        let after = (shows_values || !definition.references.is_empty())
+            .then(|| evaluate(self.evaluator, &definition.body, lookup))
+            .transpose()?;
+        let shown = after.as_ref().filter(|_| shows_values);
         Ok(PlannedChange {
-            has_unknown_values: unknown,
+            has_unknown_values: after.as_ref().is_some_and(|it| !it.unknown.is_empty()),
+            changes: shown.map_or_else(Vec::new, |after| self.new_values(definition, after)),
             attributes: Some(Values::new()),
             reason: match (is_being_deleted, stands_for(&definition.body)) {
                 (true, _) => "the existing object is being deleted".to_owned(),
@@ -356,6 +335,23 @@ impl Planner<'_> {
             },
             ..PlannedChange::new("create")
         })
+    }
+
+    /// Returns the property values of a new resource for display.
+    fn new_values(
+        &self,
+        definition: &Definition,
+        after: &PartlyEvaluated,
+    ) -> Vec<v1::PropertyChange> {
+        let mask = SecretMask {
+            pointers: after.sensitive.iter().cloned().collect(),
+            schema: self.schema(&definition.type_name),
+        };
+        let limit = self.value_budget.get().min(MAX_NEW_VALUES_BYTES);
+        let (names, budget) = (after.properties.keys().cloned().collect(), Cell::new(limit));
+        let shown = change::property_changes(&names, &Values::new(), after, &mask, &budget);
+        (self.value_budget).set(self.value_budget.get() - (limit - budget.get()));
+        shown
     }
 
     pub(super) fn plan_replace(&self, definition: &Definition) -> PlannedChange {
@@ -388,20 +384,32 @@ impl Planner<'_> {
         if !replacing.is_empty() {
             planned_change.action = "replace";
             planned_change.reason = format!("{} cannot be changed in place", replacing.join(", "));
+            planned_change.forcing = replacing.into_iter().map(PropertyPath::property).collect();
         } else if !depending.is_empty() {
+            planned_change.may_be_replaced = true;
             planned_change.reason =
                 format!("changing {} may require replacement", depending.join(", "));
         }
     }
 }
 
+/// Returns the state of an instance as a provider's plan needs it.
+pub(super) fn prior_state<'a>(
+    row: &'a InstanceRow,
+    properties: Option<&'a Values>,
+    private: &'a [u8],
+) -> Prior<'a> {
+    Prior {
+        properties,
+        attributes: None,
+        physical_id: row.physical_id.as_deref(),
+        private,
+    }
+}
+
 fn on_change(schema: &TypeSchema, property: &str) -> OnChange {
     let property = schema.property(property);
     property.map_or(OnChange::Depends, |property| property.update)
-}
-
-fn may_exist(row: &InstanceRow) -> bool {
-    row.observed != ObservedState::Absent || row.seen_present
 }
 
 pub(super) fn evaluate(

@@ -159,6 +159,17 @@ pub enum SubmitError {
         /// Reason why the resource cannot be updated in place.
         because: String,
     },
+    /// The change would remove stateful resources from a protected stack.
+    #[error(
+        "the stack is protected, and this change would delete {}; to delete them, first lift the \
+         protection in a separate change (`--protect=false`); to keep their objects, first set \
+         `deletion_policy: retain` on them",
+        list_names(names)
+    )]
+    RemovesStateful {
+        /// Names of the removed stateful resources.
+        names: Vec<String>,
+    },
     /// The stack is being deleted, which a patch or rollback cannot undo.
     #[error("stack {0} is being deleted")]
     Deleting(String),
@@ -174,6 +185,17 @@ pub enum SubmitError {
     /// An internal error, such as inconsistent or unreadable storage.
     #[error("{0}")]
     Internal(String),
+}
+
+/// Maximum number of resources that an error message names.
+const MAX_LISTED_NAMES: usize = 10;
+
+fn list_names(names: &[String]) -> String {
+    let (listed, rest) = names.split_at(names.len().min(MAX_LISTED_NAMES));
+    match rest.len() {
+        0 => listed.join(", "),
+        more => format!("{} and {more} more", listed.join(", ")),
+    }
 }
 
 /// The `reason` code of [`SubmitError::stack_changed`].

@@ -29,6 +29,7 @@ pub(crate) mod reader;
 pub(crate) mod receive;
 pub(crate) mod renamed;
 mod replica;
+pub(crate) mod revert;
 pub(crate) mod rollback;
 pub(crate) mod scaling;
 pub(crate) mod stage;
@@ -48,9 +49,11 @@ pub use error::{
 pub use import::imports_from_proto;
 pub use memory::{Claim, Pool};
 pub use metadata::metadata;
+pub(crate) use plan::with_consent;
 pub use plan::{plan_id, with_effects};
 pub use prepare::{Compiler, PreparedChange, ValidatedTemplate};
 pub use reader::{CurrentStack, DesiredPage, PAGE, StackReader, each_desired};
+pub(crate) use receive::is_revert;
 pub use receive::{
     AUTHOR_LIMIT, ReceivedSubmission, SubmissionReceiver, SubmittedFile, author, check_name,
     is_by_cluster, namespace, request_id,

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::{
     blobs,
-    define::DefinitionBuilder,
+    define::{DefinitionBuilder, restrict_to_level},
     difference::is_unchanged,
     error::{self, SubmitError},
     plugin_catalog::{PluginCatalog, check_plugin_support},
@@ -90,6 +90,8 @@ pub(crate) fn compile(input: &Input<'_>) -> Result<PreparedPatch, SubmitError> {
     let mut set = Vec::new();
     for resource in compiled.resources {
         let mut resource = builder.define(resource)?;
+        let level = input.stored.feature_level();
+        restrict_to_level(level, std::slice::from_mut(&mut resource))?;
         if let (true, Some(definition)) =
             (input.current.options.suspended, &mut resource.definition)
         {

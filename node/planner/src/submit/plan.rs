@@ -2,11 +2,10 @@
 //! the providers' planned effects. Performs no I/O.
 
 use anneal_proto::v1;
-use anneal_provider::is_hosted;
 use anneal_statemachine::{
-    command::{Change, ChangeStack, Command, CommandKind, Difference, Stamp},
+    command::{Approval, Change, ChangeStack, Command, CommandKind, Difference, Stamp},
     digest::Digest,
-    id::{RequestId, Revision},
+    id::{InstanceId, RequestId, Revision},
 };
 use anneal_store::codec;
 use prost::Message as _;
@@ -48,17 +47,15 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String
     truncated_hex(&hasher)
 }
 
-/// Extends a plan id with the effects that providers plan: all replacements, and every change to a
-/// Terraform object. These can vary even when the declaration and the stack stay the same. `found`
-/// holds digests of the refreshed values on which the Terraform plans are based.
+/// Extends a plan id with the actions in `resources`, which can vary even when the declaration and
+/// the stack stay the same. `found` holds digests of the refreshed values on which Terraform plans
+/// are based.
 pub fn with_effects(
     plan_id: String,
     resources: &[v1::PreviewResource],
     found: &[Digest],
 ) -> String {
-    let is_effect = |it: &&v1::PreviewResource| {
-        it.action == "replace" || (it.action != "unchanged" && is_hosted(&it.r#type))
-    };
+    let is_effect = |it: &&v1::PreviewResource| it.action != "unchanged";
     let mut effects = resources.iter().filter(is_effect).peekable();
     if effects.peek().is_none() {
         return plan_id;
@@ -66,14 +63,35 @@ pub fn with_effects(
     let mut hasher = blake3::Hasher::new();
     hasher.update(plan_id.as_bytes());
     for resource in effects {
-        let effect = match is_hosted(&resource.r#type) {
-            true => resource.encode_length_delimited_to_vec(),
-            false => resource.name.encode_length_delimited_to_vec(),
-        };
-        hasher.update(&effect);
+        hasher.update(&resource.encode_length_delimited_to_vec());
     }
     for Digest(found) in found {
         hasher.update(found);
+    }
+    truncated_hex(&hasher)
+}
+
+/// Extends a plan id with the instances that applying the plan approves or replaces. Also separates
+/// the plan that deletes a stack from a plan that only removes all its resources.
+pub(crate) fn with_consent(
+    plan_id: String,
+    verb: v1::Verb,
+    approval: &Approval,
+    replace: &[InstanceId],
+) -> String {
+    let deletes_stack = verb == v1::Verb::Delete;
+    let lists = [&approval.destroy[..], &approval.repair, replace];
+    if !deletes_stack && lists.iter().all(|ids| ids.is_empty()) {
+        return plan_id;
+    }
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(plan_id.as_bytes());
+    hasher.update(&[u8::from(deletes_stack)]);
+    for ids in lists {
+        hasher.update(&(ids.len() as u64).to_le_bytes());
+        for id in ids {
+            hasher.update(&id.0.to_le_bytes());
+        }
     }
     truncated_hex(&hasher)
 }

@@ -22,7 +22,7 @@ use serde_json::Value;
 use super::{
     blobs,
     constraints::{ConstraintCheckers, ConstraintChecks},
-    define::DefinitionBuilder,
+    define::{DefinitionBuilder, restrict_to_level},
     deployed::DeployedStack,
     difference::{self, StackDeclaration},
     error::{self, InvalidTemplate, SubmitError},
@@ -34,7 +34,7 @@ use super::{
     keep_absent,
     plugin_catalog::{PluginCatalog, check_plugin_support},
     reader::{CurrentStack, StackReader},
-    receive::{ReceivedSubmission, SubmittedFile},
+    receive::{ReceivedSubmission, SubmittedFile, is_revert},
     renamed::{check_deferred, detect_renames},
     stage, suspend,
 };
@@ -121,6 +121,10 @@ impl Compiler {
         let header = &received.header;
         let current_stack = stored.stack(&header.namespace, &header.name);
         let base = resolve_base(header, current_stack)?;
+        if is_revert(header) {
+            let current_stack = base.ok_or_else(|| not_found(&header.name))?;
+            return self.prepare_revert(header, stored, current_stack);
+        }
         let completed = keep_absent::complete(&*self.frontend, received, stored, base.as_ref())?;
         let received = completed.as_ref().unwrap_or(received);
         let header = &received.header;
@@ -177,6 +181,7 @@ impl Compiler {
         deployed.map_or(Ok(()), DeployedStack::finish)?;
         let (mut declared, extras) = declared?;
         check_plugin_support(level, &declared.resources)?;
+        restrict_to_level(level, &mut declared.resources)?;
         let mut imports = imports_from_proto(&header.imports)?;
         let mut warnings = extras.warnings;
         let is_new_export = given.exported.is_some() && base.is_none();

@@ -70,6 +70,11 @@ impl ReceivedSubmission {
     pub fn request_id(&self) -> Result<anneal_statemachine::id::RequestId, SubmitError> {
         request_id(&self.header.request_id)
     }
+
+    /// Returns whether the submission must be planned before it is proposed.
+    pub fn is_planned(&self) -> bool {
+        self.header.plan_id.is_some() || self.header.refresh || !self.header.replace.is_empty()
+    }
 }
 
 /// Parses a request id.
@@ -166,6 +171,33 @@ fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<
         "invalid {subject} `{shown}`: it must start with {first}, contain only letters, \
          digits, `_`, `.` or `-`, and have at most {NAME_LIMIT} characters"
     )))
+}
+
+/// Returns whether the header's verb changes a stack without a template.
+pub(crate) fn is_revert(header: &v1::SubmitHeader) -> bool {
+    matches!(header.verb(), v1::Verb::Delete | v1::Verb::Rollback)
+}
+
+/// Rejects inputs that the header's verb would otherwise ignore.
+fn check_verb_fields(header: &v1::SubmitHeader, has_documents: bool) -> Result<(), SubmitError> {
+    let has_inputs = has_documents
+        || !header.parameters.is_empty()
+        || !header.imports.is_empty()
+        || header.tags.is_some()
+        || header.options.is_some_and(|it| it != Default::default());
+    let message = match header.verb() {
+        v1::Verb::Delete | v1::Verb::Rollback if has_inputs => {
+            "deleting or rolling back a stack takes no template, parameters, imports or options"
+        }
+        v1::Verb::Delete if !header.replace.is_empty() => {
+            "resources cannot be replaced while their stack is deleted"
+        }
+        verb if verb != v1::Verb::Rollback && header.to_revision.is_some() => {
+            "`to_revision` applies only to a rollback"
+        }
+        _ => return Ok(()),
+    };
+    Err(SubmitError::Argument(message.to_owned()))
 }
 
 /// Assembles a submission from chunks. An oversized upload is rejected as soon as its announced or
@@ -438,8 +470,10 @@ impl SubmissionReceiver {
             name: String::new(),
             data: Bytes::new(),
         };
+        let has_documents = document.is_some() || !environments.is_empty() || !files.is_empty();
+        check_verb_fields(&header, has_documents)?;
         let document = document
-            .or_else(|| header.keep_absent.then(empty_document))
+            .or_else(|| (header.keep_absent || is_revert(&header)).then(empty_document))
             .ok_or_else(|| {
                 SubmitError::Argument("the submission has no template or patch document".to_owned())
             })?;

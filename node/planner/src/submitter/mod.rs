@@ -1,6 +1,7 @@
 //! Handles stack changes on the leader. Each change is prepared on a blocking thread and proposed,
 //! and prepared again if the stack changed in the meantime. Does not depend on gRPC.
 
+mod apply_plan;
 mod automatic_rollback;
 mod expansion;
 mod inquiry;
@@ -29,6 +30,7 @@ pub use self::previews::{find_leftovers, preview};
 use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
     machine::MemoryMonitor,
+    preview::DriftMonitor,
     submit::{
         constraints::ConstraintChecks,
         error::{SubmitError, Unavailable, from_propose_error, from_read_error},
@@ -36,6 +38,7 @@ use crate::{
         prepare::Compiler,
         reader::{CurrentStack, StackReader},
         receive::{ReceivedSubmission, author},
+        revert::rollback_target,
         workers::CompilerCache,
     },
 };
@@ -99,6 +102,7 @@ pub struct Submitter {
     /// Memory for uploads and compilations.
     pub memory: Pool,
     lanes: Arc<Lanes>,
+    monitor: Option<Arc<dyn DriftMonitor>>,
 }
 
 impl Submitter {
@@ -109,6 +113,7 @@ impl Submitter {
             compilers: CompilerCache::new(compiler),
             memory: Pool::of(MemoryMonitor::local(None)),
             lanes: Arc::new(Lanes::new()),
+            monitor: None,
         }
     }
 
@@ -116,6 +121,14 @@ impl Submitter {
     #[must_use]
     pub fn with_memory(self, memory: Pool) -> Self {
         Self { memory, ..self }
+    }
+
+    /// Lets plans use the leader's drift detection. Without a monitor, a plan reads every object
+    /// that is not bound to a host.
+    #[must_use]
+    pub fn with_monitor(self, monitor: Arc<dyn DriftMonitor>) -> Self {
+        let monitor = Some(monitor);
+        Self { monitor, ..self }
     }
 
     /// Returns a compiler for all types currently known to the cluster.
@@ -187,10 +200,24 @@ impl Submitter {
         context: &ChangeContext,
         received: &Arc<ReceivedSubmission>,
     ) -> Result<SubmitOutcome, SubmitError> {
-        let mut prepared = self.prepare(context.clone(), Arc::clone(received)).await?;
-        let change = match &prepared.base {
-            None => ChangeKind::Create,
-            Some(current) => ChangeKind::Update(current.revision),
+        let header = &received.header;
+        let (mut prepared, effects) = self.prepare(context.clone(), Arc::clone(received)).await?;
+        let change = match (&prepared.base, header.verb()) {
+            (None, _) => ChangeKind::Create,
+            (Some(current), v1::Verb::Delete) => {
+                let base = Some(current.revision);
+                return self.change(context, Change::Delete { base }).await;
+            }
+            (Some(current), v1::Verb::Rollback) => {
+                let to = rollback_target(&self.replica, current, header.to_revision.map(Revision))?;
+                let (base, failed) = (current.revision, None);
+                match to == base && effects.is_some() && !current.deleting {
+                    // The state machine ignores such a rollback, including its consent.
+                    true => ChangeKind::Update(base),
+                    false => ChangeKind::Rollback { base, to, failed },
+                }
+            }
+            (Some(current), _) => ChangeKind::Update(current.revision),
         };
         self.check_level(&prepared.difference)?;
         self.check_imports(&prepared.difference.imports)?;
@@ -204,8 +231,12 @@ impl Submitter {
         );
         let state_growth = prepared.difference.set.len() * STATE_BYTES_PER_RESOURCE;
         received.memory.reserve_additional(state_growth).await?;
-        let answer = self.propose(context, change, prepared.difference).await?;
-        Ok(SubmitOutcome { warnings, ..answer })
+        let limits_consent = header.plan_id.is_some() || !header.replace.is_empty();
+        let (change, effects) = ((change, prepared.difference), effects.unwrap_or_default());
+        let proposed = self.propose_planned(context, change, effects, limits_consent);
+        let mut outcome = proposed.await?;
+        outcome.warnings.splice(0..0, warnings);
+        Ok(outcome)
     }
 
     /// Rejects `external_id` if the feature level is so low that older engines may be running. They

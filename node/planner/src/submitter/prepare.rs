@@ -4,56 +4,50 @@ use std::sync::Arc;
 
 use super::{ChangeContext, Submitter};
 use crate::{
-    preview,
-    submit::{PreparedChange, ReceivedSubmission, SubmitError},
+    preview::{self, PlanEffects, PlanSources},
+    submit::{PreparedChange, ReceivedSubmission, SubmitError, is_revert},
 };
 
 impl Submitter {
-    /// Prepares a submission, verifies its plan id, and checks that no protected resource would be
-    /// replaced. A replacement that cannot be predicted fails later, when the provider acts.
+    /// Prepares a submission, verifies its plan id, and checks that no protected object would be
+    /// destroyed. A replacement that cannot be predicted fails later, when the provider acts.
+    ///
+    /// Also returns the effects of the submission's plan, if the header refers to a plan.
     pub(super) async fn prepare(
         &self,
         context: ChangeContext,
         received: Arc<ReceivedSubmission>,
-    ) -> Result<PreparedChange, SubmitError> {
+    ) -> Result<(PreparedChange, Option<PlanEffects>), SubmitError> {
         let (namespace, name) = (context.namespace, context.name);
-        if received.header.plan_id.is_some() {
+        let header = &received.header;
+        let is_planned = received.is_planned();
+        if is_planned || is_revert(header) {
             // Wait for the pending change, as a preview does, so that both compute the same plan
             // id.
             self.wait_for_pending_change(&namespace, &name).await?;
         }
-        let submission = Arc::clone(&received);
-        let (prepared, has_no_protected) = self
+        let (submission, monitor) = (Arc::clone(&received), self.monitor.clone());
+        let (prepared, effects, is_protected) = self
             .run_submission_job(&received, move |compiler, replica| {
-                let received = submission;
-                let prepared = compiler.prepare(&received, replica)?;
-                if let Some(expected) = &received.header.plan_id {
-                    let current =
-                        preview::current_plan_id(compiler, replica, &received, &prepared)?;
-                    check_plan(expected, current)?;
-                }
-                let has_no_protected = preview::protected_resources(replica, &prepared).is_empty();
-                Ok((prepared, has_no_protected))
+                let prepared = compiler.prepare(&submission, replica)?;
+                let sources = PlanSources {
+                    compiler,
+                    replica,
+                    monitor: monitor.as_deref(),
+                };
+                let effects = is_planned.then(|| sources.verify(&submission, &prepared));
+                let is_protected = preview::affects_protected_stack(replica, &prepared);
+                Ok((prepared, effects.transpose()?, is_protected))
             })
             .await?;
-        if has_no_protected {
-            return Ok(prepared);
+        if !is_protected {
+            return Ok((prepared, effects));
         }
         self.wait_for_pending_change(&namespace, &name).await?;
         self.run_submission_job(&received, move |compiler, replica| {
             preview::check_protected(compiler, replica, &prepared)?;
-            Ok(prepared)
+            Ok((prepared, effects))
         })
         .await
-    }
-}
-
-fn check_plan(expected: &str, current: String) -> Result<(), SubmitError> {
-    match current == expected {
-        true => Ok(()),
-        false => Err(SubmitError::PlanStale {
-            plan_id: expected.to_owned(),
-            now: current,
-        }),
     }
 }

@@ -7,7 +7,7 @@ use anneal_statemachine::id::StackId;
 
 use super::Submitter;
 use crate::{
-    preview::{Draft, LeftoverResults, LeftoverSearch, draft},
+    preview::{Draft, LeftoverResults, LeftoverSearch, PlanSources},
     submit::{ReceivedSubmission, SubmitError},
 };
 
@@ -23,7 +23,7 @@ pub async fn preview(
     submitter
         .wait_for_pending_change(&header.namespace, &header.name)
         .await?;
-    let owned = Arc::clone(&received);
+    let (owned, monitor) = (Arc::clone(&received), submitter.monitor.clone());
     let Draft {
         mut summary,
         mut resources,
@@ -31,7 +31,12 @@ pub async fn preview(
         left: leftovers,
     } = submitter
         .run_submission_job(&received, move |compiler, replica| {
-            draft(compiler, replica, &owned)
+            let sources = PlanSources {
+                compiler,
+                replica,
+                monitor: monitor.as_deref(),
+            };
+            sources.draft(&owned)
         })
         .await?;
     leftovers
@@ -46,6 +51,15 @@ pub async fn preview(
     summary.unchanged = count("unchanged");
     summary.import = count("import");
     summary.refuse = count("refuse");
+    let count = |flag: fn(&v1::PreviewResource) -> bool| {
+        resources.iter().filter(|it| flag(it)).count() as u64
+    };
+    summary.may_replace = count(|it| it.may_be_replaced);
+    summary.may_delete = count(|it| it.may_be_deleted);
+    summary.drifted = count(|it| it.drifted);
+    // A nested stack is listed as updated whether or not its resources change.
+    let acts = count(|it| (it.action != "unchanged" && !it.nests) || it.delete_replaced > 0);
+    summary.has_changes |= acts > 0 || !summary.unknown_groups.is_empty();
     let warnings = submitter.check_constraints(checks, &received).await?;
     summary.warnings.extend(warnings);
     let resources = resources.into_iter().map(Item::Resource);

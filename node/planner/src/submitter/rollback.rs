@@ -1,19 +1,16 @@
 //! Handles requests to roll back or restore a stack to an earlier revision.
 
-use anneal_definition::Moved;
 use anneal_statemachine::command::{Difference, StackAction};
 use anneal_statemachine::id::{RequestId, Revision};
-use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::Replica;
 
 use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
+use crate::preview::check_removals;
 use crate::submit::error::SubmitError;
 use crate::submit::prepare::Compiler;
-use crate::submit::reader::{CurrentStack, StackReader};
-use crate::submit::receive::is_by_cluster;
-use crate::submit::renamed::detect_renames;
-use crate::submit::rollback::{reject_failed_values, rollback_difference};
+use crate::submit::reader::CurrentStack;
+use crate::submit::revert::rollback_target;
 
 impl Submitter {
     /// Rolls back to revision `to`, or by default to the last settled revision. Must be called on
@@ -69,11 +66,7 @@ impl Submitter {
             if current.has_pending_changes {
                 continue;
             }
-            let to = to.unwrap_or(current.settled_revision);
-            if to > current.revision {
-                return Err(Rejection::RevisionNotFound(to).into());
-            }
-            let to = self.last_expansion_of(&current, to)?;
+            let to = rollback_target(&self.replica, &current, to)?;
             let base = current.revision;
             let failed = None;
             let change_kind = ChangeKind::Rollback { base, to, failed };
@@ -98,27 +91,6 @@ impl Submitter {
         Err(SubmitError::TooBusy(MAX_ATTEMPTS))
     }
 
-    /// Returns the last of the automatic expansions that directly follow revision `to`, or `to` if
-    /// there are none.
-    fn last_expansion_of(
-        &self,
-        current: &CurrentStack,
-        mut to: Revision,
-    ) -> Result<Revision, SubmitError> {
-        while to > Revision(0) && to < current.revision {
-            let next = Revision(to.0 + 1);
-            let row = self.replica.revision(current.id, next)?;
-            let is_automatic = row.is_some_and(|row| {
-                row.rollback_to.is_none() && row.author.as_deref().is_some_and(is_by_cluster)
-            });
-            if !is_automatic {
-                break;
-            }
-            to = next;
-        }
-        Ok(to)
-    }
-
     /// Computes and proposes the rollback to revision `to`.
     pub(super) async fn propose_rollback(
         &self,
@@ -135,32 +107,17 @@ impl Submitter {
                 ..
             }
         );
-        let is_automatic = has_failed && self.last_expansion_of(&current, to)? == current.revision;
+        // True if the cluster itself created every revision since the target.
+        let is_automatic =
+            has_failed && rollback_target(&self.replica, &current, Some(to))? == current.revision;
         let job = move |compiler: &Compiler, replica: &Replica| {
-            let frontend = &*compiler.frontend;
-            let mut difference = rollback_difference(frontend, replica, &current, to)?;
+            let mut difference = compiler.revert_to(replica, &current, to, has_failed)?;
             difference.action = action;
-            // True if the cluster itself created every revision since the target.
             difference.automatic = is_automatic;
-            if has_failed {
-                reject_failed_values(frontend, replica, &current, &mut difference)?;
+            // The state machine rejects a manual rollback to revision 0 like a deletion.
+            if !has_failed && to != Revision(0) {
+                check_removals(replica, &current, &difference)?;
             }
-            let set = difference.set.iter_mut();
-            for definition in set.filter_map(|set| set.definition.as_mut()) {
-                crate::submit::suspend::set_suspended(
-                    &compiler.registry,
-                    definition,
-                    current.options.suspended,
-                );
-            }
-            detect_renames(
-                frontend,
-                &compiler.registry,
-                replica,
-                &current,
-                &Moved::new(),
-                &mut difference,
-            )?;
             Ok(difference)
         };
         let difference = match has_failed {

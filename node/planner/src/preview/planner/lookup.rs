@@ -1,16 +1,17 @@
 //! Looks up the instances, definitions, schemas and provider configurations that planning needs.
 
-use anneal_provider::{TypeSchema, Values};
+use anneal_provider::{ObjectState, TypeSchema, Values};
 use anneal_resource::config;
 use anneal_resource::config::ResolvedConfig;
-use anneal_statemachine::command::Definition;
-use anneal_statemachine::id::InstanceId;
+use anneal_statemachine::command::{Definition, Policy};
+use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{InstanceRow, ObservedState};
+use anneal_statemachine::view::InstanceView;
 use bytes::Bytes;
 
 use super::Planner;
-use crate::preview::resource::ResourceInstances;
-use crate::submit::{StackReader as _, SubmitError};
+use crate::preview::planned_change::ResourceInstances;
+use crate::submit::{StackReader as _, SubmitError, values::read_value};
 
 impl<'a> Planner<'a> {
     /// Returns the name under which the resource is currently stored, which differs if the change
@@ -26,25 +27,60 @@ impl<'a> Planner<'a> {
         };
         let found = self.replica.read(|state| {
             let id = state.resource_named(current_stack.id, name)?;
-            let current = state.resource(id)?.current.and_then(|current| {
-                let (type_name, _) = state.definition(current.row.definition)?;
-                Some((current.id, current.row.clone(), type_name.clone()))
-            });
+            let with_type = |instance: InstanceView<'_>| {
+                let (type_name, _) = state.definition(instance.row.definition)?;
+                Some((instance.id, instance.row.clone(), type_name.clone()))
+            };
+            let current = state.resource(id)?.current;
             let healthy = |row: &InstanceRow| {
                 row.observed == ObservedState::Present { healthy: true }
                     && !row.delete_begun
                     && !row.tainted
             };
-            let deposed = state
-                .deposed(id)
-                .map(|it| it.row)
-                .filter(|row| healthy(row));
+            let deposed = state.deposed(id).filter(|it| healthy(it.row));
             Some(ResourceInstances {
-                current,
-                deposed: deposed.cloned().collect(),
+                current: current.and_then(with_type),
+                deposed: deposed.filter_map(with_type).collect(),
+                hold: current.and_then(|current| state.hold_reason(current.id)),
+                needs_update: false,
             })
         });
         found.unwrap_or_default()
+    }
+
+    /// Returns the resource's policy after the change. A removed resource keeps its last policy.
+    pub(in crate::preview) fn policy(&self, name: &Text) -> Policy {
+        if let Some(definition) = self.declared(name) {
+            return definition.policy.clone();
+        }
+        let stored = self.replica.read(|state| {
+            let id = state.resource_named(self.stack()?, name)?;
+            state.resource(id)?.policy.cloned()
+        });
+        stored.unwrap_or_default()
+    }
+
+    /// Returns the reference id, attributes and private data that the instance last reported.
+    pub(in crate::preview) fn stored_object(
+        &self,
+        id: InstanceId,
+    ) -> Result<ObjectState, SubmitError> {
+        let mut object = ObjectState {
+            private: self.private(id)?,
+            ..ObjectState::default()
+        };
+        let reader = self.replica.rows();
+        let rows = reader.newest();
+        let reference = rows.attribute(id, None).map_err(SubmitError::storage)?;
+        object.reference_id = reference.and_then(|row| serde_json::from_slice(&row.bytes).ok());
+        for (name, row) in rows.attributes(id).map_err(SubmitError::storage)? {
+            if row.sensitive {
+                object.secret_attributes.push(name.to_string());
+            }
+            let value = read_value(&row).unwrap_or_default();
+            object.attributes.insert(name.to_string(), value);
+        }
+        Ok(object)
     }
 
     /// Returns the stored definition of a resource that the difference does not set.

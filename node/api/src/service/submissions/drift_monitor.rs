@@ -1,0 +1,62 @@
+//! Connects the planner to the leader's drift detection.
+
+use std::sync::Arc;
+
+use anneal_planner::{
+    preview::{DriftMonitor, StackDrift},
+    submitter::Submitter,
+};
+use anneal_runtime::observe::Observer;
+use anneal_statemachine::id::StackId;
+use futures_util::future::BoxFuture;
+use tonic::Status;
+
+use crate::service::Api;
+
+struct LeaderMonitor {
+    host: String,
+    /// `None` until this member's dispatcher has started.
+    observer: Option<Observer>,
+}
+
+impl Api {
+    /// Returns a submitter whose plans use this member's drift detection.
+    pub(super) async fn planning_submitter(&self) -> Result<Submitter, Status> {
+        let member = self.replica.member_id();
+        let registered =
+            (self.replica).read(|state| Some(state.engine(member)?.row.host.to_string()));
+        let host = match registered {
+            Some(host) => host,
+            None => self.host.cluster_host_id(&self.replica).await?,
+        };
+        let observer = self.observer.borrow().clone();
+        let monitor = Arc::new(LeaderMonitor { host, observer });
+        Ok(self.submitter.clone().with_monitor(monitor))
+    }
+}
+
+impl DriftMonitor for LeaderMonitor {
+    fn host(&self) -> &str {
+        &self.host
+    }
+
+    fn observed_ms(&self, stack: StackId) -> Option<u64> {
+        self.observer.as_ref()?.observed_ms(stack)
+    }
+
+    fn detect_drift(&self, stack: StackId) -> BoxFuture<'_, Result<StackDrift, String>> {
+        Box::pin(async move {
+            let observer = self
+                .observer
+                .as_ref()
+                .ok_or("the leader is not ready yet")?;
+            let report = observer.detect_drift(stack).await;
+            let report = report.map_err(|error| error.to_string())?;
+            let drifts = report.drifts.into_iter();
+            let drifts =
+                drifts.map(|it| (it.resource, Ok((!it.vanished).then_some(it.differences))));
+            let failures = report.failures.into_iter();
+            Ok((drifts.chain(failures.map(|it| (it.resource, Err(it.message))))).collect())
+        })
+    }
+}

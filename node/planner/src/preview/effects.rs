@@ -1,0 +1,143 @@
+//! Derives from a plan the consent that applying the plan gives, and the observations that must be
+//! committed for the listed repairs to happen.
+
+use anneal_statemachine::{
+    StateMachine,
+    command::{Approval, Definition, DeletionPolicy, DriftObservation, ObserveItem},
+    id::{InstanceId, Text},
+    view::InstanceView,
+};
+
+use super::{planned_change::PlannedChange, planner::Planner};
+
+/// The log entries, besides the change itself, that apply a plan.
+#[derive(Debug, Default)]
+pub(crate) struct PlanEffects {
+    /// The stateful instances that the plan deletes or may replace, and its drift repairs. Omits
+    /// the resources that the change removes, because the change itself consents to their deletion.
+    pub(crate) approval: Approval,
+    /// Obsolete instances whose deletion already has consent, which a plan must repeat. They are
+    /// not part of the plan id, because they disappear while the stack converges.
+    pub(crate) renewed: Vec<InstanceId>,
+    /// Instances to replace at the operator's request.
+    pub(crate) replace: Vec<InstanceId>,
+    /// Observations of objects that the change does not otherwise affect. Committing them first
+    /// keeps the stack from converging, which would expire the approvals before the repair.
+    pub(crate) observed_before: Vec<ObserveItem>,
+    /// Observations that must not start a repair under the previous definition or drift policy.
+    pub(crate) observed_after: Vec<ObserveItem>,
+}
+
+/// An instance that may have an object.
+struct ExistingInstance {
+    id: InstanceId,
+    is_stateful: bool,
+    /// Set for the remains of a failed create, whose deletion needs no consent.
+    is_exempt: bool,
+    is_held: bool,
+    is_being_deleted: bool,
+}
+
+impl Planner<'_> {
+    /// Collects the effects of the planned changes, and records on each change whether the object
+    /// is stateful and how many replaced instances are deleted.
+    pub(super) fn collect_effects(&mut self) -> PlanEffects {
+        let mut effects = PlanEffects::default();
+        let mut planned = std::mem::take(&mut self.planned);
+        for (name, (change, _)) in &mut planned {
+            if change.instance.is_some() || change.action != "unchanged" {
+                self.add_approvals(name, change, &mut effects);
+                self.add_observation(change, &mut effects);
+            }
+        }
+        self.planned = planned;
+        effects
+    }
+
+    fn add_approvals(&self, name: &Text, change: &mut PlannedChange, effects: &mut PlanEffects) {
+        let is_retained = self.policy(name).deletion == DeletionPolicy::Retain;
+        let is_removed_now = change.action == "delete" && !change.was_removed_earlier;
+        for instance in self.existing_instances(name) {
+            if Some(instance.id) == change.restored {
+                continue;
+            }
+            let is_current = Some(instance.id) == change.instance;
+            let is_displaced = change.restored.is_some() || instance.is_being_deleted;
+            if change.action != "delete" && (!is_current || is_displaced) {
+                change.delete_replaced += u64::from(!instance.is_exempt);
+            }
+            let is_destroyed = !is_current
+                || change.restored.is_some()
+                || change.may_be_replaced
+                || change.may_be_deleted
+                || matches!(change.action, "replace" | "delete");
+            let is_kept = is_retained && change.action == "delete";
+            change.stateful |= instance.is_stateful && !is_kept && (is_current || is_destroyed);
+            if is_current && change.is_forced {
+                effects.replace.push(instance.id);
+            }
+            if !is_destroyed || !instance.is_stateful || instance.is_exempt || is_removed_now {
+                continue;
+            }
+            match instance.is_held || (is_current && !change.was_removed_earlier) {
+                true => effects.approval.destroy.push(instance.id),
+                false => effects.renewed.push(instance.id),
+            }
+        }
+    }
+
+    fn add_observation(&self, change: &PlannedChange, effects: &mut PlanEffects) {
+        let (Some(id), Some(live)) = (change.instance, &self.live) else {
+            return;
+        };
+        if change.repairs_drift {
+            effects.approval.repair.push(id);
+        }
+        let Some(item) = live.observations.item(id) else {
+            return;
+        };
+        match (&item.observation, change.is_only_repair) {
+            (DriftObservation::InSync, _) | (_, true) => effects.observed_before.push(item.clone()),
+            (_, false) => effects.observed_after.push(item.clone()),
+        }
+    }
+
+    fn existing_instances(&self, name: &Text) -> Vec<ExistingInstance> {
+        let Some(stack) = self.stack() else {
+            return Vec::new();
+        };
+        self.replica().read(|state| {
+            let id = state.resource_named(stack, self.stored_name(name));
+            let Some(resource) = id.and_then(|id| state.resource(id)) else {
+                return Vec::new();
+            };
+            let all = resource
+                .current
+                .into_iter()
+                .chain(state.deposed(resource.id));
+            all.filter(|instance| instance.row.may_exist())
+                .map(|instance| ExistingInstance {
+                    id: instance.id,
+                    is_stateful: is_stateful(state, instance, self.declared(name)),
+                    is_exempt: instance.row.tainted || instance.row.consent.failed_create,
+                    is_held: state.hold_reason(instance.id).is_some(),
+                    is_being_deleted: instance.row.delete_begun,
+                })
+                .collect()
+        })
+    }
+}
+
+/// Returns whether the instance is stateful once the resource has the `declared` definition. Errs
+/// towards `true`, because an unnecessary approval is harmless.
+fn is_stateful(
+    state: &StateMachine,
+    instance: InstanceView<'_>,
+    declared: Option<&Definition>,
+) -> bool {
+    let Some(declared) = declared else {
+        return state.is_stateful(instance.id);
+    };
+    let traits = instance.row.traits;
+    !traits.is_reference() && declared.policy.stateful.unwrap_or(traits.is_stateful())
+}

@@ -1,0 +1,105 @@
+//! Plans groups and nested templates whose members depend on a value that is known only after
+//! apply. An internal *resolver* resource computes that value, and the stack is then recompiled.
+
+use anneal_definition::{
+    Lookup as _, ParameterValues,
+    nested::{RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFIX, is_group, store_resolved},
+};
+use anneal_proto::v1;
+use anneal_provider::Values;
+use anneal_statemachine::{command::Definition, id::Text};
+
+use super::{
+    NESTED_TYPE, planned_change::PlannedChange, planned_values::PlannedValues, planner::Planner,
+};
+
+impl Planner<'_> {
+    /// Returns whether the stack may be recompiled with new values for the group or template at
+    /// `path`, which must have a resolver.
+    fn is_unknown(&self, path: &str) -> bool {
+        let resolver = format!("{path}{RESOLVER_SUFFIX}");
+        let Some(known) = PlannedValues::new(self).attribute(&resolver, RESOLVED_ATTRIBUTE) else {
+            return true;
+        };
+        let name = format!("{RESOLVED_PREFIX}{path}");
+        let used = self.parameters.get(&name).cloned();
+        let mut used: ParameterValues = used.map(|it| (name, it)).into_iter().collect();
+        store_resolved(&mut used, &resolver, known.value)
+    }
+
+    /// Makes the outputs of a group or template unknown if its members are unknown.
+    pub(super) fn plan_unknown_group(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        change: &mut PlannedChange,
+    ) {
+        let mut referenced = definition.references.iter();
+        let has_resolver = *definition.type_name == *NESTED_TYPE
+            && referenced.any(|it| it.resource.strip_suffix(RESOLVER_SUFFIX) == Some(&**name));
+        if has_resolver && change.action != "create" && self.is_unknown(name) {
+            (change.action, change.attributes) = ("update", Some(Values::new()));
+            if change.reason.is_empty() {
+                "its members are known only after apply".clone_into(&mut change.reason);
+            }
+        }
+    }
+
+    /// Flags the existing members of each unknown group as possibly deleted, and returns the paths
+    /// of those groups. Every resource must have been planned.
+    pub(super) fn plan_unknown_members(&mut self) -> Vec<String> {
+        let resolvers = self
+            .planned
+            .iter()
+            .filter(|(_, (it, _))| it.action != "delete");
+        let paths = resolvers.filter_map(|(name, _)| name.strip_suffix(RESOLVER_SUFFIX));
+        let unknown: Vec<String> = (paths.filter(|path| self.is_unknown(path)))
+            .map(str::to_owned)
+            .collect();
+        for path in &unknown {
+            // A template's conditions can also select other values for its remaining resources.
+            let is_template = !is_group(&self.parameters, path);
+            let prefix = format!("{path}/");
+            let inside = self.planned.range(Text::from(prefix.as_str())..);
+            let members: Vec<_> = inside
+                .take_while(|(name, _)| name.starts_with(&prefix))
+                .filter(|(name, (it, _))| !name.contains("//") && it.action != "delete")
+                .filter_map(|(name, _)| Some((name.clone(), self.instances(name).current?.0)))
+                .collect();
+            for (name, instance) in members {
+                let Some((change, _)) = self.planned.get_mut(&name) else {
+                    continue;
+                };
+                let reason = format!("the members of {path} are known only after apply");
+                (change.may_be_deleted, change.instance) = (true, Some(instance));
+                if is_template && matches!(change.action, "unchanged" | "update") {
+                    change.note_possible_replacement(reason);
+                } else if change.reason.is_empty() {
+                    change.reason = reason;
+                }
+            }
+        }
+        unknown
+    }
+}
+
+/// Returns a warning for each unknown group or template that has existing members. `resources` must
+/// be sorted by name.
+pub(super) fn warnings(unknown: &[String], resources: &[v1::PreviewResource]) -> Vec<v1::Problem> {
+    let has_objects = |path: &&String| {
+        let prefix = format!("{path}/");
+        let first = resources.partition_point(|resource| resource.name < prefix);
+        resources[first..]
+            .iter()
+            .take_while(|resource| resource.name.starts_with(&prefix))
+            .any(|resource| resource.action != "create")
+    };
+    let warning = |path: &String| {
+        let message = format!(
+            "the contents of {path} depend on a value that this update may change, so the update \
+             may create or delete other resources in {path} than this preview shows"
+        );
+        super::incomplete_warning(path, message)
+    };
+    unknown.iter().filter(has_objects).map(warning).collect()
+}

@@ -1,0 +1,93 @@
+//! Applies `ignore_changes` to a planned update, in the same steps as an engine does.
+
+use anneal_definition::PartlyEvaluated;
+use anneal_provider::{AcceptRequest, Accepted, Prior, is_hosted};
+use anneal_resource::{
+    config::declared_config,
+    ignore::{ignored_paths, keep_values},
+};
+use anneal_statemachine::{command::Definition, id::Text};
+use tokio::runtime::Handle;
+
+use super::{
+    planned_change::ResourceInstances, planned_values::PlannedValues, planner::Planner,
+    resource::evaluate,
+};
+use crate::submit::{StackReader as _, SubmitError};
+
+impl Planner<'_> {
+    /// Evaluates the properties that an update of the current instance would send.
+    pub(super) fn evaluate_update(
+        &self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+    ) -> Result<PartlyEvaluated, SubmitError> {
+        let mut after = evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?;
+        if let (Some((id, ..)), true) = (&instances.current, ignores_changes(definition))
+            && let Some(applied) = self.applied_properties(*id)?
+        {
+            keep_values(
+                &ignored_paths(Some(&definition.policy)),
+                &applied,
+                &mut after,
+            );
+        }
+        Ok(after)
+    }
+
+    /// Returns whether an engine skips the provider call for a new definition that changes only
+    /// ignored properties.
+    pub(super) fn skips_ignored_update(
+        &self,
+        definition: &Definition,
+        applied_body: &[u8],
+    ) -> bool {
+        let config = |body| declared_config(self.schema(&definition.type_name), body);
+        ignores_changes(definition) && config(applied_body) == config(&definition.body)
+    }
+
+    /// Returns whether the change removes a path from `ignore_changes`, which forces an update.
+    pub(super) fn stops_ignoring(&self, name: &Text, definition: &Definition) -> bool {
+        let stored = |stack| {
+            self.replica()
+                .desired(stack, self.stored_name(name))?
+                .policy
+        };
+        let before = self.stack().and_then(stored).unwrap_or_default();
+        let mut before = before.ignore_changes.iter();
+        before.any(|path| !definition.policy.ignore_changes.contains(path))
+    }
+
+    /// Gives the ignored paths in `after` the current values of a Terraform object, whose provider
+    /// would otherwise plan to revert them. Returns the state to plan from, if that state differs.
+    pub(super) fn accept_changes(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        prior: Prior<'_>,
+        after: &mut PartlyEvaluated,
+    ) -> Option<Accepted> {
+        let is_refreshed = self.refreshed.is_some() && is_hosted(&definition.type_name);
+        if !is_refreshed || !ignores_changes(definition) {
+            return None;
+        }
+        let paths = ignored_paths(Some(&definition.policy));
+        let request = AcceptRequest {
+            type_name: &definition.type_name,
+            prior,
+            properties: &after.properties,
+            paths: &paths,
+        };
+        let call = self.call_provider(name, definition, async |it, ctx| {
+            it.accept_changes(ctx, request).await
+        });
+        // Without the current values, the plan shows more changes than the engine makes.
+        let accepted = Handle::current().block_on(call).ok()??;
+        keep_values(&paths, &accepted.properties, after);
+        Some(accepted)
+    }
+}
+
+fn ignores_changes(definition: &Definition) -> bool {
+    !definition.policy.ignore_changes.is_empty() && !definition.traits.is_reference()
+}

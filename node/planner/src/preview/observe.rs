@@ -1,0 +1,365 @@
+//! Reads existing objects for a plan, to find drift that the log does not record yet. The results
+//! are not committed here.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, HashMap, HashSet},
+    sync::Arc,
+};
+
+use anneal_definition::body::external_id;
+use anneal_provider::{CallContext, Observed, Prior, ReadRequest, is_hosted};
+use anneal_resource::{
+    ignore::{ignored_paths, read_drift, remove_ignored},
+    mask::{self, MaskedDifference},
+    secrets::{self, Secrets},
+};
+use anneal_statemachine::{
+    StateMachine,
+    command::{DriftObservation, ObserveItem},
+    id::{InstanceId, StackId, Text},
+    message,
+    row::{InstanceRow, ObservedState, ReportedDrift},
+    view::Phase,
+};
+use anneal_store::cluster_id::id_at_creation;
+use futures_util::{StreamExt as _, future::BoxFuture, stream};
+use tokio::runtime::Handle;
+
+use super::{
+    planner::Planner,
+    read_call::{MAX_CONCURRENT_READS, call_with_timeout},
+    resource::evaluate,
+};
+use crate::submit::SubmitError;
+
+/// The state of an object: `None` if the object has vanished, and otherwise its differences from
+/// the template.
+pub type ObjectDrift = Option<Vec<MaskedDifference>>;
+
+/// The drifted or unreadable objects of a stack, by resource name.
+pub type StackDrift = HashMap<Text, Result<ObjectDrift, String>>;
+
+/// Gives the planner access to the leader's drift detection.
+pub trait DriftMonitor: Send + Sync {
+    /// Returns the id of the host that this member runs on.
+    fn host(&self) -> &str;
+
+    /// Returns the time since which every object of `stack` has been read, in milliseconds since
+    /// the Unix epoch, or `None` if the stack has not been observed.
+    fn observed_ms(&self, stack: StackId) -> Option<u64>;
+
+    /// Has the engines read every settled object of `stack`, without committing the results.
+    fn detect_drift(&self, stack: StackId) -> BoxFuture<'_, Result<StackDrift, String>>;
+}
+
+/// A result that differs from the template or from the log.
+struct Observation {
+    item: ObserveItem,
+    differences: Vec<MaskedDifference>,
+}
+
+/// The objects that a plan has read.
+#[derive(Default)]
+pub(super) struct Observations<'a> {
+    monitor: Option<&'a dyn DriftMonitor>,
+    /// Instances that need no further read, whether or not their read succeeded.
+    visited: HashSet<InstanceId>,
+    found: HashMap<InstanceId, Observation>,
+    /// The reason why each unreadable object could not be read, by resource name.
+    pub(super) failures: BTreeMap<Text, String>,
+}
+
+impl<'a> Observations<'a> {
+    pub(super) fn new(monitor: Option<&'a dyn DriftMonitor>) -> Self {
+        Self {
+            monitor,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the observation to commit for the instance, if its read found any news.
+    pub(super) fn item(&self, id: InstanceId) -> Option<&ObserveItem> {
+        Some(&self.found.get(&id)?.item)
+    }
+
+    pub(super) fn differences(&self, id: InstanceId) -> &[MaskedDifference] {
+        self.found.get(&id).map_or(&[], |it| &it.differences)
+    }
+
+    /// Returns whether the object's host, if any, is this member's host.
+    pub(super) fn is_on_this_host(&self, row: &InstanceRow) -> bool {
+        !row.traits.host_bound || row.host.as_deref() == self.monitor.map(DriftMonitor::host)
+    }
+
+    /// Records the result of a read. Returns `true` if the result affects the plan.
+    fn record(&mut self, target: &ReadTarget, result: Result<ObjectDrift, String>) -> bool {
+        let (observation, differences) = match result {
+            Err(reason) => {
+                self.failures.insert(target.name.clone(), reason);
+                return false;
+            }
+            Ok(None) => (DriftObservation::Vanished, Vec::new()),
+            Ok(Some(found)) if !found.is_empty() => (describe_changes(&found), found),
+            Ok(Some(_)) if target.row.drift.is_none() => return false,
+            Ok(Some(_)) => (DriftObservation::InSync, Vec::new()),
+        };
+        let item = ObserveItem {
+            instance: target.id,
+            last_change: target.row.last_change,
+            observation,
+        };
+        (self.found).insert(target.id, Observation { item, differences });
+        true
+    }
+}
+
+/// Returns the kind of drift that `observation` reports.
+pub(super) fn drift_of(observation: &DriftObservation) -> Option<ReportedDrift> {
+    match observation {
+        DriftObservation::InSync => None,
+        DriftObservation::Vanished => Some(ReportedDrift::Vanished),
+        DriftObservation::Changed { .. } => Some(ReportedDrift::Changed),
+        DriftObservation::Unhealthy { .. } => Some(ReportedDrift::Unhealthy),
+    }
+}
+
+fn describe_changes(differences: &[MaskedDifference]) -> DriftObservation {
+    let differences = differences.iter().map(|it| message::PropertyDifference {
+        path: &it.path,
+        values: (!it.is_hidden()).then_some((it.desired.as_str(), it.found.as_str())),
+    });
+    DriftObservation::Changed {
+        difference: message::encode_differences(differences).into(),
+    }
+}
+
+/// Snapshot of an instance, taken before its object is read.
+struct ReadTarget {
+    /// The resource's name after the change.
+    name: Text,
+    id: InstanceId,
+    row: InstanceRow,
+    type_name: Text,
+    reader: Reader,
+}
+
+/// The component that can read an object.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    ThisMember,
+    /// An engine on another host, or a worker.
+    Engine,
+    Unavailable,
+}
+
+impl Planner<'_> {
+    /// Reads the objects of the resources `names` that this plan has not read yet, and returns the
+    /// resources that must be planned again. Blocks until all reads finish.
+    ///
+    /// Engines can only read a whole stack, so objects that this member cannot reach are skipped
+    /// unless `is_whole_stack` is set.
+    pub(super) fn observe(&mut self, names: &[Text], is_whole_stack: bool) -> Vec<Text> {
+        let targets = names.iter().filter_map(|name| self.read_target(name));
+        let (local, remote): (Vec<_>, Vec<_>) =
+            targets.partition(|target| target.reader == Reader::ThisMember);
+        let unresponsive = RefCell::new(HashSet::new());
+        let reads = (local.iter()).map(async |it| (it, self.read_object(it, &unresponsive).await));
+        let reads = stream::iter(reads).buffer_unordered(MAX_CONCURRENT_READS);
+        let mut results: Vec<_> = Handle::current().block_on(reads.collect());
+        if is_whole_stack {
+            results.extend(self.read_on_engines(&remote));
+        }
+        let Some(live) = &mut self.live else {
+            return Vec::new();
+        };
+        let observations = &mut live.observations;
+        (observations.visited).extend(local.iter().chain(&remote).map(|target| target.id));
+        let mut outdated = Vec::new();
+        for (target, result) in results {
+            if observations.record(target, result) {
+                outdated.push(target.name.clone());
+            }
+        }
+        outdated.sort();
+        outdated
+    }
+
+    /// Returns the instance to read for the resource, or `None` if no read is needed or possible.
+    fn read_target(&self, name: &Text) -> Option<ReadTarget> {
+        let (stack, observations) = (self.stack()?, &self.live.as_ref()?.observations);
+        self.replica().read(|state| {
+            let resource = state.resource(state.resource_named(stack, self.stored_name(name))?)?;
+            let current = resource.current.filter(|current| current.wanted)?;
+            let (id, row) = (current.id, current.row);
+            let (type_name, _) = state.definition(row.definition)?;
+            let has_object = !row.traits.derived_id || row.traits.is_reference();
+            let is_idle =
+                matches!(row.observed, ObservedState::Present { .. }) && row.assignment.is_none();
+            let is_read = observations.visited.contains(&id)
+                || resource.policy.is_some_and(|policy| policy.read_only)
+                || (self.refreshed.as_ref()).is_some_and(|it| it.borrow().contains_key(&id));
+            if !(row.traits.can_probe && has_object && is_idle) || is_read {
+                return None;
+            }
+            let is_settled = resource.phase == Some(Phase::Settled);
+            let reader = match observations.is_on_this_host(row) && self.runs(state, type_name) {
+                true => Reader::ThisMember,
+                // Engines read only settled objects.
+                false if !is_settled => return None,
+                false if has_engine(state, row, type_name) => Reader::Engine,
+                false => Reader::Unavailable,
+            };
+            Some(ReadTarget {
+                name: name.clone(),
+                id,
+                row: row.clone(),
+                type_name: type_name.clone(),
+                reader,
+            })
+        })
+    }
+
+    /// Returns whether this member may call the type's provider. A member without an engine leaves
+    /// the calls to other members' engines, if any exist.
+    fn runs(&self, state: &StateMachine, type_name: &str) -> bool {
+        if state.declared_types().contains_key(type_name) {
+            return false;
+        }
+        match state.engine(self.replica().member_id()) {
+            _ if is_hosted(type_name) => true,
+            Some(engine) => engine.row.offers(type_name),
+            None => state.engines().all(|engine| !engine.row.offers(type_name)),
+        }
+    }
+
+    fn read_on_engines<'t>(
+        &self,
+        targets: &'t [ReadTarget],
+    ) -> Vec<(&'t ReadTarget, Result<ObjectDrift, String>)> {
+        let monitor = self
+            .live
+            .as_ref()
+            .and_then(|live| live.observations.monitor);
+        let is_readable = |target: &ReadTarget| target.reader == Reader::Engine;
+        let report = match (monitor, self.stack()) {
+            (Some(monitor), Some(stack)) if targets.iter().any(is_readable) => {
+                Handle::current().block_on(monitor.detect_drift(stack))
+            }
+            _ => Err("no running engine can read the object".to_owned()),
+        };
+        let result = |target: &ReadTarget| {
+            let report = report.as_ref().map_err(String::clone)?;
+            let listed = report.get(self.stored_name(&target.name)).cloned();
+            listed.unwrap_or(Ok(Some(Vec::new())))
+        };
+        targets.iter().map(|it| (it, result(it))).collect()
+    }
+
+    /// Reads one object. After a timeout, the remaining objects of the same type fail immediately,
+    /// so that an unresponsive service delays the plan only once.
+    async fn read_object(
+        &self,
+        target: &ReadTarget,
+        unresponsive: &RefCell<HashSet<Text>>,
+    ) -> Result<ObjectDrift, String> {
+        let timed_out = || "the provider did not respond".to_owned();
+        if unresponsive.borrow().contains(&target.type_name) {
+            return Err(timed_out());
+        }
+        match self.try_read_object(target).await {
+            Ok(Some(result)) => result,
+            Ok(None) => {
+                unresponsive.borrow_mut().insert(target.type_name.clone());
+                Err(timed_out())
+            }
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// Sends the request that an engine sends in a drift check. Returns `None` after a timeout.
+    async fn try_read_object(
+        &self,
+        target: &ReadTarget,
+    ) -> Result<Option<Result<ObjectDrift, String>>, SubmitError> {
+        let (row, type_name) = (&target.row, &*target.type_name);
+        let body = self.applied_body(row)?;
+        let configured = self.previous_provider_config(type_name, &body)?;
+        let (Some(provider), Some(configured)) = (self.provider(type_name), configured) else {
+            return Ok(Some(Err(format!("no provider supports type {type_name}"))));
+        };
+        let (stored, before) = (
+            self.stored_object(target.id)?,
+            self.applied_properties(target.id)?,
+        );
+        let external_id = external_id(&body);
+        let request = ReadRequest {
+            type_name,
+            prior: Prior {
+                properties: before.as_ref(),
+                attributes: Some(&stored.attributes),
+                physical_id: external_id.as_deref().or(row.physical_id.as_deref()),
+                private: &stored.private,
+            },
+            aim: None,
+        };
+        let stored_name = self.stored_name(&target.name);
+        let read = call_with_timeout(self.replica(), stored_name, &configured, async |ctx| {
+            let ctx = self.instance_context(target, ctx);
+            let ignored = ignored_paths(Some(&self.policy(&target.name)));
+            if external_id.is_none() {
+                return read_drift(&**provider, &ctx, request, &ignored).await;
+            }
+            let mut observed = provider.read_external(&ctx, request).await?;
+            remove_ignored(&ignored, None, &mut observed);
+            Ok(observed)
+        });
+        let found = match read.await {
+            None => return Ok(None),
+            Some(Ok(Observed::Absent { .. })) => return Ok(Some(Ok(None))),
+            Some(Ok(Observed::Present(found))) if found.differences.is_empty() => {
+                return Ok(Some(Ok(Some(Vec::new()))));
+            }
+            Some(Ok(Observed::Present(found))) => Ok(found.differences),
+            Some(Err(failure)) => Err(failure.message),
+        };
+        // Values that can no longer be resolved may have been secrets.
+        let applied = evaluate(self.evaluator, &body, &self.values())?;
+        let pointers = [applied.sensitive, applied.unknown].concat();
+        let mut secrets = Secrets::at(before.as_ref().unwrap_or(&applied.properties), &pointers);
+        secrets.texts.extend(configured.secrets);
+        Ok(Some(match found {
+            Err(message) => Err(secrets::masked(message, &secrets.texts)),
+            Ok(mut differences) => {
+                // An external object has properties that the template does not set.
+                let is_declared = |name: &str| before.iter().any(|it| it.contains_key(name));
+                differences
+                    .retain(|it| external_id.is_none() || it.path.top().is_some_and(is_declared));
+                let schema = self.schema(type_name);
+                Ok(Some(mask::masked(&differences, Some(&secrets), schema)))
+            }
+        }))
+    }
+
+    /// Adds the instance's identity to `ctx`, with which providers check ownership tags.
+    fn instance_context(&self, target: &ReadTarget, ctx: CallContext) -> CallContext {
+        let cluster_id = &self.replica().addressee().cluster_id;
+        let tag = |id| format!("{}-{id}", id_at_creation(cluster_id, id));
+        let stack = self.stack().unwrap_or_default();
+        let name = |state: &StateMachine| Some(Arc::clone(&state.stack(stack)?.row.name));
+        CallContext {
+            instance_id: tag(target.row.origin),
+            idempotency_key: format!("{}-read", tag(target.id)),
+            host_bound: target.row.traits.host_bound,
+            stack: self.replica().read(name).unwrap_or_default(),
+            ..ctx
+        }
+    }
+}
+
+fn has_engine(state: &StateMachine, row: &InstanceRow, type_name: &str) -> bool {
+    state.engines().any(|engine| {
+        let is_on_host = !row.traits.host_bound || row.host.as_ref() == Some(&engine.row.host);
+        is_on_host && engine.row.offers(type_name)
+    })
+}

@@ -1,0 +1,240 @@
+//! Plans the actions that a stack needs regardless of its template: retries, drift repairs, held
+//! actions, and replacements that an operator requested.
+
+use std::collections::{BTreeSet, HashSet};
+
+use anneal_statemachine::{
+    command::{Definition, DriftPolicy},
+    id::{InstanceId, Text},
+    outcome::HoldReason,
+    row::{InstanceRow, ObservedState, ReportedDrift},
+};
+
+use super::{
+    change::drift_change,
+    observe::{Observations, drift_of},
+    planned_change::{PlannedChange, ResourceInstances},
+    planned_values::PlannedValues,
+    planner::Planner,
+    read_only::ResultCache,
+    resource::evaluate,
+};
+use crate::submit::{SubmitError, property_path};
+
+const HEALTHY: ObservedState = ObservedState::Present { healthy: true };
+
+/// The inputs of a plan besides the difference and the stored state.
+pub(super) struct LiveState<'a> {
+    pub(super) observations: Observations<'a>,
+    pub(super) results: ResultCache,
+    /// Resources to replace even if their definitions are unchanged.
+    pub(super) forced: HashSet<Text>,
+}
+
+impl Planner<'_> {
+    /// Returns the instance's drift according to this plan's read, or otherwise to the log.
+    fn drift(&self, id: InstanceId, row: &InstanceRow) -> Option<ReportedDrift> {
+        match self.live.as_ref()?.observations.item(id) {
+            Some(item) => drift_of(&item.observation),
+            None => row.drift.filter(|drift| !drift.is_mark()),
+        }
+    }
+
+    /// Returns whether drift is repaired under the policy that applies after the change.
+    fn repairs_drift(&self, definition: &Definition) -> bool {
+        let policy = &definition.policy;
+        let default = match policy.read_only {
+            true => DriftPolicy::Report,
+            false => self.options.drift,
+        };
+        policy.drift.unwrap_or(default) == DriftPolicy::Heal
+    }
+
+    /// Returns whether the current instance is updated even if its properties are unchanged.
+    pub(super) fn needs_update(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        instances: &ResourceInstances,
+    ) -> bool {
+        let (Some((id, row, _)), Some(_)) = (&instances.current, &self.live) else {
+            return false;
+        };
+        row.fingerprint.is_none()
+            || row.observed != HEALTHY
+            || definition.policy.always_update
+            || self.stops_ignoring(name, definition)
+            || (self.drift(*id, row).is_some() && self.repairs_drift(definition))
+    }
+
+    /// Extends `change` with the actions that do not follow from the resource's definition.
+    pub(super) fn plan_pending_work(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        let Some(live) = &self.live else {
+            return Ok(());
+        };
+        if definition.policy.read_only {
+            return self.plan_read_only(name, definition, instances, change);
+        }
+        let Some((id, row, _)) = &instances.current else {
+            return Ok(());
+        };
+        let has_other_cause = !change.properties.is_empty() || self.set.contains_key(name);
+        let drift = self.drift(*id, row);
+        if matches!(change.action, "unchanged" | "update") {
+            let is_forced = live.forced.contains(name);
+            match self.replacement_reason(name, definition, instances, is_forced) {
+                Some(reason) => self.plan_certain_replacement(definition, reason, change)?,
+                None if change.action == "unchanged" => {}
+                None if drift.is_some() => self.plan_repair(definition, instances, change)?,
+                None => self.plan_retry(definition, instances, has_other_cause, change),
+            }
+        }
+        change.is_forced = live.forced.contains(name) && change.action == "replace";
+        change.drifted |= drift.is_some();
+        change.repairs_drift = drift.is_some() && self.repairs_drift(definition);
+        change.is_only_repair = change.repairs_drift
+            && !self.is_redefined(name, definition)
+            && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
+        if let (Some(drift), "unchanged") = (drift, change.action) {
+            change.reason = format!("{}; the drift is only reported", describe(drift));
+        }
+        Ok(())
+    }
+
+    /// Returns why the object is replaced although its provider could keep the object.
+    fn replacement_reason(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        is_forced: bool,
+    ) -> Option<String> {
+        let (_, row, _) = instances.current.as_ref()?;
+        if is_forced {
+            return Some("replacement requested".to_owned());
+        }
+        if row.drift.is_some_and(ReportedDrift::is_mark) {
+            return Some("marked unhealthy".to_owned());
+        }
+        let Some(HoldReason::Replacement { reason, .. }) = &instances.hold else {
+            return None;
+        };
+        // The provider's decision stands for as long as the resource's inputs stay the same.
+        let has_same_inputs = !self.is_redefined(name, definition)
+            && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
+        has_same_inputs.then(|| reason.to_string())
+    }
+
+    fn plan_certain_replacement(
+        &self,
+        definition: &Definition,
+        reason: String,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        (change.action, change.reason) = ("replace", reason);
+        change.may_be_replaced = false;
+        let after = evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?;
+        self.plan_replacement_attributes(definition, &after, change);
+        self.mark_secret_attributes(definition, &after, change);
+        Ok(())
+    }
+
+    /// Adds the consequences of drift to an update. Any update repairs drift, whatever the policy.
+    fn plan_repair(
+        &self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        let (Some((id, row, _)), Some(live)) = (&instances.current, &self.live) else {
+            return Ok(());
+        };
+        let Some(drift) = self.drift(*id, row) else {
+            return Ok(());
+        };
+        let lookup = PlannedValues::new(self);
+        let mut reason = describe(drift).to_owned();
+        let is_only_repaired =
+            row.definition == definition.digest && self.repairs_drift(definition);
+        match drift {
+            // Otherwise an update may run before the observation is committed, and the provider may
+            // require a replacement without looking for the object.
+            ReportedDrift::Vanished if !change.may_be_replaced || is_only_repaired => {
+                *change = self.plan_create(definition, false, &lookup)?;
+            }
+            ReportedDrift::Unhealthy => change.note_possible_replacement(reason.clone()),
+            _ => {}
+        }
+        let after = evaluate(self.evaluator, &definition.body, &lookup)?;
+        let differences = live.observations.differences(*id);
+        let paths: Vec<_> = (differences.iter())
+            .map(|it| property_path(&after.properties, &it.path))
+            .collect();
+        let drifted: BTreeSet<&str> = paths.iter().filter_map(|path| path.top()).collect();
+        if !drifted.is_empty() && !change.may_be_replaced {
+            change.forcing = self.forcing_if_changed(definition, instances, &after, &drifted)?;
+            if !change.forcing.is_empty() {
+                reason += ", and the provider may be unable to repair it in place";
+                change.note_possible_replacement(reason.clone());
+            }
+        }
+        let mut shown: BTreeSet<String> = change.properties.iter().cloned().collect();
+        let undeclared = differences.iter().zip(&paths);
+        let undeclared =
+            undeclared.filter(|(_, it)| it.top().is_some_and(|it| !shown.contains(it)));
+        change
+            .changes
+            .extend(undeclared.map(|(it, _)| drift_change(it)));
+        shown.extend(drifted.into_iter().map(str::to_owned));
+        change.properties = shown.into_iter().collect();
+        if change.reason.is_empty() {
+            change.reason = reason;
+        }
+        Ok(())
+    }
+
+    /// Explains an update that an earlier failure or a policy causes.
+    fn plan_retry(
+        &self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        has_other_cause: bool,
+        change: &mut PlannedChange,
+    ) {
+        let Some((_, row, _)) = &instances.current else {
+            return;
+        };
+        let is_reverted = |name: &Text| {
+            let planned = self.planned(name);
+            planned.is_some_and(|(it, _)| it.action == "take_back")
+        };
+        match (&instances.hold, row.observed) {
+            _ if change.may_be_replaced => {}
+            (Some(HoldReason::Cascade(source)), _) if !is_reverted(source) => {
+                change.note_possible_replacement(format!("{source} is being replaced"));
+            }
+            (_, ObservedState::Present { healthy: false }) => {
+                change.note_possible_replacement(describe(ReportedDrift::Unhealthy).to_owned());
+            }
+            _ if has_other_cause || !change.reason.is_empty() => {}
+            _ if definition.policy.always_update => {
+                "updated by every submission".clone_into(&mut change.reason);
+            }
+            _ => "an earlier update or repair has not completed".clone_into(&mut change.reason),
+        }
+    }
+}
+
+fn describe(drift: ReportedDrift) -> &'static str {
+    match drift {
+        ReportedDrift::Vanished => "the object no longer exists",
+        ReportedDrift::Changed => "the object was changed outside Anneal",
+        _ => "the object is unhealthy",
+    }
+}

@@ -1,0 +1,141 @@
+//! The planned change to one resource, and the stored instances from which the change is planned.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::KnownValue;
+use anneal_proto::v1;
+use anneal_provider::{PropertyPath, Values};
+use anneal_statemachine::{
+    command::Definition,
+    digest::Digest,
+    id::{InstanceId, Text},
+    outcome::HoldReason,
+    row::{InstanceRow, ObservedState},
+};
+
+/// The planned change to a resource.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct PlannedChange {
+    pub(super) action: &'static str,
+    pub(super) properties: Vec<String>,
+    /// Old and new property values, with secrets masked.
+    pub(super) changes: Vec<v1::PropertyChange>,
+    pub(super) reason: String,
+    pub(super) has_unknown_values: bool,
+    /// New attribute values that are already known, or `None` if no attribute changes.
+    pub(super) attributes: Option<Values>,
+    /// Names of the attributes that contain a secret.
+    pub(super) secret_attributes: BTreeSet<String>,
+    /// The value that references to an imported object resolve to. Needed because the object is not
+    /// in the stored state yet.
+    pub(super) reference_id: Option<KnownValue>,
+    /// The provider's planning error, for types whose changes cannot be predicted from the schema.
+    pub(super) plan_error: Option<String>,
+    /// Digest of the refreshed values of the changed properties, including values that are not
+    /// displayed.
+    pub(super) value_digest: Option<Digest>,
+    /// Names of the attributes that keep their values although `attributes` omits them.
+    pub(super) kept_attributes: BTreeSet<String>,
+    /// Set if an update can change the value that `get_resource` returns.
+    pub(super) id_may_change: bool,
+    /// The properties that force, or may force, a replacement.
+    pub(super) forcing: Vec<PropertyPath>,
+    pub(super) may_be_replaced: bool,
+    pub(super) may_be_deleted: bool,
+    /// Set if an unknown value comes, directly or indirectly, from an object that is replaced.
+    pub(super) follows_replacement: bool,
+    /// Set if the operator requested the replacement.
+    pub(super) is_forced: bool,
+    /// Set if the change depends on a new result of a read-only resource.
+    pub(super) is_volatile: bool,
+    pub(super) drifted: bool,
+    /// Set if the drift policy repairs the drift.
+    pub(super) repairs_drift: bool,
+    /// Set if the repair is the only reason to act on the object.
+    pub(super) is_only_repair: bool,
+    /// Set for a deletion that an earlier revision caused.
+    pub(super) was_removed_earlier: bool,
+    /// The instance that the action applies to.
+    pub(super) instance: Option<InstanceId>,
+    /// The deposed instance that becomes current again.
+    pub(super) restored: Option<InstanceId>,
+    pub(super) stateful: bool,
+    /// Number of replaced instances that are still to be deleted.
+    pub(super) delete_replaced: u64,
+}
+
+/// The existing instances of a resource.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ResourceInstances {
+    pub(super) current: Option<(InstanceId, InstanceRow, Text)>,
+    /// Healthy deposed instances and their types, oldest first.
+    pub(super) deposed: Vec<(InstanceId, InstanceRow, Text)>,
+    /// The reason why an action on the current instance needs approval.
+    pub(super) hold: Option<HoldReason>,
+    /// Set if the current instance is updated even if its properties are unchanged.
+    pub(super) needs_update: bool,
+}
+
+impl ResourceInstances {
+    /// Makes the newest deposed instance current if its replacement was never created, as the state
+    /// machine does when the resource gets another `definition`.
+    pub(super) fn restore_if_never_replaced(&mut self, definition: &Definition) {
+        let has_object = (self.current.iter()).any(|(_, row, _)| may_exist(row) && !row.tainted);
+        let is_reverted =
+            (self.deposed.iter()).any(|(_, it, _)| it.definition == definition.digest);
+        if !has_object && !is_reverted && !self.deposed.is_empty() {
+            self.current = self.deposed.pop();
+        }
+    }
+}
+
+pub(super) fn may_exist(row: &InstanceRow) -> bool {
+    row.observed != ObservedState::Absent || row.seen_present
+}
+
+impl PlannedChange {
+    pub(super) fn new(action: &'static str) -> Self {
+        Self {
+            action,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn add_reason(&mut self, reason: &str) {
+        if !self.reason.is_empty() {
+            self.reason += "; ";
+        }
+        self.reason += reason;
+    }
+
+    pub(super) fn set_plan_error(&mut self, error: String) {
+        self.add_reason(&format!("the provider failed to plan the change: {error}"));
+        self.plan_error = Some(error);
+    }
+
+    /// Turns the change into an update that the provider may answer with a replacement.
+    pub(super) fn note_possible_replacement(&mut self, reason: String) {
+        (self.action, self.reason) = ("update", reason);
+        self.may_be_replaced = true;
+        self.attributes.get_or_insert_default();
+    }
+
+    /// Returns whether `get_resource` may return another value after the change.
+    pub(super) fn may_change_id(&self) -> bool {
+        matches!(self.action, "create" | "replace") || self.may_be_replaced || self.id_may_change
+    }
+
+    /// Notes that the resource was renamed from `before`. An otherwise unchanged resource gets the
+    /// action `take_back`.
+    pub(super) fn note_rename(&mut self, before: &str) {
+        let because = std::mem::take(&mut self.reason);
+        self.reason = match (self.action, because.as_str()) {
+            ("unchanged", _) => {
+                self.action = "take_back";
+                format!("renamed from {before}; the existing object is kept")
+            }
+            (_, "") => format!("renamed from {before}"),
+            (_, because) => format!("renamed from {before}; {because}"),
+        };
+    }
+}

@@ -1,0 +1,128 @@
+//! Rereads data sources and other read-only resources, so that their dependents are planned with
+//! the current results.
+
+use std::{cell::RefCell, collections::HashMap};
+
+use anneal_definition::{KnownValue, PartlyEvaluated};
+use anneal_provider::{Applied, ApplyRequest, ObjectState, Prior, Values};
+use anneal_resource::secrets::{Secrets, masked};
+use anneal_statemachine::{command::Definition, id::Text};
+use tokio::runtime::Handle;
+
+use super::{
+    planned_change::{PlannedChange, ResourceInstances},
+    planned_values::PlannedValues,
+    planner::Planner,
+    resource::evaluate,
+};
+use crate::submit::SubmitError;
+
+/// The result or error of each read-only resource that this plan has read.
+pub(super) type ResultCache = RefCell<HashMap<Text, Result<ObjectState, String>>>;
+
+impl Planner<'_> {
+    /// Replaces the planned attributes of an existing read-only resource with its current result.
+    pub(super) fn plan_read_only(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        let (Some((id, ..)), "unchanged" | "update") = (&instances.current, change.action) else {
+            return Ok(());
+        };
+        let after = evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?;
+        let stored = self.stored_object(*id)?;
+        let result = match self.pending_dependency(definition) {
+            Some(dependency) => Err(format!("read after {dependency} has changed")),
+            None if !after.unknown.is_empty() => Err(self.describe_unknown(definition)),
+            None => self
+                .reread(name, definition, (instances, &stored), &after)?
+                .map_err(|error| format!("the result could not be read: {error}")),
+        };
+        let found = match result {
+            Ok(found) => found,
+            Err(reason) => {
+                (change.action, change.reason) = ("update", reason);
+                (change.attributes, change.id_may_change) = (Some(Values::new()), true);
+                return Ok(());
+            }
+        };
+        let reference_id = found.reference_id.or(stored.reference_id.clone());
+        if found.attributes == stored.attributes && reference_id == stored.reference_id {
+            change.attributes = None;
+            return Ok(());
+        }
+        if change.action == "unchanged" {
+            (change.action, change.drifted) = ("update", true);
+            "the result has changed".clone_into(&mut change.reason);
+        }
+        change.is_volatile = true;
+        change.reference_id = reference_id.map(|id| KnownValue {
+            value: id.into(),
+            sensitive: !after.sensitive.is_empty(),
+        });
+        change.attributes = Some(found.attributes);
+        let secret = found.secret_attributes.into_iter();
+        (change.secret_attributes).extend(secret.chain(stored.secret_attributes));
+        self.mark_secret_attributes(definition, &after, change);
+        Ok(())
+    }
+
+    /// Returns a dependency whose object changes first, which may change the result as well.
+    fn pending_dependency<'d>(&self, definition: &'d Definition) -> Option<&'d Text> {
+        let referenced = definition.references.iter().map(|it| &it.resource);
+        definition.depends_on.iter().chain(referenced).find(|name| {
+            self.planned(name).is_some_and(|(change, type_name)| {
+                let has_object = self
+                    .schema(type_name)
+                    .is_none_or(|it| !it.capabilities.derived_id);
+                change.action != "unchanged" && has_object && !self.policy(name).read_only
+            })
+        })
+    }
+
+    /// Reads the result with the same request as an engine, which has no side effects for a
+    /// read-only resource. Blocks while the provider responds.
+    fn reread(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        (instances, stored): (&ResourceInstances, &ObjectState),
+        after: &PartlyEvaluated,
+    ) -> Result<Result<ObjectState, String>, SubmitError> {
+        let (Some((id, row, _)), Some(live)) = (&instances.current, &self.live) else {
+            return Ok(Ok(stored.clone()));
+        };
+        if let Some(result) = live.results.borrow().get(name) {
+            return Ok(result.clone());
+        }
+        if !live.observations.is_on_this_host(row) {
+            return Ok(Err("the resource is bound to another host".to_owned()));
+        }
+        let before = self.applied_properties(*id)?;
+        let request = ApplyRequest::Update {
+            type_name: &definition.type_name,
+            prior: Prior {
+                properties: before.as_ref(),
+                attributes: Some(&stored.attributes),
+                physical_id: row.physical_id.as_deref(),
+                private: &stored.private,
+            },
+            properties: &after.properties,
+            heard: None,
+        };
+        let call = self.call_provider(name, definition, async |it, ctx| {
+            it.apply(ctx, request).await
+        });
+        let secrets = Secrets::at(&after.properties, &after.sensitive).texts;
+        let result = match Handle::current().block_on(call) {
+            Ok(Applied::Done(found)) => Ok(found),
+            Ok(_) => Err("the object was not found".to_owned()),
+            Err(error) => Err(masked(error, &secrets)),
+        };
+        (live.results.borrow_mut()).insert(name.clone(), result.clone());
+        Ok(result)
+    }
+}

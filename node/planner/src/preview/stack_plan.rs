@@ -1,0 +1,268 @@
+//! Plans every resource of a stack: the difference, the pending work, and the drift that rereading
+//! objects reveals.
+
+use std::collections::HashSet;
+
+use anneal_proto::v1;
+use anneal_provider::is_hosted;
+use anneal_statemachine::{
+    command::DeletionPolicy,
+    digest::Digest,
+    id::Text,
+    row::ObservedState,
+    view::{Phase, ResourceView},
+};
+
+use super::{
+    effects::PlanEffects,
+    groups,
+    observe::{DriftMonitor, Observations},
+    pending::LiveState,
+    planned_change::PlannedChange,
+    planner::Planner,
+};
+use crate::submit::{PAGE, SubmitError};
+
+const ON_HOLD_MESSAGE: &str = "on hold until an operator runs `anneal resource resolve`";
+/// Maximum number of unreadable objects that a preview names in its warnings.
+const MAX_READ_WARNINGS: usize = 10;
+
+/// Selects the objects that are read for a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Refresh {
+    /// Objects that would be updated or replaced, and those with recorded drift.
+    Changed,
+    All,
+}
+
+/// The inputs of a plan besides the prepared change.
+pub(super) struct PlanOptions<'a> {
+    pub(super) refresh: Refresh,
+    /// Resources or groups to replace even if their definitions are unchanged.
+    pub(super) replace: &'a [String],
+    pub(super) monitor: Option<&'a dyn DriftMonitor>,
+}
+
+/// The planned changes to all resources of a stack.
+pub(super) struct StackPlan {
+    /// Planned resources, sorted by name.
+    pub(super) resources: Vec<v1::PreviewResource>,
+    pub(super) effects: PlanEffects,
+    /// The planned actions that can vary while the template and the stored stack stay the same.
+    pub(super) varying: Vec<v1::PreviewResource>,
+    /// Digests of the current values that the change would overwrite in Terraform objects.
+    pub(super) value_digests: Vec<Digest>,
+    /// Set if a provider failed to produce a plan. The plan cannot be applied in that case.
+    pub(super) plan_error: Option<SubmitError>,
+    pub(super) unknown_groups: Vec<String>,
+    /// Whether every object was read.
+    pub(super) is_refreshed: bool,
+    pub(super) warnings: Vec<v1::Problem>,
+}
+
+/// A stored resource, as far as a plan needs to know it without planning the resource.
+pub(super) struct StoredResource {
+    pub(super) name: Text,
+    pub(super) type_name: Text,
+    /// Whether the stored revision has a definition for the resource.
+    pub(super) is_defined: bool,
+    /// Whether the resource may need an action even if the difference does not affect it.
+    has_pending_work: bool,
+    is_on_hold: bool,
+}
+
+impl<'a> Planner<'a> {
+    /// Plans every resource of the stack.
+    pub(super) fn plan_all(mut self, options: &PlanOptions<'a>) -> Result<StackPlan, SubmitError> {
+        let stored = self.stored_resources();
+        let forced = self.select_replacements(options.replace, &stored)?;
+        let removed: HashSet<Text> = self.remove.iter().cloned().collect();
+        let (kept, obsolete): (Vec<_>, Vec<_>) = stored.into_iter().partition(|it| {
+            let is_kept = it.is_defined && !removed.contains(&it.name);
+            self.set.get(&it.name).map_or(is_kept, Option::is_some)
+        });
+        let pending = kept.iter().filter(|it| it.has_pending_work);
+        let seeds = self.order.iter().chain(pending.map(|it| &it.name));
+        let seeds = seeds.chain(&forced).cloned().collect();
+        self.live = Some(LiveState {
+            observations: Observations::new(options.monitor),
+            results: Default::default(),
+            forced,
+        });
+        self.refresh_all(&self.order);
+        self.propagate(seeds)?;
+        if options.refresh == Refresh::All {
+            let renamed = self.old_names.keys();
+            let names: Vec<Text> = (kept.iter().map(|it| &it.name).chain(renamed))
+                .cloned()
+                .collect();
+            let drifted = self.observe(&names, true);
+            self.propagate(drifted)?;
+        }
+        self.reread_changed()?;
+        self.plan_removals(obsolete);
+        self.plan_remaining(kept);
+        let unknown_groups = self.plan_unknown_members();
+        let effects = self.collect_effects();
+        self.annotate_protected();
+        Ok(self.into_plan(options.refresh, effects, unknown_groups))
+    }
+
+    /// Lists the stack's resources, one page at a time.
+    fn stored_resources(&self) -> Vec<StoredResource> {
+        let (mut stored, mut after) = (Vec::new(), None::<Text>);
+        let Some(stack) = self.stack() else {
+            return stored;
+        };
+        loop {
+            after = self.replica().read(|state| {
+                let page = state.resources_after(stack, after.as_ref()).take(PAGE);
+                let mut last = None;
+                for view in page.filter_map(|id| state.resource(id)) {
+                    let deposed = state.deposed(view.id).next();
+                    let deposed_type = deposed.and_then(|it| state.definition(it.row.definition));
+                    let type_name = view.type_name.or(deposed_type.map(|(name, _)| name));
+                    stored.extend(type_name.map(|it| describe(&view, it, deposed.is_some())));
+                    last = Some(view.name);
+                }
+                last.cloned()
+            });
+            if after.is_none() {
+                return stored;
+            }
+        }
+    }
+
+    /// Reads the objects that the plan would change, until the reads reveal no further drift.
+    fn reread_changed(&mut self) -> Result<(), SubmitError> {
+        loop {
+            let changed = self.planned.iter().filter(|(_, (change, _))| {
+                change.drifted || matches!(change.action, "update" | "replace")
+            });
+            let names: Vec<Text> = changed.map(|(name, _)| name.clone()).collect();
+            let drifted = self.observe(&names, false);
+            if drifted.is_empty() {
+                return Ok(());
+            }
+            self.propagate(drifted)?;
+        }
+    }
+
+    /// Plans the deletion of the resources that have no definition after the change, including
+    /// those that an earlier revision removed.
+    fn plan_removals(&mut self, obsolete: Vec<StoredResource>) {
+        // Renamed resources are reported under their new names.
+        let renamed: HashSet<Text> = self.old_names.values().cloned().collect();
+        for resource in obsolete {
+            if renamed.contains(&resource.name) {
+                continue;
+            }
+            let instances = self.instances(&resource.name);
+            let reason = match self.policy(&resource.name).deletion {
+                DeletionPolicy::Retain => "the object is retained and will no longer be managed",
+                DeletionPolicy::Delete if resource.is_defined => "",
+                DeletionPolicy::Delete => "removed by an earlier revision, but not deleted yet",
+            };
+            let change = PlannedChange {
+                reason: reason.to_owned(),
+                instance: instances.current.map(|(id, ..)| id),
+                was_removed_earlier: !resource.is_defined,
+                ..PlannedChange::new("delete")
+            };
+            (self.planned).insert(resource.name, (change, resource.type_name));
+        }
+    }
+
+    /// Reports the resources that have not been planned as unchanged.
+    fn plan_remaining(&mut self, kept: Vec<StoredResource>) {
+        for resource in kept {
+            let unchanged = || (PlannedChange::new("unchanged"), resource.type_name);
+            let (change, _) = self.planned.entry(resource.name).or_insert_with(unchanged);
+            if resource.is_on_hold {
+                ON_HOLD_MESSAGE.clone_into(&mut change.reason);
+            }
+        }
+    }
+
+    fn into_plan(self, refresh: Refresh, effects: PlanEffects, unknown: Vec<String>) -> StackPlan {
+        let failures = self.live.map(|live| live.observations.failures);
+        let failures = failures.unwrap_or_default();
+        let mut plan = StackPlan {
+            resources: Vec::with_capacity(self.planned.len()),
+            effects,
+            varying: Vec::new(),
+            value_digests: Vec::new(),
+            plan_error: None,
+            unknown_groups: unknown,
+            is_refreshed: refresh == Refresh::All && failures.is_empty(),
+            warnings: Vec::new(),
+        };
+        for (name, (change, type_name)) in self.planned {
+            plan.add(&name, &type_name, change);
+        }
+        plan.warnings = groups::warnings(&plan.unknown_groups, &plan.resources);
+        let unread = failures.into_iter().take(MAX_READ_WARNINGS);
+        plan.warnings.extend(unread.map(|(name, reason)| {
+            let message = format!("{name} could not be read, so the plan may miss drift: {reason}");
+            super::incomplete_warning(&name, message)
+        }));
+        plan
+    }
+}
+
+impl StackPlan {
+    fn add(&mut self, name: &str, type_name: &str, mut change: PlannedChange) {
+        if let (None, Some(why)) = (&self.plan_error, change.plan_error.take()) {
+            let name = name.to_owned();
+            self.plan_error = Some(SubmitError::PlanUnavailable { name, why });
+        }
+        for shown in &mut change.changes {
+            let top = shown.property.split('/').next();
+            shown.forces_replacement = change.forcing.iter().any(|path| path.top() == top);
+        }
+        let mut action = v1::PreviewResource {
+            name: name.to_owned(),
+            r#type: type_name.to_owned(),
+            action: change.action.to_owned(),
+            ..Default::default()
+        };
+        let resource = v1::PreviewResource {
+            properties: change.properties,
+            because: change.reason,
+            depends_on_unknown: change.has_unknown_values,
+            changes: change.changes,
+            may_be_replaced: change.may_be_replaced,
+            may_be_deleted: change.may_be_deleted,
+            stateful: change.stateful,
+            drifted: change.drifted,
+            delete_replaced: change.delete_replaced,
+            ..action.clone()
+        };
+        let is_terraform = is_hosted(type_name);
+        let varies = is_terraform || change.is_volatile || change.action == "replace";
+        if varies && change.action != "unchanged" && !change.was_removed_earlier {
+            // A data source may return another value on every read, such as the current time.
+            if is_terraform && !change.is_volatile {
+                action.changes.clone_from(&resource.changes);
+                self.value_digests.extend(change.value_digest);
+            }
+            self.varying.push(action);
+        }
+        self.resources.push(resource);
+    }
+}
+
+fn describe(view: &ResourceView<'_>, type_name: &Text, has_deposed: bool) -> StoredResource {
+    let row = view.current.map(|current| current.row);
+    StoredResource {
+        name: view.name.clone(),
+        type_name: type_name.clone(),
+        is_defined: view.desired.is_some_and(|it| it.definition.is_some()),
+        has_pending_work: view.phase != Some(Phase::Settled)
+            || has_deposed
+            || row.is_some_and(|row| row.drift.is_some())
+            || (view.policy).is_some_and(|policy| policy.always_update || policy.read_only),
+        is_on_hold: view.phase == Some(Phase::OnHold)
+            && row.is_some_and(|row| row.observed == ObservedState::Unknown),
+    }
+}

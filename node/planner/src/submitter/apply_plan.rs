@@ -1,0 +1,124 @@
+//! Commits a change together with the consent and the observations of its plan.
+
+use anneal_proto::v1;
+use anneal_statemachine::{
+    StateMachine,
+    command::{Approval, CommandKind, Consent, Difference, MAX_APPROVALS_PER_ENTRY, ObserveItem},
+    id::{InstanceId, RequestId, StackId},
+    level::Feature,
+};
+
+use super::{ChangeContext, SubmitOutcome, Submitter, propose::ChangeKind};
+use crate::{preview::PlanEffects, submit::SubmitError};
+
+/// Maximum number of observations per log entry, as in a drift check.
+const MAX_OBSERVATIONS_PER_ENTRY: usize = 256;
+
+impl Submitter {
+    /// Proposes `difference` with the entries that `effects` needs. If `limits_consent` is set, the
+    /// change consents only to the deletions and replacements that its plan lists.
+    pub(super) async fn propose_planned(
+        &self,
+        context: &ChangeContext,
+        (kind, mut difference): (ChangeKind, Difference),
+        mut effects: PlanEffects,
+        limits_consent: bool,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let level = self.replica.read(StateMachine::feature_level);
+        let (mut approval, mut repairs) = (Approval::default(), Vec::new());
+        if limits_consent && level >= Feature::ConsentRequired.since() {
+            approval = effects.approval;
+            approval.destroy.append(&mut effects.renewed);
+            repairs.clone_from(&approval.repair);
+            difference.consent = Consent::Plan {
+                approval: take_batch(&mut approval),
+                replace: effects.replace,
+            };
+        }
+        self.commit_observations(&effects.observed_before).await?;
+        let mut outcome = self.propose(context, kind, difference).await?;
+        let rest = self.commit_rest(outcome.stack, approval, &effects.observed_after, repairs);
+        match rest.await {
+            Ok(index) => outcome.index = outcome.index.max(index),
+            // The change is committed, and an action that lacks an approval is held.
+            Err(error) => outcome.warnings.push(v1::Problem {
+                severity: "warning".to_owned(),
+                message: format!(
+                    "the change was accepted, but a part of its plan was not recorded ({error}); \
+                     plan and apply again, or run `anneal stack approve`"
+                ),
+                code: anneal_template::ProblemCode::PreviewIncomplete.to_string(),
+                ..Default::default()
+            }),
+        }
+        Ok(outcome)
+    }
+
+    /// Commits the entries that follow the change. Returns the index of the last approval, or 0.
+    async fn commit_rest(
+        &self,
+        stack: StackId,
+        approval: Approval,
+        observations: &[ObserveItem],
+        mut repairs: Vec<InstanceId>,
+    ) -> Result<u64, SubmitError> {
+        let index = self.commit_approval(stack, approval).await?;
+        if observations.is_empty() {
+            return Ok(index);
+        }
+        self.commit_observations(observations).await?;
+        // The observations may have engaged a brake on a repair that the plan lists.
+        self.replica.read(|state| {
+            repairs.retain(|id| {
+                state
+                    .hold_reason(*id)
+                    .is_some_and(|it| !it.is_destructive())
+            });
+        });
+        let approval = Approval {
+            destroy: Vec::new(),
+            repair: repairs,
+        };
+        Ok(index.max(self.commit_approval(stack, approval).await?))
+    }
+
+    /// Commits `approval` in batches. Returns the index of the last entry, or 0.
+    async fn commit_approval(
+        &self,
+        stack: StackId,
+        mut approval: Approval,
+    ) -> Result<u64, SubmitError> {
+        let mut index = 0;
+        while approval != Approval::default() {
+            let command = CommandKind::Approve {
+                request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+                stack,
+                approval: take_batch(&mut approval),
+            };
+            index = self.commit_accepted(command).await?.index;
+        }
+        Ok(index)
+    }
+
+    async fn commit_observations(&self, items: &[ObserveItem]) -> Result<(), SubmitError> {
+        for batch in items.chunks(MAX_OBSERVATIONS_PER_ENTRY) {
+            let items = batch.to_vec();
+            self.commit_accepted(CommandKind::Observe { items }).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Removes as many instances from `approval` as fit in one log entry. Repairs go first, because a
+/// stack with only held repairs is converged, and would expire the other approvals immediately.
+fn take_batch(approval: &mut Approval) -> Approval {
+    let take = |ids: &mut Vec<InstanceId>, limit: usize| -> Vec<InstanceId> {
+        ids.drain(..ids.len().min(limit)).collect()
+    };
+    let repair = take(&mut approval.repair, MAX_APPROVALS_PER_ENTRY);
+    let destroy = take(
+        &mut approval.destroy,
+        MAX_APPROVALS_PER_ENTRY - repair.len(),
+    );
+    Approval { destroy, repair }
+}
