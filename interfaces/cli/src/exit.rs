@@ -9,13 +9,15 @@ use std::io;
 pub(crate) const FAILURE: u8 = 1;
 /// Invalid command-line arguments.
 pub(crate) const USAGE: u8 = 2;
+/// `anneal plan --detailed-exitcode` found changes. The value is the same as in Terraform.
+pub(crate) const PLAN_HAS_CHANGES: u8 = 2;
 /// The stack ended in the `failed` status.
 pub(crate) const STACK_FAILED: u8 = 3;
 /// The wait timed out or was interrupted.
 pub(crate) const GAVE_UP: u8 = 4;
 /// Another revision superseded the awaited revision.
 pub(crate) const SUPERSEDED: u8 = 5;
-/// Drift was detected and `--detailed-exitcode` was given.
+/// Drift was detected, and `--detailed-exitcode` or `--report-only` was given.
 pub(crate) const DRIFT_DETECTED: u8 = 6;
 
 /// The member is no longer part of its cluster. Restarting the member does not help.

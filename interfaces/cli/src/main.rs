@@ -9,6 +9,7 @@ mod certificates;
 mod cli;
 mod client_error;
 mod command;
+mod confirm;
 mod context;
 mod duration;
 mod embedded;

@@ -3,8 +3,9 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 
+use crate::cli::OutputFormat;
 use crate::command::settings;
 use crate::command::{Cli, Command};
 use crate::context::CliContext;
@@ -25,13 +26,16 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             return failure.code();
         }
     };
-    let cli = match Cli::try_parse_from(arguments) {
+    let cli = match Cli::try_parse_from(&arguments) {
         Ok(cli) => cli,
         Err(error) => {
             let error = suggestions::with_tip(error);
             // Ignore a closed pipe, as in `anneal --help | head -1`.
             let _ = error.print();
-            return if error.use_stderr() { exit::USAGE } else { 0 };
+            return match error.use_stderr() {
+                true => adjust_exit_code(exit::USAGE, &arguments),
+                false => 0,
+            };
         }
     };
     match execute(cli) {
@@ -40,12 +44,49 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             if !failure.is_silent() {
                 crate::output::print_failure(&failure);
             }
-            failure.code()
+            match failure {
+                Failure::Silent(code) => code,
+                _ => adjust_exit_code(failure.code(), &arguments),
+            }
         }
     }
 }
 
-fn execute(cli: Cli) -> Outcome {
+/// Applies Terraform's convention to the commands that share its names. Code 2 means that a plan
+/// has changes, so a usage error is 1, as is every other failure of `plan`.
+fn adjust_exit_code(code: u8, arguments: &[OsString]) -> u8 {
+    match (subcommand_name(arguments).as_deref(), code) {
+        (Some("plan"), 1..) | (Some("apply" | "destroy"), exit::USAGE) => exit::FAILURE,
+        _ => code,
+    }
+}
+
+/// Finds the top-level subcommand, even if the arguments do not parse.
+fn subcommand_name(arguments: &[OsString]) -> Option<String> {
+    let root = Cli::command();
+    // Every flag of the root command takes a value, which may look like a subcommand.
+    let is_flag = |word: &OsString| {
+        root.get_arguments().any(|flag| {
+            let long = flag.get_long().map(|long| format!("--{long}"));
+            let short = flag.get_short().map(|short| format!("-{short}"));
+            long.into_iter().chain(short).any(|it| *word == *it)
+        })
+    };
+    let mut words = arguments.iter().skip(1);
+    while let Some(word) = words.next() {
+        if is_flag(word) {
+            words.next();
+        } else if let Some(command) = root.find_subcommand(word) {
+            return Some(command.get_name().to_owned());
+        }
+    }
+    None
+}
+
+fn execute(mut cli: Cli) -> Outcome {
+    if cli.command.has_json_flag() {
+        cli.common.output = OutputFormat::Json;
+    }
     if !matches!(cli.command, Command::Serve(_)) {
         log::init_if_enabled();
     }

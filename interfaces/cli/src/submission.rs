@@ -55,6 +55,19 @@ impl TemplateBundle {
         Self::load(document, inputs)?.into_bundle()
     }
 
+    /// Loads the environments and parameters for a change that keeps the stack's template.
+    pub(crate) fn without_template(inputs: &TemplateInputs) -> Outcome<Self> {
+        Self::without_includes(Text::new("(no template)", ""), inputs)
+    }
+
+    /// Loads the environments and parameters for a document that is not a template. Such a document
+    /// has no includes to resolve.
+    pub(crate) fn without_includes(document: Text, inputs: &TemplateInputs) -> Outcome<Self> {
+        let empty = Text::new(document.name.clone(), "{}");
+        let bundle = Self::load_for_document(empty, Path::new("."), inputs)?.into_bundle()?;
+        Ok(Self { document, ..bundle })
+    }
+
     /// Loads as many inputs as possible and collects the problems.
     pub(crate) fn load(document: &Path, inputs: &TemplateInputs) -> Outcome<LoadedInputs> {
         let limits = inputs.limits.limits();

@@ -50,7 +50,7 @@ pub(crate) enum Drift {
 }
 
 /// Stack options, which persist until a later submission changes them.
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "Stack options (persist until changed)")]
 pub(crate) struct StackOptions {
     /// Policy when a resource fails: continue (with independent resources), halt or rollback
@@ -88,6 +88,18 @@ pub(crate) struct StackOptions {
     )]
     pub(crate) protect: Option<bool>,
 
+    /// Let drift repair delete or replace stateful objects without approval. Use
+    /// --allow-destructive-repair=false to require approval again
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        hide_possible_values = true
+    )]
+    pub(crate) allow_destructive_repair: Option<bool>,
+
     /// Tag for the stack, replacing any existing tags. May be repeated; pass '' to remove all tags
     #[arg(long = "tag", value_name = "TAG", value_delimiter = ',')]
     pub(crate) tags: Vec<String>,
@@ -110,7 +122,7 @@ pub(crate) struct BaseRevision {
 }
 
 /// Options for importing existing objects.
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct Imports {
     /// Import the existing object ID as RESOURCE instead of creating a new object. May be repeated
     #[arg(long = "import", value_name = "RESOURCE=ID", value_parser = parse_import)]
@@ -170,6 +182,7 @@ impl From<StackOptions> for v1::StackOptions {
             observe_interval_ms: options.observe_interval.map(millis),
             parallelism: options.parallelism,
             protect: options.protect,
+            allow_destructive_repair: options.allow_destructive_repair,
         }
     }
 }

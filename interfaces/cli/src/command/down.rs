@@ -2,16 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::{Client, Goal, Read, RequestId, v1};
+use anneal_client::{Goal, RequestId};
 use clap::Args;
 
 use super::change::BaseRevision;
-use super::up::{DEFAULT_TEMPLATE, default_stack_name, is_template};
+use super::guess::confirm_only_stack;
+use super::target::{DEFAULT_TEMPLATE, default_stack_name, existing_stack_name, only_stack_name};
 use crate::cli::{RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
-use crate::context::CliContext;
+use crate::confirm::Confirmation;
+use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::{Failure, Outcome};
+use crate::exit::Outcome;
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 
 /// Arguments of `anneal down`.
@@ -19,8 +21,9 @@ use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 #[command(
     after_help = "The inverse of `anneal up`. Without STACK, the stack name is derived from -f FILE, or \
      from ./anneal.yaml if that file exists and --endpoints is set. Otherwise, the only \
-     stack in the namespace is deleted. The command waits for the deletion to complete; use \
-     --wait=DURATION to limit the wait."
+     stack in the namespace is deleted; in a cluster, the command first asks for confirmation, \
+     or prints a warning if there is no terminal. The command waits for the deletion to \
+     complete; use --wait=DURATION to limit the wait."
 )]
 pub(crate) struct Down {
     /// Name of the stack
@@ -38,6 +41,9 @@ pub(crate) struct Down {
     file: Option<PathBuf>,
 
     #[command(flatten)]
+    confirmation: Confirmation,
+
+    #[command(flatten)]
     pub(crate) wait: WaitLimitArgs,
 
     #[command(flatten)]
@@ -51,7 +57,7 @@ impl Down {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
-            let name = self.stack_name(ctx, &session.client).await?;
+            let name = self.stack_name(ctx, &session).await?;
             let stack = ctx.stack(&name);
             let wait_mode = self.wait.mode();
             let watch = watch_before_delete(&session.client, &stack, wait_mode).await?;
@@ -69,13 +75,11 @@ impl Down {
         outcome
     }
 
-    async fn stack_name(&self, ctx: &CliContext, client: &Client) -> Outcome<String> {
+    async fn stack_name(&self, ctx: &CliContext, session: &Session) -> Outcome<String> {
+        let client = &session.client;
         match (&self.name, &self.file) {
             // Accept `anneal down stack.yaml` as the counterpart of `anneal up stack.yaml`.
-            (Some(name), _) if is_template(name) && !stack_exists(ctx, client, name).await => {
-                default_stack_name(Path::new(name))
-            }
-            (Some(name), _) => Ok(name.clone()),
+            (Some(name), _) => existing_stack_name(ctx, client, name.clone()).await,
             (None, Some(file)) => default_stack_name(Path::new(file)),
             // A remote cluster may hold other users' stacks, so derive the name from the default
             // template. In an embedded cluster, a sole stack can be assumed to belong to this
@@ -83,34 +87,13 @@ impl Down {
             (None, None) if ctx.has_endpoints() && Path::new(DEFAULT_TEMPLATE).exists() => {
                 default_stack_name(Path::new(DEFAULT_TEMPLATE))
             }
-            (None, None) => only_stack_name(ctx, client).await,
-        }
-    }
-}
-
-async fn stack_exists(ctx: &CliContext, client: &Client, name: &str) -> bool {
-    let stack = ctx.stack(name);
-    client.show_stack(&stack, Read::default()).await.is_ok()
-}
-
-async fn only_stack_name(ctx: &CliContext, client: &Client) -> Outcome<String> {
-    let stacks = client
-        .list_stacks(Some(ctx.namespace()), false)
-        .all()
-        .await
-        .map_err(failure)?;
-    match stacks.as_slice() {
-        [v1::Stack { name, .. }] => Ok(name.clone()),
-        [] => Err(Failure::new("no stack to delete")),
-        several => {
-            let names: Vec<_> = several.iter().map(|stack| stack.name.as_str()).collect();
-            Err(Failure::with_hint(
-                format!(
-                    "found {} stacks; specify which stack to delete",
-                    several.len()
-                ),
-                format!("available stacks: {}", names.join(", ")),
-            ))
+            (None, None) => {
+                let name = only_stack_name(ctx, client).await?;
+                if !session.is_embedded() {
+                    confirm_only_stack(session, self.confirmation, &ctx.stack(&name)).await?;
+                }
+                Ok(name)
+            }
         }
     }
 }

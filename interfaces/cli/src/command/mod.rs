@@ -8,14 +8,17 @@ pub(crate) mod down;
 pub(crate) mod engine;
 #[cfg(feature = "failpoints")]
 pub(crate) mod failpoints;
+mod guess;
 pub(crate) mod manual;
 mod namespaces;
+mod plan;
 pub(crate) mod provider;
 pub(crate) mod resource;
 mod root;
 pub(crate) mod serve;
 pub(crate) mod settings;
 pub(crate) mod stack;
+mod target;
 pub(crate) mod tls;
 pub(crate) mod token;
 pub(crate) mod ui;
@@ -36,6 +39,12 @@ pub(crate) use root::Cli;
 /// Top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Show the changes that a template requires, without applying them
+    Plan(plan::Plan),
+    /// Show a plan, ask for confirmation, and apply exactly that plan
+    Apply(plan::apply::Apply),
+    /// Show the plan to delete a stack, ask for confirmation, and delete the stack
+    Destroy(plan::apply::Destroy),
     /// Create or update a stack and wait for it to converge
     Up(up::Up),
     /// Delete a stack and wait for the deletion to complete
@@ -95,6 +104,8 @@ impl Command {
             #[cfg(feature = "failpoints")]
             Self::Failpoints(_) => None,
             Self::Completion(_) => Some(completion::LOOKUP_TIMEOUT),
+            Self::Plan(_) | Self::Apply(_) => None,
+            Self::Destroy(destroy) => destroy.limit.timeout,
             Self::Down(down) => down.limit.timeout,
             Self::Stack(stack) => stack.call_timeout(),
             Self::Resource(resource) => resource.call_timeout(),
@@ -110,14 +121,29 @@ impl Command {
     /// Returns the template limits, if the command submits a template.
     pub(crate) fn template_limits(&self) -> Option<TemplateLimits> {
         match self {
+            Self::Plan(plan) => Some(plan.change.selection.inputs.limits),
+            Self::Apply(apply) => Some(apply.change.selection.inputs.limits),
             Self::Up(up) => Some(up.inputs.limits),
             Self::Stack(stack) => stack.template_limits(),
             _ => None,
         }
     }
 
+    /// Returns `true` if `--json` was given.
+    pub(crate) fn has_json_flag(&self) -> bool {
+        match self {
+            Self::Plan(plan) => plan.change.selection.json,
+            Self::Apply(apply) => apply.change.selection.json,
+            Self::Destroy(destroy) => destroy.selection.json,
+            _ => false,
+        }
+    }
+
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
+            Self::Plan(plan) => plan.run(ctx).await,
+            Self::Apply(apply) => apply.run(ctx).await,
+            Self::Destroy(destroy) => destroy.run(ctx).await,
             Self::Up(up) => up.run(ctx).await,
             Self::Down(down) => down.run(ctx).await,
             Self::Serve(serve) => serve.run(ctx).await,

@@ -11,7 +11,7 @@ use crate::duration;
 /// Deploy infrastructure from a template and keep it in the declared state.
 ///
 /// Without --endpoints, commands use the embedded single-member cluster in ./.anneal, which `anneal
-/// up` creates. If ./.anneal does not exist, commands connect to the member at 127.0.0.1:7400.
+/// plan`, `apply` or `up` creates. If ./.anneal does not exist, commands connect to the member at 127.0.0.1:7400.
 #[derive(Debug, Parser)]
 #[command(
     name = "anneal",
@@ -27,8 +27,8 @@ pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) common: GlobalArgs,
 
-    /// Timeout for each request, such as 10s. After `up`, `stack create` or `stack update`,
-    /// --timeout sets the stack's convergence timeout instead
+    /// Timeout for each request, such as 10s. After `plan`, `apply`, `up`, `stack create` or `stack
+    /// update`, --timeout sets the stack's convergence timeout instead
     #[arg(long = "timeout", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) call_timeout: Option<Duration>,
 
@@ -36,10 +36,15 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-const EXIT_CODES: &str = "Exit codes:\n  0  Success\n  1  Request rejected, not found, invalid template, or cluster \
- unavailable\n  2  Invalid arguments\n  3  The stack failed\n  4  The wait timed out or was \
- interrupted\n  5  The change was superseded by another revision\n  6  Drift was detected \
- (only with --detailed-exitcode)\n  7  This member is no longer part of the cluster";
+const EXIT_CODES: &str = "Exit codes:
+  0  Success
+  1  Request rejected or cancelled, not found, invalid template, or cluster unavailable
+  2  Invalid arguments (1 for plan, apply and destroy), or plan --detailed-exitcode found changes
+  3  The stack failed
+  4  The wait timed out or was interrupted
+  5  The change was superseded by another revision
+  6  Drift was detected (only with stack check --report-only or --detailed-exitcode)
+  7  This member is no longer part of the cluster";
 
 #[cfg(test)]
 mod tests {

@@ -11,7 +11,7 @@ use anneal_template::{Hot, Limits};
 use clap::Args;
 use tokio::runtime::Handle;
 
-use super::up::default_stack_name;
+use super::target::default_stack_name;
 use crate::cli::OutputFormat;
 use crate::cli::TemplateInputs;
 use crate::context::CliContext;

@@ -20,38 +20,83 @@ const MAX_DIFF_LINES: usize = 8;
 const MAX_COMPARED_LINES: usize = 400;
 /// Maximum depth to which nested maps are compared by key.
 const MAX_DEPTH: usize = 8;
+/// Maximum length of a line that shows both an old and a new value. With the indentation of a plan,
+/// such a line fits in 80 columns.
+const MAX_LINE_CHARS: usize = 74;
+/// Placeholder for a value that is not known until the plan is applied.
+const UNKNOWN: &str = "(known after apply)";
 
 /// Formats a planned property change, with a line for each difference.
 pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
-    let name = &change.property;
-    if change.hidden && change.before == change.after {
-        return vec![format!("{name}: a hidden value differs")];
+    let name = cell(&change.property);
+    let mut lines = Vec::new();
+    if change.hidden && change.before == change.after && !change.unknown {
+        lines.push(format!("{name}: a hidden value differs"));
+    } else {
+        let (before, after) = (side(&change.before), planned_side(change));
+        compare(&mut lines, &name, &before, &after, MAX_DEPTH);
     }
-    if change.unknown && change.after.is_empty() {
-        let before = side(&change.before);
-        return vec![format!(
-            "{name}: {} → (known after apply)",
-            before.abbreviated()
-        )];
-    }
-    let mut lines = diff_values(name, &change.before, &change.after);
-    if change.unknown {
-        // Unknown parts of a value are transmitted as null.
-        for line in &mut lines {
-            if let Some(before) = line.strip_suffix(" → null") {
-                *line = format!("{before} → (known after apply)");
+    if change.forces_replacement {
+        let remark = match change.unknown {
+            true => "(may force replacement)",
+            false => "(forces replacement)",
+        };
+        match lines.first_mut() {
+            Some(line) if line.chars().count() + 2 + remark.len() <= MAX_LINE_CHARS => {
+                line.push_str(&format!("  {remark}"));
             }
+            _ => lines.push(format!("  {remark}")),
         }
-        lines.push(format!("{name}: (partly known only after apply)"));
     }
     lines
 }
 
-/// Formats the differences between two JSON values. An empty string represents an unset value.
-pub(super) fn diff_values(name: &str, before: &str, after: &str) -> Vec<String> {
+/// Formats a property of a resource that will be created.
+pub(super) fn of_new_value(change: &v1::PropertyChange) -> Vec<String> {
     let mut lines = Vec::new();
-    compare(&mut lines, name, &side(before), &side(after), MAX_DEPTH);
+    let name = cell(&change.property);
+    describe(&mut lines, &name, &planned_side(change), MAX_DEPTH);
     lines
+}
+
+fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
+    match (value.map(), value.text()) {
+        (Some(map), _) if depth > 0 && !map.is_empty() => {
+            for (key, value) in map {
+                let name = format!("{name}.{}", cell(key));
+                describe(lines, &name, &Side::Value(value.clone()), depth - 1);
+            }
+        }
+        (_, Some(text)) if text.contains('\n') => {
+            lines.push(format!("{name}:"));
+            lines.extend(format_line_diff("", text));
+        }
+        _ => {
+            let value = value.abbreviated();
+            match name.chars().count() + 2 + value.chars().count() <= MAX_LINE_CHARS {
+                true => lines.push(format!("{name}: {value}")),
+                false => lines.extend([format!("{name}:"), format!("  + {value}")]),
+            }
+        }
+    }
+}
+
+/// Returns the new value of a property, with a placeholder for each unknown part. Unknown parts are
+/// transmitted as null.
+fn planned_side(change: &v1::PropertyChange) -> Side {
+    match side(&change.after) {
+        known if !change.unknown => known,
+        // Members of earlier releases do not report which parts are unknown.
+        Side::Value(mut value) if !change.unknown_paths.is_empty() => {
+            for path in &change.unknown_paths {
+                if let Some(part) = value.pointer_mut(path) {
+                    *part = UNKNOWN.into();
+                }
+            }
+            Side::Value(value)
+        }
+        _ => Side::Value(UNKNOWN.into()),
+    }
 }
 
 /// The old or new value in a comparison.
@@ -114,7 +159,7 @@ fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, dep
             let (old, new) = (old.get(key), new.get(key));
             if old != new {
                 let side = |value: Option<&Value>| value.cloned().map_or(Side::None, Side::Value);
-                let name = format!("{name}.{key}");
+                let name = format!("{name}.{}", cell(key));
                 compare(lines, &name, &side(old), &side(new), depth - 1);
             }
         }
@@ -130,7 +175,15 @@ fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, dep
             let same = old.chars().zip(new.chars()).take_while(|(a, b)| a == b);
             let same = same.count();
             let (old, new) = (shorten(&old, same), shorten(&new, same));
-            lines.push(format!("{name}: {old} → {new}"));
+            let line = format!("{name}: {old} → {new}");
+            match line.chars().count() <= MAX_LINE_CHARS {
+                true => lines.push(line),
+                false => lines.extend([
+                    format!("{name}:"),
+                    format!("  - {old}"),
+                    format!("  + {new}"),
+                ]),
+            }
         }
     }
 }
@@ -285,9 +338,10 @@ mod tests {
         assert_eq!(of_change(&later), ["p: a → (known after apply)"]);
         let partly = v1::PropertyChange {
             unknown: true,
+            unknown_paths: vec!["/id".into()],
             ..change(r#"{"id":"a"}"#, r#"{"id":null}"#)
         };
-        assert_eq!(of_change(&partly)[0], "p.id: a → (known after apply)");
+        assert_eq!(of_change(&partly), ["p.id: a → (known after apply)"]);
     }
 
     #[test]

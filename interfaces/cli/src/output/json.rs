@@ -1,7 +1,7 @@
 //! The JSON output schema that scripts rely on. Every field is always present, and a golden test
 //! pins the format.
 //!
-//! All conversions from the client API's messages to these types are in this module.
+//! Plans and held actions have their own modules.
 
 use std::collections::BTreeMap;
 
@@ -61,6 +61,9 @@ pub(crate) struct Stack {
     action_status: Option<String>,
     suspended: bool,
     tags: Vec<String>,
+    held: u64,
+    drifted: u64,
+    allow_destructive_repair: bool,
 }
 
 impl Stack {
@@ -81,6 +84,11 @@ impl Stack {
             action_status: non_empty(stack.action_status),
             suspended: stack.suspended,
             tags: stack.tags,
+            held: stack.held,
+            drifted: stack.drifted,
+            allow_destructive_repair: stack
+                .options
+                .is_some_and(|it| it.allow_destructive_repair()),
         }
     }
 }
@@ -120,6 +128,8 @@ pub(crate) struct Resource {
     requires: Vec<String>,
     required_by: Vec<String>,
     attributes: Map<String, Value>,
+    stateful: bool,
+    held_action: Option<String>,
 }
 
 impl Resource {
@@ -136,6 +146,8 @@ impl Resource {
             reason_details: Coded::list(resource.reason_details),
             requires: resource.requires,
             required_by: resource.required_by,
+            stateful: resource.stateful,
+            held_action: non_empty(resource.held_action),
             attributes: resource
                 .attributes
                 .into_iter()
@@ -229,6 +241,7 @@ pub(crate) struct Engine {
     capacity: u32,
     in_flight: u32,
     labels: Vec<String>,
+    unreachable: bool,
 }
 
 impl From<v1::Engine> for Engine {
@@ -242,6 +255,7 @@ impl From<v1::Engine> for Engine {
             capacity: engine.capacity,
             in_flight: engine.in_flight,
             labels: engine.labels,
+            unreachable: engine.unreachable,
         }
     }
 }
@@ -338,85 +352,6 @@ impl From<v1::ClusterStatus> for ClusterStatus {
             releases: status.releases.into_iter().map(Into::into).collect(),
             paused: status.paused,
             alarms: status.alarms.into_iter().map(Into::into).collect(),
-        }
-    }
-}
-
-/// JSON output of a preview.
-#[derive(Debug, Serialize)]
-pub(crate) struct Preview {
-    plan_id: String,
-    base_revision: u64,
-    create: u64,
-    update: u64,
-    replace: u64,
-    delete: u64,
-    take_back: u64,
-    unchanged: u64,
-    warnings: Vec<Problem>,
-    resources: Vec<PreviewResource>,
-}
-
-/// The planned action for a resource.
-#[derive(Debug, Serialize)]
-pub(crate) struct PreviewResource {
-    name: String,
-    #[serde(rename = "type")]
-    kind: String,
-    action: String,
-    properties: Vec<String>,
-    because: Option<String>,
-    depends_on_unknown: bool,
-    changes: Vec<PropertyChange>,
-}
-
-/// The old and new value of a property. A value is null if unset or not yet known.
-#[derive(Debug, Serialize)]
-struct PropertyChange {
-    property: String,
-    before: Value,
-    after: Value,
-    unknown: bool,
-    hidden: bool,
-}
-
-impl From<v1::PropertyChange> for PropertyChange {
-    fn from(change: v1::PropertyChange) -> Self {
-        Self {
-            property: change.property,
-            before: value(&change.before, false),
-            after: value(&change.after, false),
-            unknown: change.unknown,
-            hidden: change.hidden,
-        }
-    }
-}
-
-impl Preview {
-    /// Combines a preview's summary and resources.
-    pub(crate) fn new(summary: v1::PreviewSummary, resources: Vec<v1::PreviewResource>) -> Self {
-        Self {
-            plan_id: summary.plan_id,
-            base_revision: summary.base_revision,
-            create: summary.create,
-            update: summary.update,
-            replace: summary.replace,
-            delete: summary.delete,
-            take_back: summary.take_back,
-            unchanged: summary.unchanged,
-            warnings: summary.warnings.into_iter().map(Problem::from).collect(),
-            resources: resources
-                .into_iter()
-                .map(|resource| PreviewResource {
-                    name: resource.name,
-                    kind: resource.r#type,
-                    action: resource.action,
-                    properties: resource.properties,
-                    because: non_empty(resource.because),
-                    depends_on_unknown: resource.depends_on_unknown,
-                    changes: resource.changes.into_iter().map(Into::into).collect(),
-                })
-                .collect(),
         }
     }
 }
@@ -583,12 +518,12 @@ impl From<v1::ProviderType> for ProviderType {
 }
 
 /// Converts an empty string to `None`, because absent values are always null in the output.
-fn non_empty(text: String) -> Option<String> {
+pub(super) fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
 /// Parses a value from JSON text. Invalid JSON is returned as a string rather than dropped.
-fn value(json: &str, masked: bool) -> Value {
+pub(super) fn value(json: &str, masked: bool) -> Value {
     if masked {
         Value::String(MASK.into())
     } else if json.is_empty() {

@@ -20,10 +20,18 @@ pub(crate) fn show(schema: &Value) -> String {
     if let Some(version) = version {
         let provenance = format!(
             "Provided by {} {version}. The provider decides which changes force a \
-             replacement; run `anneal up --preview` to see its plan.",
+             replacement; run `anneal plan` to see its plan.",
             string_field(schema, "source")
         );
         text.push_str(&columns::paragraph(&provenance, 2));
+    }
+    // Members of earlier releases do not report the field.
+    if let Some(is_stateful) = schema["stateful"].as_bool() {
+        let note = match is_stateful {
+            true => "Stateful: deleting or replacing an object needs consent.",
+            false => "Stateless: deleting or replacing an object needs no consent.",
+        };
+        text.push_str(&columns::paragraph(note, 2));
     }
     text.push_str("\n  Properties:\n");
     let mut rows = Vec::new();

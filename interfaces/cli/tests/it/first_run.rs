@@ -30,9 +30,9 @@ fn help_subcommand_works_at_every_level() {
 #[test]
 fn commands_from_other_tools_print_a_tip() {
     for (word, tip) in [
-        ("plan", "anneal up --preview"),
-        ("apply", "anneal up -f FILE"),
-        ("destroy", "anneal down"),
+        ("diff", "anneal plan"),
+        ("deploy", "anneal apply"),
+        ("rm", "anneal destroy"),
         ("ps", "anneal stack list"),
         ("logs", "anneal stack events"),
     ] {

@@ -37,8 +37,8 @@ fn unchanged_up_recreates_externally_deleted_object() {
 
     fs::remove_dir(dir.join("orders")).expect("the path exists");
     let preview = up(&["--preview"]);
-    let hint = "to refresh the state and repair drift, run `anneal stack check shop`";
-    assert!(preview.stderr.contains(hint), "{}", preview.stderr);
+    let shown = preview.stdout;
+    assert!(shown.contains("1 resource has drifted"), "{shown}");
     assert!(up(&["--no-refresh"]).stdout.contains("No changes. "));
     assert!(
         !dir.join("orders").exists(),

@@ -8,6 +8,7 @@ use std::process::Stdio;
 
 use crate::canned::CannedCluster;
 use crate::program::{CliOutput, anneal_in, command, compare_with_golden};
+use regex::Regex;
 use serde_json::Value;
 
 const TEMPLATE: &str =
@@ -38,6 +39,10 @@ const COMMAND_LINES: &[&str] = &[
     "stack graph web",
     "stack explain slow",
     "stack check web",
+    "stack check web --report-only",
+    "stack approve web",
+    "stack approve web --preview",
+    "stack approve web data --yes",
     "stack preview web -f stack.yaml",
     "stack import web page /srv/page",
     "stack import web page /srv/page --preview",
@@ -70,6 +75,7 @@ const COMMAND_LINES: &[&str] = &[
     "stack resume web --wait",
     "stack cancel web",
     "stack rollback web --to 2",
+    "stack rollback web --to 2 --preview",
     "resource show web page",
     "resource show web page --show-secrets",
     "resource show web server",
@@ -111,6 +117,11 @@ const COMMAND_LINES: &[&str] = &[
     "provider list",
     "provider schema OS::Heat::None",
     "provider schema OS::Heat::Nine",
+    "plan web -f stack.yaml --detailed-exitcode",
+    "plan bad -f stack.yaml",
+    "apply web -f stack.yaml",
+    "apply web -f stack.yaml --yes",
+    "destroy gone --yes",
     "up web -f stack.yaml",
     "up web -f stack.yaml -p size=2",
     "up broken -f stack.yaml",
@@ -342,5 +353,8 @@ fn transcript(
         }
     }
     text.push_str(&format!("exit {}\n", result.code));
+    // The id of a new snapshot is random.
+    let snapshot_id = Regex::new(r#"(snapshot |"snapshot_id": ")[0-9a-f-]{36}"#).expect("a regex");
+    let text = snapshot_id.replace_all(&text, "${1}ID");
     text.replace(&cluster.endpoint(), "ENDPOINT")
 }

@@ -36,11 +36,11 @@ fn all_expected_subcommands_exist() {
     for (group, subcommands) in [
         (
             None,
-            "up down serve config validate stack resource cluster ui engine provider token whoami tls completion version",
+            "plan apply destroy up down serve config validate stack resource cluster ui engine provider token whoami tls completion version",
         ),
         (
             Some("stack"),
-            "create update patch preview import adopt export delete abandon check list show resources outputs events history watch \
+            "create update patch preview import adopt export delete abandon check approve list show resources outputs events history watch \
              graph explain pause resume suspend cancel rollback snapshot",
         ),
         (

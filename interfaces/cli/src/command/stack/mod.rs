@@ -1,10 +1,12 @@
 //! `anneal stack`: operations on whole stacks.
 
+mod approve;
 pub(crate) mod events;
 pub(crate) mod history;
 pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod preview;
+mod rollback;
 pub(crate) mod show;
 pub(crate) mod snapshot;
 pub(crate) mod submit;
@@ -50,6 +52,8 @@ pub(crate) enum Stack {
     Abandon(verb::Delete),
     /// Refresh all resources now and show any drift
     Check(verb::Check),
+    /// Show the actions that are held for approval, and approve them
+    Approve(approve::Approve),
     /// List the stacks in the namespace
     List(list::List),
     /// Show a stack's status or template
@@ -77,7 +81,7 @@ pub(crate) enum Stack {
     /// Cancel the change in progress, and pause or roll back the stack
     Cancel(verb::Cancel),
     /// Roll back to the last settled revision or a given revision
-    Rollback(verb::Rollback),
+    Rollback(rollback::Rollback),
     /// Manage snapshots of a stack's template and inputs
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
@@ -130,6 +134,7 @@ impl Stack {
             Self::Import(import) => import.limit.timeout,
             Self::Delete(delete) => delete.limit.timeout,
             Self::Check(check) => check.limit.timeout,
+            Self::Approve(approve) => approve.limit.timeout,
             Self::List(list) => list.read.limit.timeout,
             Self::Show(show) => show.read.limit.timeout,
             Self::Resources(resources) => resources.read.limit.timeout,
@@ -173,6 +178,7 @@ impl Stack {
             Self::Suspend(suspend) => suspend.suspend(ctx).await,
             Self::Snapshot(snapshot) => snapshot.run(ctx).await,
             Self::Check(check) => check.run(ctx).await,
+            Self::Approve(approve) => approve.run(ctx).await,
             Self::List(list) => list.run(ctx).await,
             Self::Show(show) => show.run(ctx).await,
             Self::Resources(resources) => resources.run(ctx).await,

@@ -2,20 +2,19 @@
 
 use std::time::Duration;
 
-use anneal_client::v1;
+use anneal_client::{Read, RequestId, v1};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::verb::{StackOperation, converged};
 use super::{ReadArgs, StackArgs};
-use crate::cli::{RequestTimeout, WaitArgs};
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
-use crate::follow::{CommittedChange, finish_change};
 use crate::output::listing::Listing;
-use crate::output::text;
+use crate::output::{Out, json, text};
 
 /// Subcommands of `anneal stack snapshot`.
 #[derive(Debug, Subcommand)]
@@ -108,52 +107,58 @@ impl Snapshot {
     }
 }
 
+/// JSON output of `snapshot take`: the stack, and the id of the new snapshot.
+#[derive(Debug, Serialize)]
+struct TakenSnapshot {
+    #[serde(flatten)]
+    stack: json::Stack,
+    snapshot_id: String,
+}
+
 impl Take {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        commit_snapshot_change(
-            ctx,
-            &self.target,
-            "snapshot created",
-            async |client, request, stack| client.take_snapshot(request, stack, &self.name).await,
-        )
+        ctx.with_session(Purpose::RequestOnly, async |client| {
+            let stack = ctx.stack(&self.target.stack);
+            // The request id becomes the snapshot's id.
+            let id = RequestId::fresh();
+            let reply = client.take_snapshot(&id, &stack, &self.name).await;
+            let revision = reply.map_err(failure)?.revision;
+            let mut out = Out::new();
+            match ctx.format() {
+                OutputFormat::Table => {
+                    out.line(&format!(
+                        "{stack}: snapshot {id} created, revision {revision}"
+                    ))?;
+                }
+                OutputFormat::Json => {
+                    let current = client.show_stack(&stack, Read::default()).await;
+                    out.json(&TakenSnapshot {
+                        stack: json::Stack::new(current.map_err(failure)?, false),
+                        snapshot_id: id.to_string(),
+                    })?;
+                }
+            }
+            out.finish()
+        })
         .await
     }
 }
 
 impl Delete {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        let verb = "snapshot deleted";
-        commit_snapshot_change(ctx, &self.target, verb, async |client, request, stack| {
+        StackOperation {
+            target: &self.target,
+            // The request starts no actions, so the command does not wait.
+            wait: &WaitArgs::default(),
+            verb: "snapshot deleted",
+            goal: converged,
+            deletes: false,
+        }
+        .run(ctx, async |client, request, stack| {
             client.delete_snapshot(request, stack, &self.id).await
         })
         .await
     }
-}
-
-/// Sends a snapshot request and prints the result. These requests start no actions, so the command
-/// does not wait.
-async fn commit_snapshot_change(
-    ctx: &CliContext,
-    target: &StackArgs,
-    verb: &'static str,
-    send: impl AsyncFnOnce(
-        &anneal_client::Client,
-        &anneal_client::RequestId,
-        &anneal_client::StackName,
-    ) -> Result<v1::ChangeReply, anneal_client::Error>,
-) -> Outcome {
-    let stack = ctx.stack(&target.stack);
-    let wait = WaitArgs::default();
-    let session = ctx.open_to_change(&wait).await?;
-    let outcome = async {
-        let request = anneal_client::RequestId::fresh();
-        let reply = send(&session.client, &request, &stack).await;
-        let change = CommittedChange::from_reply(&stack, reply.map_err(failure)?, verb);
-        finish_change(ctx, &session, change, wait.mode()).await
-    }
-    .await;
-    session.close().await;
-    outcome
 }
 
 impl Restore {

@@ -112,7 +112,7 @@ impl Update {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let bundle = match &self.file {
             Some(file) => TemplateBundle::read(file, &self.inputs)?,
-            None => without_template(Text::new("(no template)", ""), &self.inputs)?,
+            None => TemplateBundle::without_template(&self.inputs)?,
         };
         SubmitCommand {
             verb: v1::Verb::Update,
@@ -131,14 +131,6 @@ impl Update {
         .run(ctx)
         .await
     }
-}
-
-/// Loads the environments and parameters for a document that is not a template. Such a document has
-/// no includes to resolve.
-fn without_template(document: Text, inputs: &TemplateInputs) -> Outcome<TemplateBundle> {
-    let empty = Text::new(document.name.clone(), "{}");
-    let bundle = TemplateBundle::load_for_document(empty, Path::new("."), inputs)?.into_bundle()?;
-    Ok(TemplateBundle { document, ..bundle })
 }
 
 /// Arguments of `anneal stack adopt`.
@@ -175,7 +167,7 @@ impl Adopt {
         SubmitCommand {
             verb: v1::Verb::Create,
             target: self.target,
-            bundle: without_template(Text::new(name, data), &self.inputs)?,
+            bundle: TemplateBundle::without_includes(Text::new(name, data), &self.inputs)?,
             wait: self.wait,
             base: None,
             plan: None,

@@ -24,7 +24,7 @@ use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_change};
 use crate::output::problems::Sources;
-use crate::output::{self, Out, table, text};
+use crate::output::{self, Out, plan, text};
 use crate::submission::{TemplateBundle, read_document};
 use crate::tfstate::configuration::Configuration;
 use crate::tfstate::{GeneratedTemplate, ImportedObject, ProviderPlugins, objects, template};
@@ -330,14 +330,10 @@ impl TfstateImport<'_> {
             OutputFormat::Table => {
                 for resource in &previewed.resources {
                     let from = text::cell(address(&resource.name));
-                    let shown = table::preview(resource);
-                    let (line, changes) = shown.split_once('\n').unwrap_or((&shown, ""));
-                    out.line(&format!("{line}  from {from}"))?;
-                    if !changes.is_empty() {
-                        out.line(changes)?;
-                    }
+                    out.line(&format!("{}  from {from}", plan::heading(resource)))?;
+                    out.text(&plan::details(resource))?;
                 }
-                out.line(&table::preview_summary(&previewed.summary))?;
+                out.line(&plan::summary_line(&previewed.resources))?;
             }
         }
         out.finish()?;

@@ -1,5 +1,5 @@
-//! Stack commands that take no document, such as `delete`, `check`, `pause`, `resume`, `cancel` and
-//! `rollback`.
+//! Stack commands that take no document, such as `delete`, `check`, `pause`, `resume` and
+//! `cancel`.
 
 use anneal_client::{Client, Error, Goal, RequestId, StackName, v1};
 use clap::Args;
@@ -153,44 +153,6 @@ impl Cancel {
     }
 }
 
-/// Arguments of `anneal stack rollback`.
-#[derive(Debug, Args)]
-pub(crate) struct Rollback {
-    #[command(flatten)]
-    target: StackArgs,
-
-    /// Revision to roll back to [default: the last settled revision]
-    #[arg(long, value_name = "N")]
-    to: Option<u64>,
-
-    #[command(flatten)]
-    wait: WaitArgs,
-
-    #[command(flatten)]
-    base: BaseRevision,
-
-    #[command(flatten)]
-    pub(crate) limit: RequestTimeout,
-}
-
-impl Rollback {
-    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        StackOperation {
-            target: &self.target,
-            wait: &self.wait,
-            verb: "rolling back",
-            goal: converged,
-            deletes: false,
-        }
-        .run(ctx, async |client, request, stack| {
-            client
-                .rollback(request, stack, self.to, self.base.base_revision)
-                .await
-        })
-        .await
-    }
-}
-
 /// The common flow of these commands: send a request, then wait for the goal if `--wait` is given.
 pub(super) struct StackOperation<'a> {
     pub(super) target: &'a StackArgs,
@@ -231,7 +193,8 @@ impl StackOperation<'_> {
 #[command(
     after_help = "Drift is repaired or only reported, depending on the stack's --drift policy. With \
      --wait, the command waits for the repair to complete. Exits with code 1 if a resource \
-     could not be read."
+     could not be read.\n\nWith --report-only, the command records and repairs nothing, whatever \
+     the policy, and exits with code 6 if drift is detected."
 )]
 pub(crate) struct Check {
     #[command(flatten)]
@@ -239,6 +202,10 @@ pub(crate) struct Check {
 
     #[command(flatten)]
     wait: WaitArgs,
+
+    /// Only report drift, without repairing it. Implies --detailed-exitcode
+    #[arg(long, conflicts_with = "wait")]
+    report_only: bool,
 
     /// Exit with code 6 if drift is detected
     #[arg(long)]
@@ -250,8 +217,11 @@ pub(crate) struct Check {
 
 impl Check {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        // Reading resources requires an engine, so the embedded member must execute actions.
-        let session = ctx.open(Purpose::Execute).await?;
+        let purpose = match self.report_only {
+            true => Purpose::ReadObjects,
+            false => Purpose::Execute,
+        };
+        let session = ctx.open(purpose).await?;
         let outcome = self.check_and_wait(ctx, &session).await;
         session.close().await;
         outcome
@@ -259,14 +229,18 @@ impl Check {
 
     async fn check_and_wait(&self, ctx: &CliContext, session: &Session) -> Outcome {
         let stack = ctx.stack(&self.target.stack);
-        let request = RequestId::fresh();
-        let checked = session.client.check(&request, &stack);
+        let checked = async {
+            match self.report_only {
+                true => session.client.detect_drift(&stack).await,
+                false => session.client.check(&RequestId::fresh(), &stack).await,
+            }
+        };
         let reply = session.unless_interrupted(checked).await?;
         let reply = reply.map_err(failure)?;
         let mut out = Out::new();
         let index = reply.index;
         let has_read_failures = !reply.failures.is_empty();
-        let has_drift = self.detailed_exitcode && !reply.drifts.is_empty();
+        let has_drift = (self.detailed_exitcode || self.report_only) && !reply.drifts.is_empty();
         match ctx.format() {
             OutputFormat::Table => out.text(&table::check(&reply))?,
             OutputFormat::Json => out.json(&json::Check::from(reply))?,

@@ -43,6 +43,7 @@ pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
             observe_interval_ms: Some(300_000),
             parallelism: Some(0),
             protect: Some(true),
+            allow_destructive_repair: Some(false),
         }),
         settled_revision: 2,
         description: "A web site".into(),
@@ -51,6 +52,31 @@ pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
         stuck: status == "failed",
         ..Default::default()
     })
+}
+
+/// Returns a held action that destroys its object, and another that does not.
+pub(crate) fn held_actions() -> Vec<v1::HeldAction> {
+    let held = |resource: &str, action: &str, code: &str, text: &str| v1::HeldAction {
+        resource: resource.into(),
+        r#type: "Anneal::Directory".into(),
+        instance: 7,
+        physical_id: format!("/srv/{resource}"),
+        action: action.into(),
+        reason: Some(v1::CodedMessage {
+            code: code.into(),
+            text: text.into(),
+            ..Default::default()
+        }),
+    };
+    vec![
+        held(
+            "data",
+            "replace",
+            "replacement_held",
+            "replacement needs approval",
+        ),
+        held("home", "repair", "repair_held", "repair needs approval"),
+    ]
 }
 
 /// Returns string, list, sensitive, hidden and failed outputs.
@@ -202,6 +228,8 @@ pub(crate) fn change(property: &str) -> v1::PropertyChange {
         after: after.into(),
         unknown: false,
         hidden: before == after,
+        unknown_paths: Vec::new(),
+        forces_replacement: property == "path",
     }
 }
 

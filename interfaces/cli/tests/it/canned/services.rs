@@ -14,7 +14,7 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::messages::{
-    change, deleted_stack_events, error_status, events, not_found, outputs, problems,
+    change, deleted_stack_events, error_status, events, held_actions, not_found, outputs, problems,
     recreated_stack_events, resources, revisions, stack,
 };
 
@@ -195,6 +195,30 @@ impl Stacks for Canned {
                 ..Default::default()
             }],
         }))
+    }
+
+    async fn detect_drift(
+        &self,
+        request: Request<v1::StackVerbRequest>,
+    ) -> RpcResult<v1::CheckReply> {
+        let mut reply = Stacks::check(self, request).await?;
+        reply.get_mut().failures.clear();
+        Ok(reply)
+    }
+
+    async fn list_held(
+        &self,
+        request: Request<v1::ListHeldRequest>,
+    ) -> RpcResult<v1::ListHeldReply> {
+        stack(&request.into_inner().stack.unwrap_or_default().name)?;
+        Ok(Response::new(v1::ListHeldReply {
+            actions: held_actions(),
+            next_page_token: String::new(),
+        }))
+    }
+
+    async fn approve(&self, request: Request<v1::ApproveRequest>) -> RpcResult<v1::ChangeReply> {
+        change_reply(&request.into_inner().name)
     }
 
     async fn show(&self, request: Request<v1::StackRef>) -> RpcResult<v1::Stack> {
@@ -711,6 +735,7 @@ impl Cluster for Canned {
                 capacity: 64,
                 in_flight: 1,
                 labels: vec!["zone=a".into(), "disk=ssd".into()],
+                ..Default::default()
             }],
         }))
     }

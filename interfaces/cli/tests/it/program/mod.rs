@@ -1,5 +1,7 @@
 //! Helpers that run the `anneal` binary, isolated from the developer's own settings.
 
+pub(crate) mod pty;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 

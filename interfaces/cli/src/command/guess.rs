@@ -1,0 +1,135 @@
+//! Guards for the cases in which `up` and `down` would act on a guess.
+//!
+//! On a terminal, the guards ask. Elsewhere they only warn, because scripts written for earlier
+//! releases must keep working.
+
+use std::collections::BTreeSet;
+
+use anneal_client::{Client, Read, StackName};
+use anneal_template::Limits;
+
+use super::plan::request::PlanRequest;
+use crate::client_error::with_sources;
+use crate::confirm::{self, Confirmation};
+use crate::context::{CliContext, Session};
+use crate::exit::Outcome;
+use crate::output::{self, text};
+
+/// Maximum size of a template that is compared with the existing stack, in bytes. Parsing a larger
+/// template a second time would slow down every `up`.
+const MAX_COMPARED_TEMPLATE_BYTES: usize = 8 << 20;
+
+/// A sign that a template was not meant for the stack to which it is submitted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mismatch {
+    /// The template declares no resources, but the stack has some.
+    Empty,
+    /// The template replaces most of the stack's resources with resources of other names.
+    Unrelated,
+}
+
+/// Confirms the deletion of a cluster's only stack, which the operator did not name.
+pub(super) async fn confirm_only_stack(
+    session: &Session,
+    confirmation: Confirmation,
+    stack: &StackName,
+) -> Outcome {
+    if confirmation.yes {
+        return Ok(());
+    }
+    output::note(&format!(
+        "warning: no stack was specified, and {stack} is the only stack in the cluster\n  \
+         to delete it explicitly, run `anneal down {}`",
+        stack.name
+    ));
+    match confirm::is_attended() {
+        true => {
+            let question = format!("Delete stack {stack} and all its resources?");
+            confirmation.require(session, &question).await
+        }
+        false => Ok(()),
+    }
+}
+
+/// Confirms a template that would empty its stack or, if the stack name `is_derived` from the file
+/// name, that seems to belong to another project. A confirmed plan is pinned in `request`.
+pub(super) async fn confirm_template(
+    ctx: &CliContext,
+    session: &Session,
+    confirmation: Confirmation,
+    request: &mut PlanRequest,
+    (is_derived, limits): (bool, &Limits),
+) -> Outcome {
+    if confirmation.yes || request.submission.plan_id.is_some() {
+        return Ok(());
+    }
+    let mismatch = find_mismatch(&session.client, request, limits).await;
+    let Some(mismatch) = mismatch.filter(|it| is_derived || *it == Mismatch::Empty) else {
+        return Ok(());
+    };
+    // Only the plan can tell a renamed resource from a removed resource.
+    let fetched = session.unless_interrupted(request.fetch(&session.client));
+    let plan = match fetched.await? {
+        Ok(plan) if plan.summary.delete > 0 => plan,
+        Err(error) if confirm::is_attended() => {
+            return Err(with_sources(error, &request.sources()));
+        }
+        _ => return Ok(()),
+    };
+    let warning = warning(mismatch, request, plan.summary.delete);
+    if !confirm::is_attended() {
+        output::note(&warning);
+        return Ok(());
+    }
+    confirmation.show(ctx, &plan.render())?;
+    output::note(&format!("\n{warning}"));
+    let question = format!("Apply this plan to stack {}?", request.stack());
+    confirmation.require(session, &question).await?;
+    request.submission.plan_id = Some(plan.summary.plan_id);
+    Ok(())
+}
+
+fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64) -> String {
+    let (file, stack) = (&request.submission.document.name, request.stack());
+    let deleted = text::pluralize(deleted, "resource");
+    match mismatch {
+        Mismatch::Empty => format!(
+            "warning: {file} declares no resources\n  \
+             this empties stack {stack} by deleting {deleted}; if intended, pass --yes"
+        ),
+        Mismatch::Unrelated => format!(
+            "warning: stack {stack} already exists, and may belong to another project\n  \
+             {file} deletes {deleted} of that stack; if intended, pass --yes\n  \
+             to create a separate stack, run `anneal up NAME -f {file}`"
+        ),
+    }
+}
+
+/// Compares the top-level resource names of the template and the stack. Errors yield `None`,
+/// because the submission reports them.
+async fn find_mismatch(
+    client: &Client,
+    request: &PlanRequest,
+    limits: &Limits,
+) -> Option<Mismatch> {
+    let template = &request.submission.document.data;
+    if template.len() > MAX_COMPARED_TEMPLATE_BYTES {
+        return None;
+    }
+    // The first page is a large enough sample.
+    let mut pages = client.list_resources(request.stack(), Read::default(), true);
+    let page = pages.next().await.ok()??;
+    let names = page.iter().filter(|resource| resource.phase != "unwanted");
+    let existing: BTreeSet<&str> = names.filter_map(|it| it.name.split('/').next()).collect();
+    if existing.is_empty() {
+        return None;
+    }
+    let template = anneal_template::to_hot_json(str::from_utf8(template).ok()?, limits).ok()?;
+    let resources = template.get("resources").and_then(|it| it.as_object());
+    let Some(declared) = resources.filter(|declared| !declared.is_empty()) else {
+        return Some(Mismatch::Empty);
+    };
+    let kept = existing.iter().filter(|name| declared.contains_key(**name));
+    let kept = kept.count();
+    (kept * 2 < existing.len() && kept * 2 < declared.len()).then_some(Mismatch::Unrelated)
+}

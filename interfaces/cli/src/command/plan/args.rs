@@ -1,0 +1,212 @@
+//! The arguments that `plan`, `apply` and `destroy` share, and their conversion to a request.
+
+use std::path::{Path, PathBuf};
+
+use anneal_client::{Submission, SubmitOptions, v1};
+use clap::Args;
+
+use super::request::PlanRequest;
+use crate::cli::TemplateInputs;
+use crate::command::change::{Imports, StackOptions};
+use crate::command::target::{self, DEFAULT_TEMPLATE, Target};
+use crate::context::{CliContext, Session};
+use crate::embedded::Purpose;
+use crate::exit::{Failure, Outcome};
+use crate::submission::TemplateBundle;
+
+/// Flags that select the stack and its template.
+#[derive(Debug, Args)]
+pub(crate) struct Selection {
+    /// Template file, or `-` for standard input [default: anneal.yaml]. Included files are resolved
+    /// relative to the template
+    #[arg(
+        short,
+        long,
+        value_name = "FILE",
+        short_alias = 't',
+        alias = "template"
+    )]
+    pub(super) file: Option<PathBuf>,
+
+    /// Name of the stack. Without a template, the stack keeps its template and every input that is
+    /// not specified
+    #[arg(long, value_name = "NAME")]
+    pub(super) stack: Option<String>,
+
+    /// Print JSON, like --output json
+    #[arg(long)]
+    pub(crate) json: bool,
+
+    #[command(flatten)]
+    pub(crate) inputs: TemplateInputs,
+}
+
+/// Flags that describe the change to plan.
+#[derive(Debug, Args)]
+pub(crate) struct ChangeArgs {
+    #[command(flatten)]
+    pub(crate) selection: Selection,
+
+    /// Plan to delete the stack and its resources
+    #[arg(long)]
+    destroy: bool,
+
+    /// Replace RESOURCE even if its definition is unchanged. May be repeated
+    #[arg(long, value_name = "RESOURCE")]
+    replace: Vec<String>,
+
+    /// Read every object, not only the objects that would change [default: true with local state or
+    /// --observe-interval 0]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        hide_possible_values = true
+    )]
+    refresh: Option<bool>,
+
+    #[command(flatten)]
+    imports: Imports,
+
+    #[command(flatten)]
+    options: StackOptions,
+}
+
+impl Selection {
+    /// Combines the positional argument with `--stack`, and returns the stack name or template path
+    /// that remains to be resolved.
+    fn merge_argument(&mut self, argument: Option<String>) -> Outcome<Option<String>> {
+        match (argument, &self.stack) {
+            (argument, None) => Ok(argument),
+            (None, Some(stack)) => Ok(Some(stack.clone())),
+            (Some(path), Some(stack)) if self.file.is_none() && target::is_template(&path) => {
+                self.file = Some(path.into());
+                Ok(Some(stack.clone()))
+            }
+            (Some(argument), Some(_)) => Err(Failure::Usage(format!(
+                "unexpected argument {argument}: with --stack, the only argument is an existing \
+                 template file"
+            ))),
+        }
+    }
+
+    /// Opens a session and builds the request to delete the selected stack.
+    pub(super) async fn open_deletion(
+        mut self,
+        ctx: &CliContext,
+        argument: Option<String>,
+        purpose: Purpose,
+    ) -> Outcome<(Session, PlanRequest)> {
+        let argument = self.merge_argument(argument)?;
+        let session = ctx.open(purpose).await?;
+        match self.stack_to_delete(ctx, &session, argument).await {
+            Ok(name) => {
+                let submission = Submission::delete(ctx.stack(&name));
+                let request = PlanRequest::new(submission, SubmitOptions::default());
+                Ok((session, request))
+            }
+            Err(failure) => {
+                session.close().await;
+                Err(failure)
+            }
+        }
+    }
+
+    async fn stack_to_delete(
+        &self,
+        ctx: &CliContext,
+        session: &Session,
+        argument: Option<String>,
+    ) -> Outcome<String> {
+        let client = &session.client;
+        let default_template = Some(Path::new(DEFAULT_TEMPLATE)).filter(|path| path.exists());
+        match (argument, self.file.as_deref().or(default_template)) {
+            (Some(name), _) if self.stack.is_some() => Ok(name),
+            (Some(argument), _) => target::existing_stack_name(ctx, client, argument).await,
+            (None, Some(file)) => target::default_stack_name(file),
+            // A sole stack in local state belongs to this directory, unlike one in a cluster.
+            (None, None) if session.is_embedded() => target::only_stack_name(ctx, client).await,
+            (None, None) => Err(Failure::Usage(format!(
+                "no stack specified and no {DEFAULT_TEMPLATE} in this directory; pass a template \
+                 or --stack NAME"
+            ))),
+        }
+    }
+}
+
+impl ChangeArgs {
+    /// Returns `true` if any flag adjusts the change, other than by selecting a stack or inputs.
+    fn adjusts_change(&self) -> bool {
+        !self.replace.is_empty()
+            || self.imports != Imports::default()
+            || self.options != StackOptions::default()
+    }
+
+    /// Returns `true` if any flag specifies an input that a saved plan already contains.
+    pub(super) fn has_inputs(&self) -> bool {
+        let inputs = &self.selection.inputs;
+        self.adjusts_change()
+            || self.destroy
+            || self.refresh.is_some()
+            || self.selection.file.is_some()
+            || !(inputs.environments.is_empty() && inputs.parameters.is_empty())
+    }
+
+    /// Reads the inputs, opens a session and builds the request. `argument` is a template path or a
+    /// stack name.
+    pub(super) async fn open(
+        self,
+        ctx: &CliContext,
+        argument: Option<String>,
+        purpose: Purpose,
+    ) -> Outcome<(Session, PlanRequest)> {
+        let refresh = self.refresh;
+        let (session, mut request) = match self.destroy {
+            true if self.adjusts_change() => {
+                return Err(Failure::Usage(
+                    "--destroy cannot be combined with --replace, --import, --adopt or stack options"
+                        .into(),
+                ));
+            }
+            true => self.selection.open_deletion(ctx, argument, purpose).await?,
+            false => {
+                let request = self.into_request(ctx, argument).await?;
+                match request.submission.verb {
+                    v1::Verb::Up => (ctx.open_or_create(purpose).await?, request),
+                    _ => (ctx.open(purpose).await?, request),
+                }
+            }
+        };
+        request.choose_refresh(&session, refresh).await;
+        Ok((session, request))
+    }
+
+    async fn into_request(
+        mut self,
+        ctx: &CliContext,
+        argument: Option<String>,
+    ) -> Outcome<PlanRequest> {
+        let argument = self.selection.merge_argument(argument)?;
+        let selection = self.selection;
+        let mut submission = match (&selection.stack, selection.file) {
+            (Some(stack), None) => TemplateBundle::without_template(&selection.inputs)?
+                .submission(v1::Verb::Update, ctx.stack(stack)),
+            (_, file) => {
+                let target = Target::resolve(ctx, argument, file).await?;
+                TemplateBundle::read(&target.file, &selection.inputs)?
+                    .submission(v1::Verb::Up, target.stack)
+            }
+        };
+        let options = SubmitOptions {
+            tags: self.options.tags(),
+            keep_absent: submission.verb == v1::Verb::Update,
+            ..self.imports.into()
+        };
+        submission.options = self.options.into();
+        let mut request = PlanRequest::new(submission, options);
+        request.options.replace = self.replace;
+        Ok(request)
+    }
+}

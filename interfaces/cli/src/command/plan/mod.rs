@@ -1,0 +1,101 @@
+//! `anneal plan`: shows the effects of a change, and optionally saves the plan for `anneal apply`.
+
+pub(crate) mod apply;
+mod args;
+mod file;
+pub(crate) mod request;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use self::args::ChangeArgs;
+use self::request::PlanRequest;
+use crate::cli::OutputFormat;
+use crate::client_error::failure;
+use crate::context::{CliContext, Session};
+use crate::embedded::Purpose;
+use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES};
+use crate::output::Out;
+
+/// Arguments of `anneal plan`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "A plan changes no object. Exits with code 0 on success and 1 on any error, including \
+     invalid arguments. With --detailed-exitcode, exits with code 2 if the plan has \
+     changes.\n\nA saved plan contains the template and its inputs, including secrets, and is \
+     readable only by its owner."
+)]
+pub(crate) struct Plan {
+    /// Template file, or name of the stack [default: anneal.yaml, as for `anneal up`]
+    #[arg(value_name = "TEMPLATE|STACK")]
+    name: Option<String>,
+
+    /// Save the plan to FILE, for `anneal apply FILE`
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+
+    /// Exit with code 2 if the plan has changes
+    #[arg(long)]
+    detailed_exitcode: bool,
+
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
+impl Plan {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let out = self.out.as_deref();
+        out.map_or(Ok(()), file::check_destination)?;
+        let opened = self.change.open(ctx, self.name, Purpose::ReadObjects);
+        let (session, request) = opened.await?;
+        let has_changes = save_and_print(ctx, &session, &request, out).await;
+        session.close().await;
+        match has_changes? && self.detailed_exitcode {
+            true => Err(Failure::Silent(PLAN_HAS_CHANGES)),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Computes the plan, saves it to `out` and prints it. Returns whether the plan has changes.
+async fn save_and_print(
+    ctx: &CliContext,
+    session: &Session,
+    request: &PlanRequest,
+    out: Option<&Path>,
+) -> Outcome<bool> {
+    let plan = request.compute(session).await?;
+    let has_changes = plan.has_changes();
+    if let Some(path) = out {
+        let cluster_id = cluster_id(session).await?;
+        file::write(path, &cluster_id, &plan.summary.plan_id, request)?;
+    }
+    let printed = request.print(ctx, plan).and_then(|()| match out {
+        Some(path) if ctx.format() == OutputFormat::Table => print_saved(request, path),
+        _ => Ok(()),
+    });
+    match printed {
+        // A reader that closes the pipe early must not turn exit code 2 into 0.
+        Err(failure) if failure.code() != 0 => Err(failure),
+        _ => Ok(has_changes),
+    }
+}
+
+fn print_saved(request: &PlanRequest, path: &Path) -> Outcome {
+    let namespace = match request.stack().namespace.as_str() {
+        "default" => String::new(),
+        namespace => format!(" --namespace {namespace}"),
+    };
+    let path = path.display();
+    let mut out = Out::new();
+    out.line(&format!(
+        "\nSaved the plan. To apply exactly this plan, run:\n  anneal apply {path}{namespace}"
+    ))?;
+    out.finish()
+}
+
+async fn cluster_id(session: &Session) -> Outcome<String> {
+    let status = session.client.cluster_status(true).await;
+    Ok(status.map_err(failure)?.cluster_id)
+}

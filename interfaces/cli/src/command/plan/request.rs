@@ -1,0 +1,165 @@
+//! Requests a plan from the cluster, shows the plan, and applies exactly that plan.
+
+use anneal_client::{Client, Error, Goal, PlanOptions, Read, StackName, Submission, v1};
+
+use crate::cli::{OutputFormat, WaitMode};
+use crate::client_error::{failure, with_sources};
+use crate::context::{CliContext, Session};
+use crate::exit::{Failure, Outcome};
+use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
+use crate::output::problems::{self, Sources};
+use crate::output::{self, Out, plan, plan_json};
+
+/// The inputs of a plan. Applying the plan sends the same inputs again, with the plan's id.
+#[derive(Debug)]
+pub(crate) struct PlanRequest {
+    pub(crate) submission: Submission,
+    pub(crate) options: PlanOptions,
+}
+
+/// A plan, as returned by the cluster.
+#[derive(Debug)]
+pub(crate) struct ComputedPlan {
+    pub(crate) stack: StackName,
+    pub(crate) summary: v1::PreviewSummary,
+    pub(crate) resources: Vec<v1::PreviewResource>,
+}
+
+impl PlanRequest {
+    pub(crate) fn new(submission: Submission, options: impl Into<PlanOptions>) -> Self {
+        Self {
+            submission,
+            options: options.into(),
+        }
+    }
+
+    pub(crate) fn stack(&self) -> &StackName {
+        &self.submission.stack
+    }
+
+    pub(crate) fn destroys_stack(&self) -> bool {
+        self.submission.verb == v1::Verb::Delete
+    }
+
+    /// Returns the source text of the documents, for excerpts in error messages.
+    pub(crate) fn sources(&self) -> Sources {
+        let mut sources = Sources::default();
+        let submission = &self.submission;
+        for text in std::iter::once(&submission.document).chain(&submission.environments) {
+            sources.add(&text.name, &text.data);
+        }
+        sources
+    }
+
+    /// Decides whether the plan reads every object. Without an explicit `choice`, the plan does so
+    /// unless a member checks the stack for drift in the background.
+    pub(crate) async fn choose_refresh(&mut self, session: &Session, choice: Option<bool>) {
+        self.options.refresh = match choice {
+            Some(refresh) => refresh,
+            // A deletion affects every object, whatever the object's state.
+            None if self.destroys_stack() => false,
+            None if session.is_embedded() => true,
+            None => {
+                // If the cluster is unavailable, the request for the plan reports the error.
+                let stack = session.client.show_stack(self.stack(), Read::default());
+                let options = stack.await.ok().and_then(|stack| stack.options);
+                options.is_some_and(|options| options.observe_interval_ms == Some(0))
+            }
+        };
+    }
+
+    /// Requests the plan, and prints any template errors with source excerpts.
+    pub(crate) async fn compute(&self, session: &Session) -> Outcome<ComputedPlan> {
+        let plan = session.unless_interrupted(self.fetch(&session.client));
+        plan.await?
+            .map_err(|error| with_sources(error, &self.sources()))
+    }
+
+    /// Requests the plan without printing anything.
+    pub(crate) async fn fetch(&self, client: &Client) -> Result<ComputedPlan, Error> {
+        let mut preview = client.plan(&self.submission, &self.options).await?;
+        let mut resources = Vec::new();
+        while let Some(resource) = preview.next().await? {
+            resources.push(resource);
+        }
+        Ok(ComputedPlan {
+            stack: self.stack().clone(),
+            summary: preview.summary,
+            resources,
+        })
+    }
+
+    /// Prints `plan` to standard output in the selected format.
+    pub(crate) fn print(&self, ctx: &CliContext, plan: ComputedPlan) -> Outcome {
+        let mut out = Out::new();
+        match ctx.format() {
+            OutputFormat::Json => {
+                let json = plan_json::Plan::new(&plan.stack, plan.summary, plan.resources);
+                out.json(&json)?;
+            }
+            OutputFormat::Table => {
+                self.warn(&plan.summary.warnings);
+                out.text(&plan.render())?;
+            }
+        }
+        out.finish()
+    }
+
+    /// Prints template warnings to standard error, with source excerpts.
+    pub(crate) fn warn(&self, warnings: &[v1::Problem]) {
+        if !warnings.is_empty() {
+            output::note(problems::show(warnings, &self.sources()).trim_end());
+        }
+    }
+
+    /// Submits the change, which the cluster rejects unless the change still results in the plan
+    /// `plan_id`. Then waits as `wait_mode` specifies.
+    pub(crate) async fn apply(
+        mut self,
+        ctx: &CliContext,
+        session: &Session,
+        plan_id: String,
+        wait_mode: WaitMode,
+    ) -> Outcome {
+        self.submission.plan_id = Some(plan_id);
+        let (client, stack) = (&session.client, self.stack());
+        let watch = match self.destroys_stack() {
+            true => watch_before_delete(client, stack, wait_mode).await?,
+            false => None,
+        };
+        let submitted = client.apply(&self.submission, &self.options);
+        let reply = session.unless_interrupted(submitted).await?;
+        let reply = reply.map_err(|error| match error.refusal() {
+            Some(rejection) if rejection.reason == "plan_stale" => stale_plan(stack),
+            _ => failure(error),
+        })?;
+        let goal = match self.destroys_stack() {
+            true => Goal::Deleted,
+            false => Goal::Converged {
+                revision: reply.revision,
+            },
+        };
+        let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
+        // A refresh could start repairs that the plan did not list.
+        change.refresh_external = false;
+        finish_with_goal(ctx, session, change, goal, wait_mode).await
+    }
+}
+
+impl ComputedPlan {
+    pub(crate) fn has_changes(&self) -> bool {
+        plan::has_changes(&self.summary)
+    }
+
+    pub(crate) fn render(&self) -> String {
+        plan::render(&self.stack, &self.summary, &self.resources)
+    }
+}
+
+/// Returns the failure for a plan that no longer describes the effect of its change.
+pub(super) fn stale_plan(stack: &StackName) -> Failure {
+    Failure::with_hint(
+        format!("the plan is stale: stack {stack} or its objects have changed since"),
+        "nothing was changed; create and review a new plan",
+    )
+}

@@ -1,0 +1,146 @@
+//! `anneal stack approve`: shows the actions that are held for approval, and releases them.
+
+use anneal_client::{Client, Read, RequestId, StackName, v1};
+use clap::Args;
+
+use super::StackArgs;
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
+use crate::client_error::failure;
+use crate::confirm::Confirmation;
+use crate::context::{CliContext, Session};
+use crate::exit::{Failure, Outcome};
+use crate::follow::{CommittedChange, deletion_state, finish_resource_change};
+use crate::output::{self, Out, held, text};
+
+/// Maximum number of actions in one request, as required by the protocol.
+const MAX_ACTIONS_PER_REQUEST: usize = 1000;
+
+/// Arguments of `anneal stack approve`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Anneal holds the deletion or replacement of a stateful object if no plan or submitted \
+     change asked for it, and holds repairs that look wrong. The command shows these actions, \
+     asks for confirmation, and approves only the actions that it showed. Without a terminal and \
+     without --yes, the command changes nothing."
+)]
+pub(crate) struct Approve {
+    #[command(flatten)]
+    target: StackArgs,
+
+    /// Resources, groups or nested templates whose actions to approve [default: all]
+    #[arg(value_name = "RESOURCE")]
+    resource: Vec<String>,
+
+    /// Show the held actions without approving them
+    #[arg(long, conflicts_with_all = ["yes", "wait"])]
+    preview: bool,
+
+    #[command(flatten)]
+    confirmation: Confirmation,
+
+    #[command(flatten)]
+    wait: WaitArgs,
+
+    #[command(flatten)]
+    pub(crate) limit: RequestTimeout,
+}
+
+impl Approve {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let session = ctx.open_to_change(&self.wait).await?;
+        let outcome = self.review(ctx, &session).await;
+        session.close().await;
+        outcome
+    }
+
+    async fn review(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let (client, stack) = (&session.client, ctx.stack(&self.target.stack));
+        let actions = self.select(&stack, client.list_held(&stack).await.map_err(failure)?)?;
+        if self.preview || actions.is_empty() {
+            return self.print_only(ctx, client, &stack, actions).await;
+        }
+        self.confirmation
+            .show(ctx, &held::render(&stack, &actions))?;
+        let count = text::pluralize(actions.len() as u64, "action");
+        let question = format!("Approve {count}?");
+        self.confirmation.require(session, &question).await?;
+
+        let deletion = deletion_state(client, &stack, self.wait.mode()).await?;
+        let reply = approve_all(client, &stack, &actions).await?;
+        if !reply.changed {
+            output::note("note: the actions are no longer held, so nothing was approved");
+        }
+        let mut change = CommittedChange::from_reply(&stack, reply, "approved");
+        // A refresh could start repairs that the operator has not seen.
+        change.refresh_external = false;
+        finish_resource_change(ctx, session, change, deletion, self.wait.mode()).await
+    }
+
+    /// Returns the actions of the named resources. Fails if a name selects no action.
+    fn select(
+        &self,
+        stack: &StackName,
+        mut actions: Vec<v1::HeldAction>,
+    ) -> Outcome<Vec<v1::HeldAction>> {
+        let selects = |name: &str, action: &v1::HeldAction| {
+            let rest = action.resource.strip_prefix(name);
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        let names = || self.resource.iter();
+        if let Some(name) = names().find(|name| !actions.iter().any(|it| selects(name, it))) {
+            return Err(Failure::with_hint(
+                format!("no action is held for resource {name}; nothing was approved"),
+                format!(
+                    "to list the held actions, run `anneal stack approve {} --preview`",
+                    stack.name
+                ),
+            ));
+        }
+        actions.retain(|it| self.resource.is_empty() || names().any(|name| selects(name, it)));
+        Ok(actions)
+    }
+
+    /// Prints the result of a command that approves nothing.
+    async fn print_only(
+        &self,
+        ctx: &CliContext,
+        client: &Client,
+        stack: &StackName,
+        actions: Vec<v1::HeldAction>,
+    ) -> Outcome {
+        let mut out = Out::new();
+        match ctx.format() {
+            OutputFormat::Json if self.preview => {
+                let actions: Vec<held::HeldAction> = actions.into_iter().map(Into::into).collect();
+                out.json(&actions)?;
+            }
+            OutputFormat::Json => {
+                let current = client.show_stack(stack, Read::default()).await;
+                out.stack(current.map_err(failure)?, false)?;
+            }
+            OutputFormat::Table if actions.is_empty() => {
+                out.line(&format!("{stack}: no actions are held for approval"))?;
+            }
+            OutputFormat::Table => out.text(&held::render(stack, &actions))?,
+        }
+        out.finish()
+    }
+}
+
+/// Approves `actions` in as many requests as necessary, and combines the replies.
+async fn approve_all(
+    client: &Client,
+    stack: &StackName,
+    actions: &[v1::HeldAction],
+) -> Outcome<v1::ChangeReply> {
+    let mut combined = v1::ChangeReply::default();
+    for batch in actions.chunks(MAX_ACTIONS_PER_REQUEST) {
+        let reply = client.approve(&RequestId::fresh(), stack, batch).await;
+        let reply = reply.map_err(failure)?;
+        combined = v1::ChangeReply {
+            changed: combined.changed || reply.changed,
+            ..reply
+        };
+    }
+    Ok(combined)
+}

@@ -1,0 +1,117 @@
+//! `anneal stack rollback`: restores an earlier revision, or previews the restoration.
+
+use anneal_client::{StackName, Submission, SubmitOptions};
+use clap::Args;
+
+use super::StackArgs;
+use super::preview::preview;
+use super::verb::{StackOperation, converged};
+use crate::cli::{RequestTimeout, WaitArgs};
+use crate::command::change::{BaseRevision, Plan};
+use crate::command::plan::request::PlanRequest;
+use crate::context::{CliContext, Session};
+use crate::embedded::Purpose;
+use crate::exit::Outcome;
+use crate::output;
+
+/// Arguments of `anneal stack rollback`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Without --to, the command undoes a change that has not converged. To undo a change that \
+     has converged, pass an earlier revision from `anneal stack history`."
+)]
+pub(crate) struct Rollback {
+    #[command(flatten)]
+    target: StackArgs,
+
+    /// Revision to roll back to [default: the last settled revision]
+    #[arg(long, value_name = "N")]
+    to: Option<u64>,
+
+    /// Show the planned changes without applying them
+    #[arg(long, alias = "dry-run", conflicts_with_all = ["wait", "plan"])]
+    preview: bool,
+
+    #[command(flatten)]
+    plan: Plan,
+
+    #[command(flatten)]
+    wait: WaitArgs,
+
+    #[command(flatten)]
+    base: BaseRevision,
+
+    #[command(flatten)]
+    pub(crate) limit: RequestTimeout,
+}
+
+impl Rollback {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        if !self.preview && self.plan.plan.is_none() {
+            return self.run_without_plan(ctx).await;
+        }
+        // Both the preview and the verification of a plan read objects, which needs an engine.
+        let purpose = match self.preview {
+            true => Purpose::ReadObjects,
+            false => Purpose::ChangeThenExecute,
+        };
+        let session = ctx.open(purpose).await?;
+        let outcome = self.run_with_plan(ctx, &session).await;
+        session.close().await;
+        outcome
+    }
+
+    async fn run_without_plan(&self, ctx: &CliContext) -> Outcome {
+        StackOperation {
+            target: &self.target,
+            wait: &self.wait,
+            verb: "rolling back",
+            goal: converged,
+            deletes: false,
+        }
+        .run(ctx, async |client, request, stack| {
+            let base = self.base.base_revision;
+            let reply = client.rollback(request, stack, self.to, base).await?;
+            if !reply.changed && self.to.is_none() {
+                suggest_revision("nothing was rolled back", stack, reply.revision);
+            }
+            Ok(reply)
+        })
+        .await
+    }
+
+    async fn run_with_plan(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let mut submission = Submission::rollback(ctx.stack(&self.target.stack));
+        submission.base_revision = self.base.base_revision;
+        let mut request = PlanRequest::new(submission, SubmitOptions::default());
+        request.options.to_revision = self.to;
+        request.choose_refresh(session, None).await;
+        if let Some(plan_id) = self.plan.plan.clone() {
+            return request.apply(ctx, session, plan_id, self.wait.mode()).await;
+        }
+        let summary = preview(ctx, session, &request).await?;
+        if !summary.has_changes && self.to.is_none() {
+            suggest_revision(
+                "nothing to roll back",
+                request.stack(),
+                summary.base_revision,
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Explains why a rollback without `--to` has no effect on a stack that settled at `revision`.
+fn suggest_revision(result: &str, stack: &StackName, revision: u64) {
+    let name = &stack.name;
+    let hint = match revision {
+        0 | 1 => "--to N selects an earlier revision, but this stack has none".to_owned(),
+        _ => format!(
+            "to undo that revision, run `anneal stack rollback {name} --to {}`",
+            revision - 1
+        ),
+    };
+    output::note(&format!(
+        "note: {result}: revision {revision} has already converged\n  {hint}"
+    ));
+}

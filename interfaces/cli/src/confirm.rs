@@ -1,0 +1,79 @@
+//! Asks the operator to confirm a change on the terminal.
+//!
+//! Questions go to standard error, so that standard output stays usable in a pipeline.
+
+use std::io::{self, IsTerminal as _, Write as _};
+
+use clap::Args;
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
+
+use crate::cli::OutputFormat;
+use crate::context::{CliContext, Session};
+use crate::exit::{Failure, Outcome};
+use crate::output::{self, Out, text};
+
+/// The `--yes` flag of commands that may ask for confirmation.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Confirmation {
+    /// Do not ask for confirmation [alias: --auto-approve]
+    #[arg(short, long, alias = "auto-approve")]
+    pub(crate) yes: bool,
+}
+
+impl Confirmation {
+    /// Prints the description of the change to confirm. With JSON output, the description goes to
+    /// standard error, and only if the command is going to ask.
+    pub(crate) fn show(self, ctx: &CliContext, description: &str) -> Outcome {
+        if ctx.format() == OutputFormat::Json {
+            if !self.yes {
+                output::note(description.trim_end());
+            }
+            return Ok(());
+        }
+        let mut out = Out::new();
+        let separator = if self.yes { "\n" } else { "" };
+        let printed = out.text(description).and_then(|()| out.text(separator));
+        // A closed pipe is normally not an error, but exit code 0 would claim that the change was
+        // applied.
+        printed
+            .and_then(|()| out.finish())
+            .map_err(|_| Failure::new("cannot write to standard output; nothing was changed"))
+    }
+
+    /// Succeeds if `--yes` was given, or if the operator answers `question` with `yes`.
+    pub(crate) async fn require(self, session: &Session, question: &str) -> Outcome {
+        if self.yes {
+            return Ok(());
+        }
+        if !io::stdin().is_terminal() {
+            return Err(Failure::with_hint(
+                "cannot ask for confirmation without a terminal; nothing was changed",
+                "to proceed without confirmation, pass --yes",
+            ));
+        }
+        let prompt = format!("\n{}\nType 'yes' to continue: ", text::printable(question));
+        let answer = tokio::task::spawn_blocking(move || read_answer(&prompt));
+        match session.unless_interrupted(answer).await {
+            Ok(Ok(Ok(answer))) if answer.trim().eq_ignore_ascii_case("yes") => Ok(()),
+            _ => Err(Failure::new("cancelled; nothing was changed")),
+        }
+    }
+}
+
+fn read_answer(prompt: &str) -> io::Result<String> {
+    io::stderr().write_all(prompt.as_bytes())?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    io::stderr().write_all(b"\n")?;
+    Ok(answer)
+}
+
+/// Returns `true` if an operator can both see and answer a question.
+///
+/// A script may inherit the terminal as standard input while it captures the output or runs in the
+/// background. A command that never asked in earlier releases must not block such a script.
+pub(crate) fn is_attended() -> bool {
+    let is_background = tcgetpgrp(io::stdin()).is_ok_and(|group| group != getpgrp());
+    io::stdin().is_terminal() && io::stderr().is_terminal() && !is_background
+}

@@ -1,0 +1,77 @@
+//! Renders the actions that are held for approval, as text or JSON.
+
+use anneal_client::{StackName, v1};
+use serde::Serialize;
+
+use super::coded::Coded;
+use super::columns::paragraph;
+use super::json::non_empty;
+use super::{plan, text};
+
+/// Indentation of the lines below an action's heading.
+const DETAIL_MARGIN: usize = 6;
+
+/// Returns `true` if the action deletes an existing object.
+fn destroys(action: &v1::HeldAction) -> bool {
+    !matches!(action.action.as_str(), "recreate" | "repair")
+}
+
+/// Formats each action with its object and reason, followed by the objects that would be destroyed.
+pub(crate) fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
+    let count = text::pluralize(actions.len() as u64, "action");
+    let mut rendered = format!("Stack {stack} has {count} held for approval:\n\n");
+    for action in actions {
+        let heading = format!(
+            "{:<7}  {}  ({})",
+            action.action, action.resource, action.r#type
+        );
+        let sign = if destroys(action) { '!' } else { '~' };
+        rendered.push_str(&format!("  {sign} {}\n", text::one_line(&heading)));
+        if !action.physical_id.is_empty() {
+            let object = text::one_line(&action.physical_id);
+            rendered.push_str(&format!("{:DETAIL_MARGIN$}object: {object}\n", ""));
+        }
+        if let Some(reason) = &action.reason {
+            rendered.push_str(&paragraph(&text::one_line(&reason.text), DETAIL_MARGIN));
+        }
+    }
+    let destroyed = actions.iter().filter(|action| destroys(action));
+    let destroyed: Vec<&str> = destroyed.map(|action| action.resource.as_str()).collect();
+    if !destroyed.is_empty() {
+        rendered.push('\n');
+        rendered.push_str(&plan::destruction_warning("will", &destroyed));
+    }
+    rendered
+}
+
+/// JSON representation of a held action.
+#[derive(Debug, Serialize)]
+pub(crate) struct HeldAction {
+    resource: String,
+    #[serde(rename = "type")]
+    kind: String,
+    instance: u64,
+    physical_id: Option<String>,
+    action: String,
+    destroys: bool,
+    reason: String,
+    #[serde(flatten)]
+    coded: Option<Coded>,
+}
+
+impl From<v1::HeldAction> for HeldAction {
+    fn from(action: v1::HeldAction) -> Self {
+        let destroys = destroys(&action);
+        let reason = action.reason.unwrap_or_default();
+        Self {
+            resource: action.resource,
+            kind: action.r#type,
+            instance: action.instance,
+            physical_id: non_empty(action.physical_id),
+            action: action.action,
+            destroys,
+            reason: reason.text,
+            coded: Coded::new(reason.code, reason.arguments),
+        }
+    }
+}

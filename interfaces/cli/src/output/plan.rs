@@ -1,0 +1,260 @@
+//! Renders a plan as text: the action and values of each resource, the stateful objects that would
+//! be destroyed, and a summary line.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anneal_client::{StackName, v1};
+
+use super::columns::paragraph;
+use super::{difference, text};
+
+/// Indentation of the lines below a resource's heading.
+const DETAIL_MARGIN: usize = 6;
+/// Maximum number of names in a warning or note. The plan itself lists every resource.
+const MAX_LISTED_NAMES: usize = 20;
+
+/// The effect of a plan on a resource, which combines the action with its uncertainty.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Import,
+    NotImportable,
+    Create,
+    Update,
+    Replace,
+    Delete,
+    Reuse,
+    MayReplace,
+    MayDelete,
+    Unchanged,
+    /// An action that only a newer release knows.
+    Other,
+}
+
+impl Effect {
+    fn of(resource: &v1::PreviewResource) -> Self {
+        match resource.action.as_str() {
+            "delete" => Self::Delete,
+            "create" => Self::Create,
+            _ if resource.may_be_replaced => Self::MayReplace,
+            "replace" => Self::Replace,
+            _ if resource.may_be_deleted => Self::MayDelete,
+            "update" => Self::Update,
+            "take_back" => Self::Reuse,
+            "import" => Self::Import,
+            "refuse" => Self::NotImportable,
+            "unchanged" => Self::Unchanged,
+            _ => Self::Other,
+        }
+    }
+
+    fn sign(self) -> char {
+        match self {
+            Self::Import => '=',
+            Self::NotImportable => '!',
+            Self::Create => '+',
+            Self::Update => '~',
+            Self::Replace => '±',
+            Self::Delete => '-',
+            Self::Reuse => '<',
+            Self::MayReplace | Self::MayDelete => '?',
+            Self::Unchanged | Self::Other => ' ',
+        }
+    }
+}
+
+/// Formats a whole plan. Resources that need no attention are only counted.
+pub(crate) fn render(
+    stack: &StackName,
+    summary: &v1::PreviewSummary,
+    resources: &[v1::PreviewResource],
+) -> String {
+    let listed = resources.iter().filter(|it| needs_attention(it));
+    let listed: String = listed.map(|it| heading(it) + "\n" + &details(it)).collect();
+    let mut sections = Vec::new();
+    if !listed.is_empty() {
+        let base = match summary.base_revision {
+            0 => "new".to_owned(),
+            revision => format!("at revision {revision}"),
+        };
+        sections.extend([format!("Stack {stack} ({base}):\n"), listed]);
+    }
+    sections.push(notes(summary, resources));
+    sections.push(destruction_warnings(resources));
+    sections.push(paragraph(&conclusion(summary, resources), 0));
+    sections.retain(|section| !section.is_empty());
+    sections.join("\n")
+}
+
+/// Returns `true` if applying the plan would change an object or the stored stack.
+pub(crate) fn has_changes(summary: &v1::PreviewSummary) -> bool {
+    // Members of earlier releases report only the counts.
+    let actions = summary.create + summary.update + summary.replace + summary.delete;
+    summary.has_changes || actions + summary.take_back + summary.import > 0
+}
+
+fn needs_attention(resource: &v1::PreviewResource) -> bool {
+    Effect::of(resource) != Effect::Unchanged
+        || resource.drifted
+        || resource.delete_replaced > 0
+        || !resource.because.is_empty()
+}
+
+/// Formats the line that names a resource and its action.
+pub(crate) fn heading(resource: &v1::PreviewResource) -> String {
+    let effect = Effect::of(resource);
+    let action = match effect {
+        Effect::MayReplace => "may be replaced".to_owned(),
+        Effect::MayDelete => "may be deleted".to_owned(),
+        _ => text::display_name(&resource.action),
+    };
+    let name = text::one_line(&resource.name);
+    let kind = text::one_line(&resource.r#type);
+    let drift = if resource.drifted { ", drifted" } else { "" };
+    format!("  {} {action:<7}  {name}  ({kind}{drift})", effect.sign())
+}
+
+/// Formats the reasons for a resource's action and the property values, as indented lines.
+pub(crate) fn details(resource: &v1::PreviewResource) -> String {
+    let remarks = remarks(resource).into_iter();
+    let mut details: String = remarks
+        .map(|remark| paragraph(&format!("# {remark}"), DETAIL_MARGIN))
+        .collect();
+    let format_change = match Effect::of(resource) {
+        Effect::Create => difference::of_new_value,
+        _ => difference::of_change,
+    };
+    for line in resource.changes.iter().flat_map(format_change) {
+        details.push_str(&format!("{:DETAIL_MARGIN$}{line}\n", ""));
+    }
+    details
+}
+
+fn remarks(resource: &v1::PreviewResource) -> Vec<String> {
+    let effect = Effect::of(resource);
+    let mut remarks = Vec::new();
+    if !resource.because.is_empty() {
+        // Do not truncate: providers often put the most important detail last.
+        remarks.push(text::one_line(&resource.because));
+    } else if resource.depends_on_unknown && resource.changes.is_empty() {
+        remarks.push("depends on a value known after apply".to_owned());
+    }
+    if resource.may_be_deleted && effect != Effect::MayDelete {
+        remarks.push("may be deleted if its group shrinks".to_owned());
+    }
+    if resource.delete_replaced > 0 {
+        let instances = text::pluralize(resource.delete_replaced, "replaced instance");
+        remarks.push(format!("{instances} will be deleted"));
+    }
+    let has_values = |name: &str| resource.changes.iter().any(|it| it.property == name);
+    let properties = resource.properties.iter().map(String::as_str);
+    let without_values: Vec<&str> = properties.filter(|name| !has_values(name)).collect();
+    if !without_values.is_empty() {
+        remarks.push(format!("properties: {}", without_values.join(", ")));
+    }
+    remarks
+}
+
+/// Formats the limits of the plan's knowledge: unknown group members and old observations.
+fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> String {
+    let mut notes = Vec::new();
+    if !summary.unknown_groups.is_empty() {
+        let groups: Vec<&str> = summary.unknown_groups.iter().map(String::as_str).collect();
+        let groups = name_list(&groups);
+        notes.push(format!("The members of {groups} are known after apply."));
+    }
+    if summary.drifted > 0 {
+        let verb = if summary.drifted == 1 { "has" } else { "have" };
+        let drifted = text::pluralize(summary.drifted, "resource");
+        notes.push(format!("{drifted} {verb} drifted from the template."));
+    }
+    if !summary.refreshed && resources.iter().any(|it| it.action == "unchanged") {
+        let age = match summary.observed_ms {
+            0 => "were not read for this plan".to_owned(),
+            at => format!("were last read {} ago", text::span(elapsed_since(at))),
+        };
+        notes.push(format!(
+            "Unchanged objects {age}. To read them now, run `anneal plan --refresh`."
+        ));
+    }
+    notes.iter().map(|note| paragraph(note, 0)).collect()
+}
+
+fn elapsed_since(time_ms: u64) -> Duration {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.unwrap_or_default()
+        .saturating_sub(Duration::from_millis(time_ms))
+}
+
+fn destruction_warnings(resources: &[v1::PreviewResource]) -> String {
+    let (mut certain, mut possible) = (Vec::new(), Vec::new());
+    for resource in resources.iter().filter(|it| it.stateful) {
+        match Effect::of(resource) {
+            Effect::Replace | Effect::Delete => certain.push(resource.name.as_str()),
+            Effect::MayReplace | Effect::MayDelete => possible.push(resource.name.as_str()),
+            _ => {}
+        }
+    }
+    destruction_warning("will", &certain) + &destruction_warning("may", &possible)
+}
+
+/// Formats the warning that the stateful objects of the resources `names` will or may be destroyed.
+pub(super) fn destruction_warning(modal_verb: &str, names: &[&str]) -> String {
+    if names.is_empty() {
+        return String::new();
+    }
+    let objects = text::pluralize(names.len() as u64, "stateful object");
+    let listed = paragraph(&name_list(names), 2);
+    format!("WARNING: {objects} {modal_verb} be DESTROYED:\n{listed}")
+}
+
+fn name_list(names: &[&str]) -> String {
+    let shown = &names[..names.len().min(MAX_LISTED_NAMES)];
+    let listed = text::one_line(&shown.join(", "));
+    match names.len() - shown.len() {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}
+
+fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> String {
+    let acts =
+        |it: &v1::PreviewResource| Effect::of(it) != Effect::Unchanged || it.delete_replaced > 0;
+    if resources.iter().any(acts) || !summary.unknown_groups.is_empty() {
+        return summary_line(resources);
+    }
+    match (has_changes(summary), summary.drifted) {
+        (true, _) => "Plan: no object changes; only the stack itself changes.".to_owned(),
+        (false, 0) => "No changes. The stack matches the template.".to_owned(),
+        (false, _) => "No changes. The drift is reported, but not repaired.".to_owned(),
+    }
+}
+
+/// Formats the number of resources with each effect. Rare effects appear only if they occur.
+pub(crate) fn summary_line(resources: &[v1::PreviewResource]) -> String {
+    let count = |effect| {
+        resources
+            .iter()
+            .filter(|it| Effect::of(it) == effect)
+            .count()
+    };
+    let replaced: u64 = resources.iter().map(|it| it.delete_replaced).sum();
+    let deleted = count(Effect::Delete) + usize::try_from(replaced).unwrap_or_default();
+    let parts = [
+        (count(Effect::Import), "to import", false),
+        (count(Effect::NotImportable), "not importable", false),
+        (count(Effect::Create), "to create", true),
+        (count(Effect::Update), "to update", true),
+        (count(Effect::Replace), "to replace", true),
+        (deleted, "to delete", true),
+        (count(Effect::Reuse), "to reuse", false),
+        (count(Effect::MayReplace), "may be replaced", false),
+        (count(Effect::MayDelete), "may be deleted", false),
+        (count(Effect::Unchanged), "unchanged", false),
+    ];
+    let parts: Vec<String> = parts
+        .into_iter()
+        .filter(|(number, _, is_common)| *number > 0 || *is_common)
+        .map(|(number, label, _)| format!("{number} {label}"))
+        .collect();
+    format!("Plan: {}.", parts.join(", "))
+}

@@ -1,0 +1,129 @@
+//! The JSON schema of plans, which scripts rely on. Every field is always present.
+
+use anneal_client::{StackName, v1};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::json::{Problem, non_empty, value};
+use super::{plan, text};
+
+/// JSON output of a plan.
+#[derive(Debug, Serialize)]
+pub(crate) struct Plan {
+    plan_id: String,
+    base_revision: u64,
+    create: u64,
+    update: u64,
+    replace: u64,
+    delete: u64,
+    take_back: u64,
+    unchanged: u64,
+    warnings: Vec<Problem>,
+    resources: Vec<PlannedResource>,
+    stack: String,
+    namespace: String,
+    has_changes: bool,
+    may_replace: u64,
+    may_delete: u64,
+    drifted: u64,
+    unknown_groups: Vec<String>,
+    refreshed: bool,
+    /// Time at which the unchanged objects were last read. Null if unknown, or if `refreshed`.
+    observed_at: Option<String>,
+}
+
+impl Plan {
+    /// Combines a plan's summary and resources.
+    pub(crate) fn new(
+        stack: &StackName,
+        summary: v1::PreviewSummary,
+        resources: Vec<v1::PreviewResource>,
+    ) -> Self {
+        let has_time = !summary.refreshed && summary.observed_ms > 0;
+        Self {
+            has_changes: plan::has_changes(&summary),
+            plan_id: summary.plan_id,
+            base_revision: summary.base_revision,
+            create: summary.create,
+            update: summary.update,
+            replace: summary.replace,
+            delete: summary.delete,
+            take_back: summary.take_back,
+            unchanged: summary.unchanged,
+            warnings: summary.warnings.into_iter().map(Problem::from).collect(),
+            resources: resources.into_iter().map(Into::into).collect(),
+            stack: stack.name.clone(),
+            namespace: stack.namespace.clone(),
+            may_replace: summary.may_replace,
+            may_delete: summary.may_delete,
+            drifted: summary.drifted,
+            unknown_groups: summary.unknown_groups,
+            refreshed: summary.refreshed,
+            observed_at: has_time.then(|| text::time(summary.observed_ms)),
+        }
+    }
+}
+
+/// The planned action for a resource.
+#[derive(Debug, Serialize)]
+struct PlannedResource {
+    name: String,
+    #[serde(rename = "type")]
+    kind: String,
+    action: String,
+    properties: Vec<String>,
+    because: Option<String>,
+    depends_on_unknown: bool,
+    changes: Vec<PropertyChange>,
+    may_be_replaced: bool,
+    may_be_deleted: bool,
+    stateful: bool,
+    drifted: bool,
+    delete_replaced: u64,
+}
+
+impl From<v1::PreviewResource> for PlannedResource {
+    fn from(resource: v1::PreviewResource) -> Self {
+        Self {
+            name: resource.name,
+            kind: resource.r#type,
+            action: resource.action,
+            properties: resource.properties,
+            because: non_empty(resource.because),
+            depends_on_unknown: resource.depends_on_unknown,
+            changes: resource.changes.into_iter().map(Into::into).collect(),
+            may_be_replaced: resource.may_be_replaced,
+            may_be_deleted: resource.may_be_deleted,
+            stateful: resource.stateful,
+            drifted: resource.drifted,
+            delete_replaced: resource.delete_replaced,
+        }
+    }
+}
+
+/// The old and new value of a property. A value is null if unset or not yet known, and
+/// `unknown_paths` distinguishes the two cases.
+#[derive(Debug, Serialize)]
+struct PropertyChange {
+    property: String,
+    before: Value,
+    after: Value,
+    unknown: bool,
+    hidden: bool,
+    unknown_paths: Vec<String>,
+    forces_replacement: bool,
+}
+
+impl From<v1::PropertyChange> for PropertyChange {
+    fn from(change: v1::PropertyChange) -> Self {
+        Self {
+            property: change.property,
+            before: value(&change.before, false),
+            after: value(&change.after, false),
+            unknown: change.unknown,
+            hidden: change.hidden,
+            unknown_paths: change.unknown_paths,
+            forces_replacement: change.forces_replacement,
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Tests of `plan`, `apply`, `destroy` and approvals, and of the questions that commands ask.
+
+mod apply;
+mod approvals;
+mod guesses;
+mod project;
+mod rendering;
+mod saved;

@@ -1,0 +1,166 @@
+//! Tests of saved plans: `plan --out FILE` and `apply FILE`.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+
+use super::project::{Project, SHOP, assert_contains};
+use crate::canned::CannedCluster;
+use crate::program::compare_with_golden;
+
+#[test]
+fn saved_plan_is_private_and_needs_no_other_file() {
+    let project = Project::new(
+        "
+parameters:
+  password: { type: string, hidden: true }
+  greeting: { type: string }
+resources:
+  page:
+    type: Anneal::File
+    properties:
+      path: HOME/page
+      content:
+        list_join: [' ', [{ get_param: greeting }, { get_file: who }, { get_param: password }]]
+",
+    );
+    project.write("who", "world");
+    project.write("env.yaml", "parameters: { greeting: hello }");
+    project.write("plan.json", "");
+    fs::set_permissions(project.path("plan.json"), Permissions::from_mode(0o644)).unwrap();
+    let inputs = "shop.yaml -e env.yaml -p password=swordfish --tag blue";
+    let flags = "--allow-destructive-repair --out plan.json";
+    let planned = project.run(&format!("plan {inputs} {flags}"), 0).stdout;
+    assert_contains(&planned, &["anneal apply plan.json"]);
+    let metadata = fs::metadata(project.path("plan.json")).unwrap();
+    assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
+    for input in ["shop.yaml", "env.yaml", "who"] {
+        fs::remove_file(project.path(input)).unwrap();
+    }
+
+    project.run("apply plan.json", 1);
+    assert!(!project.has("page"));
+    let (code, screen) = project.terminal("apply plan.json").answer("yes\n");
+    assert_eq!(code, 0, "{screen}");
+    assert_contains(&screen, &["1 to create"]);
+    assert!(!(planned + &screen).contains("swordfish"));
+    assert_eq!(project.read("page"), "hello world swordfish");
+    let stack = project.json("stack show shop -o json");
+    assert_eq!(stack["tags"][0], "blue");
+    assert_eq!(stack["allow_destructive_repair"], true);
+}
+
+#[test]
+fn saved_plan_is_stale_after_a_change_to_the_stack_or_its_objects() {
+    let project = Project::deployed(SHOP);
+    let assert_stale = |file: &str| {
+        let result = project.run(&format!("apply {file} --yes"), 1);
+        assert_contains(
+            &result.stderr,
+            &["the plan is stale", "nothing was changed"],
+        );
+    };
+    project.run("plan shop.yaml -p folder=new --out move", 0);
+    project.write("page", "defaced");
+    assert_stale("move");
+    assert!(project.has("data") && project.read("page") == "defaced");
+
+    project.run("plan shop.yaml --destroy --out destroy", 0);
+    project.run("plan shop.yaml -p greeting=hi --out greet", 0);
+    project.run("apply greet --yes", 0);
+    assert_stale("greet");
+    assert_stale("destroy");
+
+    project.run("plan shop.yaml --destroy --out destroy", 0);
+    project.run("apply destroy --yes", 0);
+    assert!(!project.has("data"));
+    assert_stale("destroy");
+    project.run("up shop.yaml", 0);
+    assert_stale("move");
+}
+
+#[test]
+fn damaged_or_missing_plan_changes_nothing() {
+    let project = Project::new(SHOP);
+    project.write_template("anneal.yaml", SHOP);
+    project.run("plan shop.yaml --out saved", 0);
+    let saved = fs::read(project.path("saved")).unwrap();
+    let mut flipped = saved.clone();
+    flipped[saved.len() - 20] ^= 1;
+    let newer = [b"anneal-plan 2", &saved[13..]].concat();
+    for (content, problem) in [
+        (&saved[..0], "is not a plan file, or is truncated"),
+        (&saved[..5], "is not a plan file, or is truncated"),
+        (&saved[..40], "is truncated or damaged"),
+        (&saved[..saved.len() - 1], "is truncated or damaged"),
+        (&flipped[..], "is truncated or damaged"),
+        (
+            &newer[..],
+            "has a format that this release does not support",
+        ),
+        (&b"PK\x03\x04 a Terraform plan"[..], "is not a plan file"),
+    ] {
+        project.write("damaged", content);
+        assert_contains(&project.run("apply damaged --yes", 1).stderr, &[problem]);
+    }
+    let missing = project.run("apply svaed --yes", 1);
+    assert_contains(&missing.stderr, &["no such plan or template file"]);
+    assert_eq!(project.json("stack list -o json"), serde_json::json!([]));
+}
+
+#[test]
+fn saved_plan_is_bound_to_its_cluster_stack_and_inputs() {
+    let (project, other) = (Project::new(SHOP), Project::new(SHOP));
+    project.run("plan shop.yaml --out saved", 0);
+    for (flags, problem) in [
+        ("--stack web", "is a plan for stack shop, not web"),
+        (
+            "--namespace test",
+            "is a plan for stack shop, not test/shop",
+        ),
+        ("-p greeting=hi", "a saved plan contains"),
+        ("--protect", "a saved plan contains"),
+        ("--destroy", "a saved plan contains"),
+    ] {
+        let result = project.run(&format!("apply saved --yes {flags}"), 1);
+        assert_contains(&result.stderr, &[problem]);
+    }
+    other.run("plan shop.yaml", 0);
+    fs::copy(project.path("saved"), other.path("saved")).unwrap();
+    let result = other.run("apply saved --yes", 1);
+    assert_contains(&result.stderr, &["is a plan for another cluster"]);
+    assert!(!project.has("data"));
+}
+
+#[test]
+fn out_never_overwrites_other_files() {
+    let project = Project::new(SHOP);
+    let template = project.read("shop.yaml");
+    for (path, problem) in [
+        ("shop.yaml", "is not a plan file"),
+        (".", "is not a plan file"),
+        ("missing/saved", "cannot save the plan"),
+    ] {
+        let result = project.run(&format!("plan shop.yaml --out {path}"), 1);
+        assert_contains(&result.stderr, &[problem]);
+    }
+    assert_eq!(project.read("shop.yaml"), template);
+}
+
+/// A change to these bytes needs a new format number.
+#[test]
+fn plan_file_matches_golden_bytes() {
+    let cluster = CannedCluster::start();
+    let project = Project::new("\nresources: {}\n");
+    project.write("env.yaml", "parameters: {}\n");
+    let inputs = "-f shop.yaml -e env.yaml -p size=2 --tag blue --protect --import a=1";
+    let flags = "--replace c --refresh --out saved";
+    let endpoint = cluster.endpoint();
+    project.run(
+        &format!("--endpoints {endpoint} plan web {inputs} {flags}"),
+        0,
+    );
+    let saved = fs::read(project.path("saved")).unwrap();
+    let lines = saved.split_inclusive(|byte| *byte == b'\n');
+    let lines: Vec<String> = lines.map(|line| line.escape_ascii().to_string()).collect();
+    compare_with_golden("plan_file.txt", &(lines.join("\n") + "\n"));
+}
