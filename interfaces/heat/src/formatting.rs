@@ -110,6 +110,13 @@ pub(crate) fn resource_state(resource: &v1::Resource) -> HeatState {
         };
         return HeatState::new(last, "complete");
     }
+    // Heat has no state for an action that waits for approval, and its clients poll until an action
+    // ends.
+    match &*resource.held_action {
+        "replace" => return HeatState::new("update", "failed"),
+        "delete" => return HeatState::new("delete", "failed"),
+        _ => {}
+    }
     if !resource.last_action.is_empty() {
         return HeatState::new(&resource.last_action, &resource.last_action_status);
     }

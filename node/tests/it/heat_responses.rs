@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 /// Sends a request such as `GET stacks`, relative to the project URL, and returns the status code
 /// and JSON body.
-async fn call(world: &TestServer, call: &str, body: Value) -> (u16, Value) {
+pub(crate) async fn call(world: &TestServer, call: &str, body: Value) -> (u16, Value) {
     call_as(world, "", call, body).await
 }
 
@@ -35,7 +35,7 @@ async fn call_as(world: &TestServer, token: &str, call: &str, body: Value) -> (u
 }
 
 /// Waits until the stack at `path` has the status `state`, and returns the stack.
-async fn until_status(world: &TestServer, path: &str, state: &str) -> Value {
+pub(crate) async fn until_status(world: &TestServer, path: &str, state: &str) -> Value {
     eventually_async(&format!("{path} is {state}"), async || {
         let (_, mut shown) = call(world, &format!("GET {path}"), Value::Null).await;
         match shown["stack"]["stack_status"] == state {

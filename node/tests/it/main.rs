@@ -20,6 +20,7 @@ mod listener;
 mod malformed_input;
 mod members;
 mod overview;
+mod plans;
 mod providers;
 mod released;
 mod restart;

@@ -179,6 +179,12 @@ fn event_state(event: &v1::Event) -> Option<HeatState> {
         "begun" | "awaits_signal" if !event.action.is_empty() => {
             HeatState::new(&event.action, "in_progress")
         }
+        "approval_required" => match &*event.code {
+            "replacement_held" | "cascade_held" => HeatState::new("update", "failed"),
+            "deletion_held" => HeatState::new("delete", "failed"),
+            // A held repair leaves the resource settled.
+            _ => HeatState::new("check", "failed"),
+        },
         "signalled" => HeatState::new("signal", "complete"),
         "drifted" if event.code == codes::MARKED_HEALTHY => HeatState::new("check", "complete"),
         "gone" | "drifted" => HeatState::new("check", "failed"),

@@ -90,6 +90,9 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
         .filter(|resource| with_nested || !resource.name.contains('/'));
     for resource in visible {
         let list = match &*resource.action {
+            // Heat has no category for uncertain changes, and assumes that an unresolved value
+            // differs.
+            _ if resource.may_be_replaced => "replaced",
             "create" => "added",
             "update" | "take_back" => "updated",
             "replace" => "replaced",

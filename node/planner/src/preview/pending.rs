@@ -98,7 +98,15 @@ impl Planner<'_> {
         change.is_forced = live.forced.contains(name) && change.action == "replace";
         change.drifted |= drift.is_some();
         change.repairs_drift = drift.is_some() && self.repairs_drift(definition);
+        if change.is_forced && (row.assignment.is_some() || row.observed == ObservedState::Unknown)
+        {
+            return Err(SubmitError::Argument(format!(
+                "cannot replace {name} until its last action has a result; run `anneal stack \
+                 explain`, and try again"
+            )));
+        }
         change.is_only_repair = change.repairs_drift
+            && !change.is_forced
             && !self.is_redefined(name, definition)
             && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
         if let (Some(drift), "unchanged") = (drift, change.action) {

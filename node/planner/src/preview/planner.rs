@@ -207,6 +207,9 @@ impl<'a> Planner<'a> {
 
     /// Plans `seeds`, and every dependent that their changes affect.
     pub(super) fn propagate(&mut self, seeds: Vec<Text>) -> Result<(), SubmitError> {
+        if seeds.is_empty() {
+            return Ok(());
+        }
         let affected = self.affected_in_order(&seeds);
         self.plan_in_order(seeds, affected)
     }

@@ -43,6 +43,13 @@ impl TestServer {
     }
 
     pub(crate) async fn with(settings: impl FnOnce(&mut Config)) -> Self {
+        Self::with_registry(Registry::built_in(&Companion::this_program()), settings).await
+    }
+
+    pub(crate) async fn with_registry(
+        registry: Registry,
+        settings: impl FnOnce(&mut Config),
+    ) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let member_directory = directory.path().join("member");
         let mut config = Config {
@@ -50,7 +57,7 @@ impl TestServer {
             ..config(&member_directory, &[])
         };
         settings(&mut config);
-        let member = start_with(config, Registry::built_in(&Companion::this_program())).await;
+        let member = start_with(config, registry).await;
         let client = Client::connect(member.address()).unwrap();
         Self {
             client,

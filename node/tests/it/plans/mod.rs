@@ -1,0 +1,181 @@
+//! Tests that a plan is an upper bound on what its apply does, and consents to nothing else.
+
+mod cloud;
+mod consent;
+mod heat;
+mod protection;
+mod random;
+mod truth;
+mod verbs;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use anneal_client::{Ended, Error, PlanOptions, StackName, Submission, v1};
+use anneal_provider::{Companion, Registry};
+use serde_json::{Value, json};
+
+use self::cloud::Cloud;
+use crate::service::{TestServer, id, up};
+
+const STACK: &str = "web";
+/// A drift check interval that keeps the stack observed, but is too long for a check to interfere
+/// with a test.
+const YEAR_MS: u64 = 365 * 24 * 60 * 60 * 1000;
+
+/// A member whose engine manages the fake cloud.
+struct Fixture {
+    server: TestServer,
+    cloud: Arc<Cloud>,
+}
+
+/// A previewed change, with the request that applies it.
+#[derive(Debug)]
+struct Plan {
+    summary: v1::PreviewSummary,
+    resources: BTreeMap<String, v1::PreviewResource>,
+    submission: Submission,
+    options: PlanOptions,
+}
+
+impl Plan {
+    /// Returns entries such as `update web` for the fake cloud's objects that the plan acts on.
+    fn actions(&self) -> Vec<String> {
+        let objects = self
+            .resources
+            .values()
+            .filter(|it| it.r#type == "Test::Object");
+        let action = |it: &v1::PreviewResource| match &*it.action {
+            _ if it.may_be_replaced => Some(format!("may_replace {}", it.name)),
+            _ if it.may_be_deleted => Some(format!("may_delete {}", it.name)),
+            "unchanged" => None,
+            action => Some(format!("{action} {}", it.name)),
+        };
+        objects.filter_map(action).collect()
+    }
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let cloud = Arc::new(Cloud::new());
+        let mut registry = Registry::built_in(&Companion::this_program());
+        registry.add(cloud.clone()).unwrap();
+        let server = TestServer::with_registry(registry, |_| {}).await;
+        Self { server, cloud }
+    }
+
+    /// Starts a member with a converged stack of `resources` and an empty journal.
+    async fn with(resources: &Value) -> Self {
+        let fixture = Self::new().await;
+        fixture.converge(&submission(resources)).await;
+        fixture
+    }
+
+    /// Submits without a plan, waits for convergence, and clears the journal.
+    async fn converge(&self, submission: &Submission) {
+        let reply = self.server.client.submit(submission).await.unwrap();
+        let name = &submission.stack.name;
+        self.server.wait_converged(name, &reply).await;
+        self.cloud.take_effects();
+    }
+
+    /// Submits without a plan, waits for the stack to fail, and clears the journal.
+    async fn fail(&self, resources: &Value) {
+        let reply = self.server.client.submit(&submission(resources)).await;
+        let ended = self.server.wait_for_outcome(STACK, &reply.unwrap()).await;
+        assert!(matches!(ended, Ended::Failed(_)), "{ended:?}");
+        self.cloud.take_effects();
+    }
+
+    async fn try_plan(&self, submission: Submission, options: PlanOptions) -> Result<Plan, Error> {
+        let mut preview = self.server.client.plan(&submission, &options).await?;
+        let mut resources = BTreeMap::new();
+        while let Some(resource) = preview.next().await? {
+            resources.insert(resource.name.clone(), resource);
+        }
+        Ok(Plan {
+            summary: preview.summary,
+            resources,
+            submission,
+            options,
+        })
+    }
+
+    async fn plan(&self, resources: &Value) -> Plan {
+        let plan = self.try_plan(submission(resources), PlanOptions::default());
+        plan.await.unwrap()
+    }
+
+    async fn plan_refreshed(&self, resources: &Value) -> Plan {
+        let options = options(|it| it.refresh = true);
+        self.try_plan(submission(resources), options).await.unwrap()
+    }
+
+    async fn submit(&self, plan: &Plan) -> Result<v1::SubmitReply, Error> {
+        let submission = Submission {
+            plan_id: Some(plan.summary.plan_id.clone()),
+            request_id: id(),
+            ..plan.submission.clone()
+        };
+        self.server.client.apply(&submission, &plan.options).await
+    }
+
+    /// Applies the plan, checks that the stack converges with nothing held, and returns the effects.
+    async fn apply(&self, plan: &Plan) -> Vec<String> {
+        let reply = self.submit(plan).await.unwrap();
+        let name = &plan.submission.stack.name;
+        match self.server.wait_for_outcome(name, &reply).await {
+            Ended::Reached(stack) => assert_eq!(stack.held, 0, "{plan:#?}"),
+            other => panic!("{other:?}\n{:?}\n{plan:#?}", self.held(name).await),
+        }
+        self.cloud.take_effects()
+    }
+
+    /// Returns entries such as `replace web` for the stack's held actions.
+    async fn held(&self, stack: &str) -> Vec<String> {
+        let held = self.server.client.list_held(&StackName::new(stack)).await;
+        let entry = |it: v1::HeldAction| format!("{} {}", it.action, it.resource);
+        held.unwrap().into_iter().map(entry).collect()
+    }
+}
+
+fn document(resources: &Value) -> Value {
+    json!({"heat_template_version": "2021-04-16", "resources": resources})
+}
+
+fn submission(resources: &Value) -> Submission {
+    let mut submission = up(STACK, &document(resources).to_string());
+    submission.options.observe_interval_ms = Some(YEAR_MS);
+    submission
+}
+
+fn options(edit: impl FnOnce(&mut PlanOptions)) -> PlanOptions {
+    let mut options = PlanOptions::default();
+    edit(&mut options);
+    options
+}
+
+fn object(properties: Value) -> Value {
+    json!({"type": "Test::Object", "properties": properties})
+}
+
+fn id_of(resource: &str) -> Value {
+    json!({"get_resource": resource})
+}
+
+fn capacity_of(resource: &str) -> Value {
+    json!({"get_attr": [resource, "capacity"]})
+}
+
+fn group(count: Value, member: Value) -> Value {
+    json!({"type": "OS::Heat::ResourceGroup", "properties": {"count": count, "resource_def": member}})
+}
+
+/// Returns the reason code and message of a rejected request.
+fn rejection<T: std::fmt::Debug>(result: Result<T, Error>) -> (String, String) {
+    match result {
+        Err(Error::Refused(refusal) | Error::Invalid(refusal) | Error::NotFound(refusal)) => {
+            (refusal.reason, refusal.message)
+        }
+        other => panic!("the request should be rejected: {other:?}"),
+    }
+}

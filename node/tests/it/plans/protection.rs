@@ -1,0 +1,108 @@
+//! Tests that protection rejects a destructive change before any part of the change is applied.
+
+use anneal_client::{PlanOptions, Read, StackName, Submission};
+use serde_json::{Value, json};
+
+use super::{Fixture, STACK, capacity_of, document, id_of, object, options, rejection, submission};
+use crate::service::{id, up};
+
+fn with_protection(resources: &Value, protect: bool) -> Submission {
+    let mut submission = submission(resources);
+    submission.options.protect = Some(protect);
+    submission
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn protected_stack_rejects_every_way_of_removing_stateful_resources() {
+    let first = json!({"net": object(json!({}))});
+    let fixture = Fixture::with(&first).await;
+    let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    client.take_snapshot(&id(), &stack, "first").await.unwrap();
+    let snapshot = client
+        .snapshots(&stack, Read::default())
+        .await
+        .unwrap()
+        .remove(0)
+        .id;
+    let second = json!({"net": object(json!({})), "disk": object(json!({"size": 1}))});
+    fixture.converge(&with_protection(&second, true)).await;
+
+    let mut excluded = second.clone();
+    excluded["disk"]["condition"] = json!(false);
+    let patch = Submission::patch(stack.clone(), "patch.yaml", "remove: [disk]");
+    let to_first = options(|it| it.to_revision = Some(1));
+    let mut rejections = vec![
+        rejection(client.rollback(&id(), &stack, Some(1), None).await),
+        rejection(client.restore_snapshot(&id(), &stack, &snapshot).await),
+    ];
+    for (change, options) in [
+        (submission(&first), PlanOptions::default()),
+        (submission(&json!({})), PlanOptions::default()),
+        (submission(&excluded), PlanOptions::default()),
+        (with_protection(&first, false), PlanOptions::default()),
+        (patch, PlanOptions::default()),
+        (Submission::rollback(stack.clone()), to_first),
+    ] {
+        rejections.push(rejection(client.apply(&change, &options).await));
+        rejections.push(rejection(fixture.try_plan(change, options).await));
+    }
+    for (reason, message) in rejections {
+        assert_eq!(reason, "stack_protected");
+        assert!(message.contains("would delete disk"), "{message}");
+    }
+    let deletion = fixture.try_plan(Submission::delete(stack), PlanOptions::default());
+    assert_eq!(rejection(deletion.await).0, "stack_protected");
+    assert_eq!(fixture.server.show(STACK).await.revision, 2);
+    assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn protected_stack_accepts_removals_that_lose_no_data() {
+    let with = |key: &str, value: Value| {
+        let mut resource = object(json!({"size": key}));
+        resource[key] = value;
+        resource
+    };
+    let resources = json!({
+        "old": object(json!({})),
+        "kept": with("deletion_policy", json!("retain")),
+        "cache": with("stateful", json!(false)),
+        "note": {"type": "OS::Heat::Value", "properties": {"value": 1}},
+    });
+    let fixture = Fixture::new().await;
+    fixture.converge(&with_protection(&resources, true)).await;
+    let mut template = document(&json!({"new": object(json!({}))}));
+    template["moved"] = json!({"old": "new"});
+    let plan = fixture.try_plan(up(STACK, &template.to_string()), PlanOptions::default());
+    assert_eq!(fixture.apply(&plan.await.unwrap()).await, ["delete cache"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replacing_a_dependency_of_a_protected_resource_is_rejected() {
+    let resources = |zone: &str, size: u32, protect: bool| {
+        let mut data = object(json!({"zone": [id_of("home"), capacity_of("quota")]}));
+        data["protect"] = json!(protect);
+        json!({
+            "home": object(json!({"zone": zone})),
+            "quota": object(json!({"size": 1, "image": size})),
+            "data": data,
+        })
+    };
+    let fixture = Fixture::with(&resources("a", 1, true)).await;
+    let data = &fixture.plan(&resources("b", 1, true)).await.resources["data"];
+    assert!(data.may_be_replaced, "{data:?}");
+    assert!(data.because.contains("would be rejected"), "{data:?}");
+    for change in [
+        resources("b", 1, true),
+        resources("b", 1, false),
+        resources("a", 2, false),
+    ] {
+        let result = fixture.server.client.submit(&submission(&change)).await;
+        assert_eq!(rejection(result).0, "resource_protected");
+    }
+    assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+    // An in-place update is accepted, because the protection still applies during convergence.
+    fixture
+        .converge(&submission(&resources("a", 2, true)))
+        .await;
+}
