@@ -150,10 +150,11 @@ impl ApplyContext<'_> {
         self.track_drift(id, true);
     }
 
-    /// Replaces an instance because a plan requested the replacement. An instance with a running
-    /// action or in an unknown state is only approved.
+    /// Replaces an instance because a plan requested the replacement. An instance that is
+    /// protected, has a running action or is in an unknown state is only approved.
     pub(crate) fn force_replacement(&mut self, id: InstanceId) {
-        match self.state.instance(id).row.is_present() {
+        let row = &self.state.instance(id).row;
+        match row.is_present() && !self.is_protected(row.resource) {
             true => self.schedule_replacement(id),
             false => self.approve_destruction(id),
         }

@@ -165,6 +165,10 @@ impl ApplyContext<'_> {
     }
 
     fn set_applied_through(&mut self, id: ResourceId, through: u64) {
+        if self.state.resource(id).fallback().is_some() {
+            // The resource has the previous definition, so its change is unfinished.
+            return;
+        }
         let row = &mut self.state.resource_mut(id).row;
         row.automatic.applied_through = through.max(row.automatic.applied_through);
         if (1..=through).contains(&row.automatic.started_at) {

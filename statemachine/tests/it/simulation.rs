@@ -287,6 +287,23 @@ fn nothing_is_destroyed_without_consent() {
 }
 
 #[test]
+fn consent_regression_seeds_preserve_invariants() {
+    let seeds = [
+        (3_197, "an import does not finish a drift repair"),
+        (
+            20_346,
+            "a plan forces the replacement of a protected resource",
+        ),
+    ];
+    for (seed, description) in seeds {
+        let config = Config::from_seed(seed).with_consent(seed);
+        if let Err(trace) = harness::check_seed(seed, &config, random_leader) {
+            panic!("{description}: {trace}");
+        }
+    }
+}
+
+#[test]
 fn random_histories_preserve_invariants() {
     let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS, Config::from_seed, random_leader);
     if count >= DEFAULT_SEEDS {

@@ -212,17 +212,18 @@ impl Config {
     }
 
     /// Adds lying providers, plans, automatic revisions, opt-ins and approvals. Most histories also
-    /// have cascades, renames, marks or imports, and every fifth is upgraded partway through.
+    /// have cascades, renames, marks, imports or hooks. Every fifth is upgraded partway through.
     pub fn with_consent(mut self, seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0xc025);
-        let features: [fn(Self, u64) -> Self; 5] = [
+        let features: [fn(Self, u64) -> Self; 6] = [
             Self::with_replace_only_providers,
             Self::with_calls_that_outlive_engines,
             |config, _| config.with_renames(),
             |config, _| config.with_operations(),
             |config, _| config.with_imports(),
+            |config, _| config.with_signals(),
         ];
-        for (feature, percent) in features.into_iter().zip([50, 20, 30, 40, 10]) {
+        for (feature, percent) in features.into_iter().zip([50, 20, 30, 40, 10, 10]) {
             if rng.percent(percent) {
                 self = feature(self, seed);
             }

@@ -496,7 +496,7 @@ impl EngineEnv<'_> {
                 self.coverage.record("a lost call is waited for");
                 call.not_after_ms = self.now_ms;
                 self.world.perform(&call, self.now_ms);
-            } else if effect_of(&call) == effect_of(next) {
+            } else if call.verb != CallKind::Read && effect_of(&call) == effect_of(next) {
                 self.world.violations.push(format!(
                     "{:?} of i{} ran on {} while a lost call for the same instance was still \
                      running on {}",

@@ -23,7 +23,7 @@ use std::rc::Rc;
 use anneal_statemachine::command::{
     Command, CommandKind, DeletionPolicy, ObserveItem, ReportItem, Stamp,
 };
-use anneal_statemachine::id::{InstanceId, RequestId, StackId};
+use anneal_statemachine::id::{InstanceId, RequestId, ResourceId, StackId};
 use anneal_statemachine::outcome::{Applied, Outcome};
 use anneal_statemachine::row::{
     InstanceRow, ObservedState, Role, RowKey, RowValue, StagedRow, UnsettleCursor,
@@ -401,9 +401,14 @@ impl Sim {
             if !self.rows.contains_key(&RowKey::Instance(*id)) {
                 self.world.release(row.origin.0, id.0);
                 let after = ReferenceModel::new(&self.rows, self.now_ms);
+                let name = &before.resources[&row.resource].name;
+                let is_retained_as = |id: &ResourceId| {
+                    after.policy(*id).moved_from.as_ref() == Some(name) && after.is_retained(*id)
+                };
                 if before.is_retained(row.resource)
+                    || after.resources.keys().any(is_retained_as)
                     || self.is_abandoning
-                    || self.retained_by_staged_change(old, &before.resources[&row.resource].name)
+                    || self.retained_by_staged_change(old, name)
                     || (after.resources.contains_key(&row.resource)
                         && after.is_retained(row.resource))
                 {

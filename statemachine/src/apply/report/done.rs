@@ -77,7 +77,10 @@ impl ApplyContext<'_> {
                 false => Message::Applied { remark },
             };
             self.emit_instance(id, kind, message);
-            self.finish_action(id, assignment.token.0);
+            // An imported object has yet to be updated to match the definition.
+            if !is_import {
+                self.finish_action(id, assignment.token.0);
+            }
             self.clear_retry_state(RetrySubject::Resource(owner));
             self.reach_hook_after(owner, hook);
         }

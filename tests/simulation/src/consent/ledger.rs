@@ -266,7 +266,11 @@ fn names<'a>(id: StackId, model: &'a ReferenceModel) -> impl Iterator<Item = Tex
 /// Returns whether the resource matches the newest revision of its stack.
 fn is_settled(id: StackId, model: &ReferenceModel, name: &Text) -> bool {
     let resource = model.names.get(&(id, name.clone()));
-    resource.is_some_and(|it| model.settled[it] && !has_pending_changes(model.stacks[&id]))
+    resource.is_some_and(|it| {
+        model.settled[it]
+            && model.fallback(*it).is_none()
+            && !has_pending_changes(model.stacks[&id])
+    })
 }
 
 /// Adds the resources whose desired or applied definition references a member of `set`,

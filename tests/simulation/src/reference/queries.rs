@@ -66,6 +66,7 @@ impl ReferenceModel<'_> {
     pub fn is_chunkable(&self, resource: ResourceId) -> bool {
         !self.current.contains_key(&resource)
             && !self.deposed.contains_key(&resource)
+            && !self.is_at_hook(resource)
             && self
                 .target_definition(resource)
                 .is_some_and(|(_, traits)| traits.can_probe || traits.derived_id)

@@ -96,7 +96,8 @@ impl Sim {
         let held = paused_at_hooks(&model);
         let waits = |id: &&InstanceId| {
             let row = model.instances[*id];
-            row.signal_wait.is_some() && !model.has_new_signal(row.resource)
+            let is_current = model.current.get(&row.resource) == Some(*id);
+            is_current && row.signal_wait.is_some() && !model.has_new_signal(row.resource)
         };
         let waiting: Vec<InstanceId> = model.instances.keys().filter(waits).copied().collect();
         let any = !held.is_empty() || !waiting.is_empty();
