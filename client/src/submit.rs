@@ -120,7 +120,7 @@ impl Client {
         submission: &Submission,
         options: &PlanOptions,
     ) -> Result<Preview, Error> {
-        let guard = &CrashGuard::new(CompiledBy::Receiver);
+        let guard = &CrashGuard::new(CompiledBy::Leader);
         let send = |channel| async move {
             let mut items = stacks_stub(channel)
                 .preview(guard.watch(submission.chunks(options, &self.by)))

@@ -76,8 +76,8 @@ pub(crate) struct StackOptions {
     #[arg(long, value_name = "N")]
     pub(crate) parallelism: Option<u32>,
 
-    /// Protect the stack from deletion and its resources from replacement. Use --protect=false to
-    /// remove the protection
+    /// Protect the stack from deletion, its resources from replacement, and its stateful
+    /// resources from removal. Use --protect=false to remove the protection
     #[arg(
         long,
         value_name = "BOOL",

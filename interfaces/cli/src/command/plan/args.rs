@@ -55,17 +55,10 @@ pub(crate) struct ChangeArgs {
     #[arg(long, value_name = "RESOURCE")]
     replace: Vec<String>,
 
-    /// Read every object, not only the objects that would change [default: true with local state or
-    /// --observe-interval 0]
-    #[arg(
-        long,
-        value_name = "BOOL",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true",
-        hide_possible_values = true
-    )]
-    refresh: Option<bool>,
+    /// Read every object, not only the objects that would change. This is the default if no member
+    /// has been checking the stack for drift, as with local state
+    #[arg(long)]
+    refresh: bool,
 
     #[command(flatten)]
     imports: Imports,
@@ -149,7 +142,7 @@ impl ChangeArgs {
         let inputs = &self.selection.inputs;
         self.adjusts_change()
             || self.destroy
-            || self.refresh.is_some()
+            || self.refresh
             || self.selection.file.is_some()
             || !(inputs.environments.is_empty() && inputs.parameters.is_empty())
     }
@@ -162,7 +155,7 @@ impl ChangeArgs {
         argument: Option<String>,
         purpose: Purpose,
     ) -> Outcome<(Session, PlanRequest)> {
-        let refresh = self.refresh;
+        let refresh = self.refresh.then_some(true);
         let (session, mut request) = match self.destroy {
             true if self.adjusts_change() => {
                 return Err(Failure::Usage(

@@ -1,7 +1,7 @@
 //! Stack commands that take no document, such as `delete`, `check`, `pause`, `resume` and
 //! `cancel`.
 
-use anneal_client::{Client, Error, Goal, RequestId, StackName, v1};
+use anneal_client::{Client, Error, Goal, Read, RequestId, StackName, v1};
 use clap::Args;
 
 use super::StackArgs;
@@ -12,7 +12,7 @@ use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
-use crate::output::{Out, json, table};
+use crate::output::{self, Out, json, table, text};
 
 /// Arguments of `anneal stack delete` and `abandon`.
 #[derive(Debug, Args)]
@@ -246,6 +246,9 @@ impl Check {
             OutputFormat::Json => out.json(&json::Check::from(reply))?,
         }
         out.finish()?;
+        if self.report_only {
+            note_unread_resources(&session.client, &stack).await;
+        }
         let repaired = match self.wait.mode() {
             WaitMode::UntilCommitted => Ok(()),
             wait_mode => {
@@ -270,6 +273,20 @@ impl Check {
             (false, true) => Err(Failure::Silent(DRIFT_DETECTED)),
             (false, false) => Ok(()),
         }
+    }
+}
+
+/// Warns that a check skips the resources with pending work, so that "no drift" is not mistaken for
+/// a converged stack.
+async fn note_unread_resources(client: &Client, stack: &StackName) {
+    let current = client.show_stack(stack, Read::default()).await;
+    let counts = current.ok().and_then(|it| it.counts).unwrap_or_default();
+    if let unsettled @ 1.. = counts.total.saturating_sub(counts.settled) {
+        output::note(&format!(
+            "note: skipped {} with pending actions; to list the actions, run `anneal plan --stack {}`",
+            text::pluralize(unsettled, "resource"),
+            stack.name
+        ));
     }
 }
 

@@ -73,7 +73,12 @@ fn tutorial_output_is_current() {
     let path = repository().join("docs/getting-started/tutorial.md");
     let page = fs::read_to_string(&path).unwrap();
     assert!(page.matches("\n$ anneal ").count() > 5);
-    let directory = tempfile::tempdir().unwrap();
+    // Plans break long lines, so the real path must be as long as the shown path.
+    let directory = tempfile::Builder::new()
+        .prefix("")
+        .rand_bytes(SHOWN_DIRECTORY.len() - "/tmp/".len())
+        .tempdir_in("/tmp")
+        .unwrap();
     let executed = execute(&page, &directory.path().canonicalize().unwrap());
     if is_blessing() {
         return fs::write(path, executed).unwrap();

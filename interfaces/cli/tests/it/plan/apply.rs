@@ -145,11 +145,11 @@ fn local_member_neither_repairs_nor_resumes_until_the_plan_is_confirmed() {
     let project = Project::deployed(SHOP);
     project.write("page", "defaced");
     // Without --wait, the replacement of `data` stays pending.
-    let update = "stack update shop --keep -p folder=new --observe-interval 1s";
-    project.run(update, 0);
+    project.run("stack update shop --keep -p folder=new", 0);
     let is_untouched = || project.read("page") == "defaced" && !project.has("new");
     project.run("plan --stack shop --detailed-exitcode", 2);
-    project.run("stack check shop --report-only", 6);
+    let check = project.run("stack check shop --report-only", 6);
+    assert_contains(&check.stderr, &["skipped 1 resource with pending actions"]);
     project.run("apply --stack shop", 1);
     assert!(is_untouched());
 

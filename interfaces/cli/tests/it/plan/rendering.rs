@@ -103,7 +103,6 @@ fn drift_is_shown_whether_or_not_the_plan_repairs_it() {
         "1 resource has drifted",
     ];
     assert_contains(&plan, &expected);
-    project.run("plan shop.yaml --refresh=false --detailed-exitcode", 0);
 
     project.run("up shop.yaml --drift report", 0);
     let plan = project.run("plan shop.yaml --detailed-exitcode", 0).stdout;
@@ -142,9 +141,7 @@ resources:
 ",
     );
     project.run("apply shop.yaml -p version=bad --yes", 3);
-    let plan = project
-        .run("plan --stack shop --detailed-exitcode", 2)
-        .stdout;
+    let plan = project.run("plan shop.yaml --detailed-exitcode", 2).stdout;
     assert_contains(&plan, &["~ update   deploy", "has not completed"]);
 }
 
