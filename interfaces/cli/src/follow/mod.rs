@@ -10,6 +10,7 @@ mod report;
 mod summary;
 mod tracker;
 
+use std::pin::pin;
 use std::time::Duration;
 
 use anneal_client::{
@@ -324,18 +325,24 @@ async fn wait_for_goal(
     let mut was_paused = false;
     let mut polls = interval(POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let end = loop {
-        let step = tokio::select! {
-            step = follow.next() => step,
-            () = sleep_until(deadline) => break WaitResult::TimedOut,
-            () = interrupts.next() => break WaitResult::Interrupted,
-            _ = polls.tick(), if progress.needs_polling() => {
-                let running = match progress.can_list_running() {
-                    true => running(client, change.stack).await,
-                    false => None,
-                };
-                progress.running(running)?;
-                continue;
+    let end = 'waiting: loop {
+        let step = {
+            // Keep the same future across polls. Restarting it would also restart its deadline, so
+            // an unreachable cluster would never be reported.
+            let mut next = pin!(follow.next());
+            loop {
+                tokio::select! {
+                    step = &mut next => break step,
+                    () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
+                    () = interrupts.next() => break 'waiting WaitResult::Interrupted,
+                    _ = polls.tick(), if progress.needs_polling() => {
+                        let running = match progress.can_list_running() {
+                            true => running(client, change.stack).await,
+                            false => None,
+                        };
+                        progress.running(running)?;
+                    }
+                }
             }
         };
         let is_other_stack = match &step {

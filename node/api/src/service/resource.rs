@@ -1,6 +1,8 @@
 //! Converts resources to protocol messages. In-memory state is copied under the state lock, and
 //! stored rows are read after the lock is released.
 
+mod last_action;
+
 use std::collections::BTreeSet;
 
 use anneal_definition::body::external_id;
@@ -19,6 +21,7 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::{Replica, Rows};
 
+use self::last_action::last_action;
 use super::{
     coded::{add_cause, coded, differences, resource_reason, set_failure},
     mask::MASK,
@@ -220,42 +223,6 @@ fn next_retry_ms(state: &StateMachine, stack: StackId, wait: Option<&WaitReason>
 pub(super) fn held_repair(state: &StateMachine, view: &ResourceView<'_>) -> Option<Message> {
     let reason = state.hold_reason(view.current?.id)?;
     (!reason.is_destructive()).then(|| reason.message())
-}
-
-/// Derives Heat's action and status for a resource from the resource's current state.
-fn last_action(
-    phase: Phase,
-    current: Option<&InstanceRow>,
-    wait: Option<&WaitReason>,
-) -> (&'static str, &'static str) {
-    let (complete, failed, in_progress) = ("complete", "failed", "in_progress");
-    let present = current.filter(|row| matches!(row.observed, ObservedState::Present { .. }));
-    let completed_action = match present {
-        // Report both cases as a check, because neither reading an external object nor marking a
-        // resource healthy changes an object.
-        Some(row) if row.marked_healthy || row.traits.is_reference() => "check",
-        Some(row) if row.updated_s > 0 => "update",
-        Some(_) => "create",
-        None => "init",
-    };
-    // While a resource waits for signals, its object exists but its action is still in progress.
-    let awaits = present.and_then(|row| row.signal_wait.as_deref());
-    let current_action = match (awaits, present) {
-        (Some(awaits), _) if awaits.action == Action::Create => "create",
-        (_, Some(_)) => "update",
-        (_, None) => "create",
-    };
-    match phase {
-        Phase::Unwanted => match wait {
-            Some(WaitReason::Failed { .. }) => ("delete", failed),
-            _ => ("delete", in_progress),
-        },
-        Phase::InFlight => (current_action, in_progress),
-        Phase::Failed | Phase::OnHold => (current_action, failed),
-        _ if awaits.is_some() => (current_action, in_progress),
-        _ if present.is_some_and(|row| row.drift.is_some()) => ("check", failed),
-        Phase::Settled | Phase::Waiting | Phase::Ready => (completed_action, complete),
-    }
 }
 
 /// Whether an event with further details exists for this kind of drift.

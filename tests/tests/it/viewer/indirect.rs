@@ -15,9 +15,9 @@ use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 
-/// Creates the stack `app`. The hidden parameter `password` needs escaping in JSON and MIME, and
-/// the hidden parameter `users` has its secret in a map key.
-fn create(fixture: &Fixture, resources: &Value, flags: &[&str]) {
+/// Writes `app.json`. The hidden parameter `password` needs escaping in JSON and MIME, and the
+/// hidden parameter `users` has its secret in a map key.
+fn write_template(fixture: &Fixture, resources: &Value) {
     let template = json!({
         "heat_template_version": "2021-04-16",
         "parameters": {
@@ -27,6 +27,11 @@ fn create(fixture: &Fixture, resources: &Value, flags: &[&str]) {
         "resources": resources,
     });
     fixture.write("app.json", &template.to_string());
+}
+
+/// Creates the stack `app` from the template of [`write_template`].
+fn create(fixture: &Fixture, resources: &Value, flags: &[&str]) {
+    write_template(fixture, resources);
     let command = ["stack", "create", "app", "-f", "app.json"];
     fixture.cli().ok(&[&command, flags].concat());
 }
@@ -112,6 +117,28 @@ async fn a_token_that_a_server_quotes_without_its_scheme_is_masked() {
         }
     });
     assert!(!events.contains("PLANTED"), "{events}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_error_of_a_failed_deletion_is_redacted_in_the_stack_reason() {
+    let fixture = Fixture::empty().await;
+    let root = tempfile::tempdir().expect("a directory");
+    let home = |name: &str| {
+        let properties = json!({"path": root.path().join(name)});
+        json!({"home": {"type": "Anneal::Directory", "properties": properties}})
+    };
+    create(&fixture, &home("old"), &["--wait"]);
+    // The provider's error names this file, but the provider cannot know that the name is secret.
+    std::fs::write(root.path().join("old/PLANTED-key"), "").expect("a file");
+    write_template(&fixture, &home("new"));
+    let update = fixture.cli().run(&["up", "app", "-f", "app.json"]);
+    assert!(update.err.contains("PLANTED-key"), "{}", update.err);
+    for command in [&["stack", "list"][..], &["stack", "show", "app"]] {
+        let shown = fixture.cli_with(&fixture.viewer).json(command);
+        let shown = shown.expect("a viewer may run it").to_string();
+        assert!(shown.contains("not empty (contains ******)"), "{shown}");
+        assert!(!shown.contains("PLANTED"), "{shown}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -76,15 +76,19 @@ fn held_recreations_are_shown_although_the_stack_is_converged() {
     for name in names {
         fs::remove_file(project.path(name)).expect("the object exists");
     }
+    let expected = ["recreation needs approval", APPROVE];
+    assert_says(&project.run("up app.yaml", 0), &expected, &[]);
+    // The objects that were found missing before the threshold was reached have been recreated.
+    let held = names.into_iter().find(|name| !project.path(name).exists());
+    let held = held.expect("a recreation is held");
     for arguments in [
-        "up app.yaml",
+        "up app.yaml --no-refresh",
         "stack list",
         "stack explain app",
         "stack resources app",
-        "resource show app a",
-        "resource explain app a",
+        &format!("resource show app {held}"),
+        &format!("resource explain app {held}"),
     ] {
-        let expected = ["recreation needs approval", APPROVE];
         assert_says(&project.run(arguments, 0), &expected, &["up to date"]);
     }
     assert_eq!(project.json("stack show app")["status"], "converged");

@@ -5,6 +5,7 @@ mod local_state;
 mod progress;
 mod quorum;
 mod replaced;
+mod width;
 
 use std::fs;
 use std::path::PathBuf;

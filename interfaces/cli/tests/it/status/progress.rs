@@ -3,7 +3,6 @@
 use std::fs;
 
 use anneal_test_support::wait_for_path;
-use serde_json::Value;
 
 use super::{Project, assert_says};
 
@@ -35,11 +34,13 @@ fn chain() -> String {
 
 /// Returns the names of the resources that have a running action.
 fn running(project: &Project) -> Vec<String> {
-    let resources = project.json("stack resources app");
-    let resources = resources.as_array().expect("a list").iter();
-    let has_action = |it: &&Value| it["action"].as_str().is_some_and(|it| !it.is_empty());
-    let names = resources.filter(has_action).map(|it| it["name"].as_str());
-    names.map(|name| name.expect("a name").to_owned()).collect()
+    let table = project.run("stack resources app", 0);
+    let actions = ["in_flight", "(create)", "(delete)"];
+    let rows = table
+        .lines()
+        .filter(|row| actions.iter().any(|it| row.contains(it)));
+    let names = rows.filter_map(|row| row.split(' ').next());
+    names.map(String::from).collect()
 }
 
 #[test]
@@ -63,12 +64,14 @@ fn actions_that_are_queued_on_an_engine_are_not_shown_as_running() {
     release("create-a");
     project.wait_for("stack show app", "1 settled, 1 in flight, 1 waiting");
     assert_eq!(running(&project), ["b"]);
-    ["create-b", "create-c"].map(release);
+    ["create-b", "create-c"].into_iter().for_each(release);
     project.wait_for("stack show app", "3 of 3 settled");
 
     project.run("stack delete app", 0);
     wait_for_path(&project.path("delete-c.begun"));
     assert_eq!(running(&project), ["c"]);
-    ["delete-a", "delete-b", "delete-c"].map(release);
+    ["delete-a", "delete-b", "delete-c"]
+        .into_iter()
+        .for_each(release);
     project.wait_for("stack list", "no stacks");
 }
