@@ -3,7 +3,9 @@
 use std::{fs, path::Path};
 
 use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
-use serde_json::Value;
+use serde_json::{Value, json};
+
+use crate::rest_service::{RestService, write_template};
 
 fn template(dir: &Path) -> String {
     let dir = dir.display();
@@ -148,4 +150,43 @@ outputs:
         "the process must exit when its resource is deleted"
     );
     assert_eq!(anneal.json(&["stack", "list"]), Ok(Value::Array(vec![])));
+}
+
+/// Creates the stack `kept` with `count` HTTP objects, each in a collection of its own.
+fn create_http_objects(cluster: &Cluster, service: &RestService, count: usize, interval: &str) {
+    let names = (0..count).map(|number| format!("item{number}"));
+    let resources = names.map(|name| (name.clone(), service.resource(&name, &name, json!({}))));
+    let file = write_template(cluster, "kept", &resources.collect());
+    let up = ["up", "kept", "-f", &file, "--observe-interval", interval];
+    cluster.anneal().ok(&up);
+}
+
+#[test]
+fn no_object_is_recreated_if_many_vanish_at_once() {
+    for interval in ["0", "500ms"] {
+        let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+        create_http_objects(&cluster, &service, 6, interval);
+        service.remove("/");
+        if interval == "0" {
+            cluster.anneal().run(&["stack", "check", "kept"]);
+        }
+        eventually("all repairs are held", TEST_TIMEOUT, || {
+            assert_eq!(service.names(), [""; 0], "interval {interval}");
+            let shown = cluster.anneal().json(&["stack", "show", "kept"])?;
+            (shown["drifted"] == 6)
+                .then_some(())
+                .ok_or(shown.to_string())
+        });
+    }
+}
+
+#[test]
+fn single_vanished_object_is_recreated_in_background() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    create_http_objects(&cluster, &service, 6, "500ms");
+    service.remove("/item3/");
+    eventually("the object is recreated", TEST_TIMEOUT, || {
+        let names = service.names();
+        (names.len() == 6).then_some(()).ok_or(names.join(", "))
+    });
 }

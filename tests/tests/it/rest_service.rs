@@ -53,6 +53,25 @@ impl RestService {
         names
     }
 
+    /// Returns the default tenant's object at `path`, or null.
+    pub(crate) fn get(&self, path: &str) -> Value {
+        let objects = self.objects.lock().expect("not poisoned");
+        let object = objects.get(&(String::new(), path.to_owned()));
+        object.cloned().unwrap_or_default()
+    }
+
+    /// Creates or modifies the default tenant's object at `path`, as another client would.
+    pub(crate) fn edit(&self, path: &str, edit: impl FnOnce(&mut Value)) {
+        let mut objects = self.objects.lock().expect("not poisoned");
+        edit(objects.entry((String::new(), path.to_owned())).or_default());
+    }
+
+    /// Deletes all objects whose path starts with `prefix` at the same moment.
+    pub(crate) fn remove(&self, prefix: &str) {
+        let mut objects = self.objects.lock().expect("not poisoned");
+        objects.retain(|(_, path), _| !path.starts_with(prefix));
+    }
+
     /// Returns an `Anneal::Http` resource in `collection`. `overrides` replaces properties, and a
     /// null value removes a property.
     pub(crate) fn resource(&self, collection: &str, name: &str, overrides: Value) -> Value {
@@ -98,6 +117,12 @@ async fn respond(
             objects.insert((tenant, path), body.clone());
             Some(body)
         }
+        "PATCH" => objects.get_mut(&(tenant, path)).map(|object| {
+            for (name, value) in body.as_object().into_iter().flatten() {
+                object[name] = value.clone();
+            }
+            object.clone()
+        }),
         "DELETE" => objects.remove(&(tenant, path)),
         _ if path.matches('/').count() == 1 => {
             if let Some((field, value)) = uri.query().and_then(|query| query.split_once('=')) {

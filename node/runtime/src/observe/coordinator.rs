@@ -3,6 +3,7 @@
 
 mod active_checks;
 mod persistent_checks;
+mod vanished;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -50,6 +51,7 @@ const MAX_ENTRY_ITEMS: usize = 256;
 
 /// A read request that was sent to an engine and is awaiting its response.
 struct PendingRead {
+    stack: StackId,
     resource: Text,
     deadline: Instant,
     /// The check that is waiting for this read, or `None` for a background refresh.
@@ -69,6 +71,8 @@ struct ActiveCheck {
     engine_deadline: Instant,
     pending_reads: usize,
     report: DriftReport,
+    /// Vanished objects that are committed together when the check ends.
+    vanished: BTreeMap<InstanceId, ObserveItem>,
     requester: CheckRequester,
 }
 
@@ -79,6 +83,8 @@ enum CheckRequester {
     /// Store the result with the stack. The value is the log index of the entry that started the
     /// check.
     Stack(u64),
+    /// The coordinator itself, which reads the peers of a vanished object.
+    Peers(vanished::PeerSurvey),
 }
 
 /// Coordinates drift detection for as long as this member is the leader.
@@ -363,6 +369,7 @@ impl DriftCoordinator {
             }
             for target in targets {
                 let pending = PendingRead {
+                    stack: target.stack,
                     parts: target.parts(),
                     resource: target.name,
                     deadline: Instant::now() + RESPONSE_TIMEOUT,
@@ -457,7 +464,7 @@ impl DriftCoordinator {
                         .extend(drift(&pending.resource, &item.observation, &different));
                 });
                 if commits {
-                    self.differences.push_back(item);
+                    self.queue_difference(&pending, item);
                 }
             }
         }
@@ -490,15 +497,23 @@ impl DriftCoordinator {
         while !self.differences.is_empty() {
             let count = self.differences.len().min(MAX_ENTRY_ITEMS);
             let items = self.differences.drain(..count).collect();
-            let command = CommandKind::Observe { items };
-            let committed = self
-                .replica
-                .propose_until_applied(&self.leadership, command)
-                .await?;
-            let checks = self.checks.values_mut();
-            for check in checks.filter(|check| check.mode == CheckMode::Commit) {
-                check.report.index = committed.index;
-            }
+            self.commit_observations(items).await?;
+        }
+        while let Some(items) = self.take_vanished() {
+            self.commit_observations(items).await?;
+        }
+        Ok(())
+    }
+
+    async fn commit_observations(&mut self, items: Vec<ObserveItem>) -> Result<(), ProposeError> {
+        let command = CommandKind::Observe { items };
+        let committed = self
+            .replica
+            .propose_until_applied(&self.leadership, command)
+            .await?;
+        let checks = self.checks.values_mut();
+        for check in checks.filter(|check| check.mode == CheckMode::Commit) {
+            check.report.index = committed.index;
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Starts, advances and completes the requested drift checks of whole stacks.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anneal_statemachine::id::StackId;
@@ -8,6 +9,13 @@ use anneal_store::replica::ProposeError;
 use super::{ActiveCheck, CheckRequester, DriftCoordinator, ENGINE_WAIT_TIMEOUT};
 use crate::budget::PARTS_PER_TOKEN;
 use crate::observe::{CheckMode, DriftReport, ReadFailure};
+
+impl ActiveCheck {
+    /// Returns whether all reads of the check have finished.
+    pub(super) fn has_ended(&self) -> bool {
+        self.listed && self.pending_reads == 0
+    }
+}
 
 impl DriftCoordinator {
     pub(super) fn begin_check(
@@ -26,6 +34,7 @@ impl DriftCoordinator {
             engine_deadline: Instant::now() + ENGINE_WAIT_TIMEOUT,
             pending_reads: 0,
             report: DriftReport::default(),
+            vanished: BTreeMap::new(),
             requester,
         };
         self.checks.insert(self.last_check, check);
@@ -51,7 +60,8 @@ impl DriftCoordinator {
         };
         let (stack, after) = (check.stack, check.cursor.clone());
         let may_wait = Instant::now() < check.engine_deadline;
-        let page = self.page(stack, after.as_ref(), self.free_parts());
+        let mut page = self.page(stack, after.as_ref(), self.free_parts());
+        self.narrow_to_peers(id, &mut page);
         let waits = may_wait
             && page
                 .targets
@@ -96,7 +106,7 @@ impl DriftCoordinator {
         let ended: Vec<u64> = self
             .checks
             .iter()
-            .filter(|(_, check)| check.listed && check.pending_reads == 0)
+            .filter(|(_, check)| check.has_ended())
             .map(|(id, _)| *id)
             .collect();
         for id in ended {
@@ -106,6 +116,7 @@ impl DriftCoordinator {
             match check.requester {
                 // The caller may have stopped waiting.
                 CheckRequester::Caller(reply) => drop(reply.send(check.report)),
+                CheckRequester::Peers(_) => {}
                 CheckRequester::Stack(begun) => {
                     let found = check.report.summary();
                     self.propose_check_result(check.stack, begun, found).await?;
