@@ -647,6 +647,10 @@ class Aliases(unittest.TestCase):
             policies.append(header.options.on_failure)
         assert policies == [1, 1, 2]
 
+    def test_step_is_stateful_unless_declared_otherwise(self) -> None:
+        assert not anneal.step(name="state::kept")(identity).told().stateless
+        assert anneal.step(name="state::none", stateful=False)(identity).told().stateless
+
     def test_step_options_accept_both_names(self) -> None:
         for options in ({"concurrency": 2, "previous_names": "old::name"}, {"at_a_time": 2, "former": "old::name"}):
             step = anneal.step(name="aliases::step", **options)(identity)

@@ -8,7 +8,7 @@ use crate::engine::{
 };
 use anneal_node::Member;
 use anneal_proto::v1::{Import, StackOptions, SubmitHeader, Verb};
-use anneal_statemachine::command::{Change, CommandKind, ExistingObject};
+use anneal_statemachine::command::{Approval, Change, CommandKind, ExistingObject};
 use anneal_statemachine::id::{RequestId, StackId};
 use anneal_statemachine::outcome::{Outcome, Rejection};
 use anneal_statemachine::view::{Phase, Status};
@@ -263,6 +263,9 @@ async fn marking_an_imported_object_approves_its_replacement() {
     let stack = try_submit(&member, "s", &text, header).await.unwrap();
     until_failed(&member, stack).await;
 
+    let message = failure_message(&member, stack, "web");
+    assert!(message.ends_with("`anneal resource mark`"), "{message}");
+
     let mark = CommandKind::MarkHealth {
         request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
         stack,
@@ -273,13 +276,46 @@ async fn marking_an_imported_object_approves_its_replacement() {
     };
     let marked = member.replica().commit(mark).await.unwrap();
     assert_eq!(marked.outcome, Outcome::Accepted);
+    until_converged(&member, stack).await;
+    assert_eq!(world.effects_on("web"), ["delete", "create"]);
+    member.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approved_imported_object_is_replaced_at_the_next_attempt() {
+    let directory = tempfile::tempdir().unwrap();
+    let world = Arc::new(FakeCloud::new());
+    world.insert_unmanaged("there", "before");
+    let member = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
+    let text = template(&format!(
+        "  web: {{ type: Test::Thing, properties: {{ value: {NEEDS_REPLACEMENT} }} }}\n"
+    ));
+    let header = importing(Verb::Create, "thing-there");
+    let stack = try_submit(&member, "s", &text, header).await.unwrap();
+    until_failed(&member, stack).await;
+
+    let instance = member.replica().read(|state| {
+        let resource = state.resource(state.resource_named(stack, "web")?)?;
+        Some(resource.current?.id)
+    });
+    let request = || RequestId(*uuid::Uuid::now_v7().as_bytes());
+    let approve = CommandKind::Approve {
+        request: request(),
+        stack,
+        approval: Approval {
+            destroy: instance.into_iter().collect(),
+            ..Approval::default()
+        },
+    };
     let retry = CommandKind::Retry {
-        request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+        request: request(),
         stack,
         resource: "web".into(),
     };
-    member.replica().commit(retry).await.unwrap();
+    for command in [approve, retry] {
+        member.replica().commit(command).await.unwrap();
+    }
     until_converged(&member, stack).await;
-    assert_eq!(world.effects_on("web"), ["delete", "create"]);
+    assert_eq!(world.effects_on("web"), ["create", "delete"]);
     member.shutdown().await.unwrap();
 }

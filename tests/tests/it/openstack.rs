@@ -5,6 +5,7 @@
 //! journal run against a real cloud if `ANNEAL_TEST_CLOUD` names an entry of `clouds.yaml`.
 
 mod existing;
+mod ignore_changes;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -55,12 +55,12 @@ fn compiled(template: &str, environments: &[&str]) -> Result<Compiled, Problems>
     })
 }
 
-fn compile_ok(template: &str, environments: &[&str]) -> Compiled {
+pub(crate) fn compile_ok(template: &str, environments: &[&str]) -> Compiled {
     compiled(template, environments).unwrap_or_else(|problems| panic!("{template}\n{problems}"))
 }
 
 /// Returns all errors, excluding warnings.
-fn errors(template: &str, environments: &[&str]) -> Vec<String> {
+pub(crate) fn errors(template: &str, environments: &[&str]) -> Vec<String> {
     let problems = compiled(template, environments).expect_err(template);
     let errors = problems.list.iter();
     errors

@@ -9,3 +9,4 @@ mod hostile;
 mod hostile_text;
 mod laws;
 mod patterns;
+mod settings;

@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 use super::{WAIT, objects_of};
 
 /// A stack together with its dedicated cluster.
-struct Stack {
+pub(super) struct Stack {
     cluster: Cluster,
-    anneal: Anneal,
-    name: String,
+    pub(super) anneal: Anneal,
+    pub(super) name: String,
 }
 
 impl Stack {
-    fn new(cloud: &OpenStack, name: &str) -> Self {
+    pub(super) fn new(cloud: &OpenStack, name: &str) -> Self {
         let cluster = Cluster::start_with(cloud.variables.clone(), 1, &[]);
         Self {
             anneal: cluster.anneal(),
@@ -43,12 +43,12 @@ impl Stack {
         (result.code == 0, format!("{}{}", result.out, result.err))
     }
 
-    fn converge(&self, resources: &Value, flags: &[&str]) {
+    pub(super) fn converge(&self, resources: &Value, flags: &[&str]) {
         let (succeeded, output) = self.up(resources, flags);
         assert!(succeeded, "{output}");
     }
 
-    fn id(&self, resource: &str) -> String {
+    pub(super) fn id(&self, resource: &str) -> String {
         let shown = self
             .anneal
             .json(&["resource", "show", &self.name, resource]);
@@ -57,13 +57,13 @@ impl Stack {
         id.unwrap_or_else(|| panic!("no id: {shown}")).to_owned()
     }
 
-    async fn delete(self, cloud: &OpenStack) {
+    pub(super) async fn delete(self, cloud: &OpenStack) {
         self.anneal.ok(&["stack", "delete", &self.name, WAIT]);
         assert_eq!(objects_of(cloud, &[&self.name]).await, [""; 0]);
     }
 }
 
-fn resource(kind: &str, properties: Value) -> Value {
+pub(super) fn resource(kind: &str, properties: Value) -> Value {
     json!({ "type": format!("OS::{kind}"), "properties": properties })
 }
 
@@ -79,7 +79,7 @@ fn server_with_port() -> Value {
     })
 }
 
-async fn get(cloud: &OpenStack, service: ServiceType, path: String) -> Value {
+pub(super) async fn get(cloud: &OpenStack, service: ServiceType, path: String) -> Value {
     let response = cloud
         .request(Method::GET, &service, &path, Value::Null)
         .await;

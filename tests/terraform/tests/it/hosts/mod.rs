@@ -3,6 +3,7 @@
 mod calls;
 mod credentials;
 mod distribution;
+mod drift;
 mod fixture;
 mod imports;
 mod previews;
