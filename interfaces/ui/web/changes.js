@@ -21,7 +21,7 @@ const ICON_PATHS = /** @type {Record<string, string>} */ ({
   take_back: "M12 11V8a3 3 0 0 0-3-3H4l2.5-2.5M4 5l2.5 2.5",
 });
 /**
- * Details start collapsed above this many changed properties or, for creations, this many changed resources.
+ * Details start collapsed above this many changed properties or, for creations, this many new resources.
  */
 const MAX_EXPANDED = 6;
 /** Maximum number of resources to list. */
@@ -58,10 +58,11 @@ export function changes(items, total = items.length) {
   const listed = [...items]
     .sort((a, b) => risk(b) - risk(a) || rank(a) - rank(b) || (a.name < b.name ? -1 : 1))
     .slice(0, MAX_LISTED);
+  const creations = items.filter((it) => it.action === "create").length;
   return el(
     "div",
     {},
-    el("ul", { class: "changes" }, ...listed.map((it) => item(it, total))),
+    el("ul", { class: "changes" }, ...listed.map((it) => item(it, creations))),
     total > listed.length ? el("p", { class: "hint" }, `And ${number(total - listed.length)} more.`) : null,
   );
 }
@@ -92,14 +93,14 @@ function heading(change) {
 
 /**
  * @param {Item} change
- * @param {number} total total number of changed resources
+ * @param {number} creations number of new resources in the list
  */
-function item(change, total) {
+function item(change, creations) {
   const head = heading(change);
-  const reason = change.because ? el("p", { class: "hint" }, change.because) : null;
+  const reason = change.because ? el("p", { class: "detail hint" }, change.because) : null;
   if (change.changes.length === 0) return el("li", {}, el("div", { class: "line" }, ...head), reason);
   const isNew = change.action === "create";
-  const isLong = (isNew ? total : change.changes.length) > MAX_EXPANDED;
+  const isLong = (isNew ? creations : change.changes.length) > MAX_EXPANDED;
   return el(
     "li",
     {},

@@ -40,7 +40,7 @@ function totals({ summary, destructive }) {
   ].join(", ");
   const isIdle = actions.length + destructive + summary.unknown_groups.length === 0;
   const verdict = !isIdle ? "" : summary.has_changes ? "No resource changes." : "No changes.";
-  return [verdict, counts && `${counts}${caveats && ` (${caveats})`}.`].filter(Boolean).join(" ");
+  return [verdict, counts && `${counts}.`, caveats && `Of these, ${caveats}.`].filter(Boolean).join(" ");
 }
 
 /** @param {Plan} plan */

@@ -60,6 +60,7 @@ async fn accessible_names(browser: &Browser) -> Vec<(String, String)> {
         "textbox",
         "searchbox",
         "combobox",
+        "checkbox",
         "image",
         "heading",
         "navigation",
@@ -74,6 +75,28 @@ async fn accessible_names(browser: &Browser) -> Vec<(String, String)> {
         .filter(|[role, _]| named.contains(role))
         .map(|[role, name]| (role.to_owned(), name.to_owned()))
         .collect()
+}
+
+/// Asserts that the page and its dialog fit the screen, that all controls have names, and that all
+/// text has sufficient contrast in both themes.
+async fn assert_accessible_on_phone(browser: &Browser, page: &str) {
+    let overflow = "const it = document.querySelector('dialog');
+        return [document.documentElement.scrollWidth, it ? it.scrollWidth - it.clientWidth : 0]";
+    assert_eq!(browser.run(overflow).await, json!([PHONE.0, 0]), "{page}");
+    let elements = accessible_names(browser).await;
+    assert!(
+        !elements.is_empty() && elements.iter().all(|(_, name)| !name.is_empty()),
+        "{page}: {elements:?}"
+    );
+    for (scheme, light) in [("light", 1), ("dark", 0)] {
+        let media = json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
+        browser.devtools("Emulation.setEmulatedMedia", media).await;
+        assert_eq!(
+            browser.run(CONTRAST).await,
+            json!([light, []]),
+            "{page}, {scheme}"
+        );
+    }
 }
 
 async fn tab_to(browser: &Browser, selector: &str) {
@@ -99,25 +122,24 @@ async fn every_page_fits_phone_and_has_labels_and_sufficient_contrast() {
     for (page, last) in PAGES {
         fixture.visit(page).await;
         browser.wait_for_text(last).await;
-        let width = browser
-            .run("return document.documentElement.scrollWidth")
-            .await;
-        assert_eq!(width, PHONE.0, "{page}");
-        let elements = accessible_names(browser).await;
-        assert!(
-            !elements.is_empty() && elements.iter().all(|(_, name)| !name.is_empty()),
-            "{page}: {elements:?}"
-        );
-        for (scheme, light) in [("light", 1), ("dark", 0)] {
-            let media =
-                json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
-            browser.devtools("Emulation.setEmulatedMedia", media).await;
-            assert_eq!(
-                browser.run(CONTRAST).await,
-                json!([light, []]),
-                "{page}, {scheme}"
-            );
-        }
+        assert_accessible_on_phone(browser, page).await;
+    }
+    fixture.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn held_actions_and_plans_fit_phone_and_have_labels_and_sufficient_contrast() {
+    let fixture = BrowserFixture::new(PHONE).await;
+    let browser = &fixture.browser;
+    fixture.declare_held("shop");
+    fixture.visit("stacks/default/shop").await;
+    browser.wait_for_text("2 actions need approval").await;
+    assert_accessible_on_phone(browser, "held actions").await;
+    for (button, last) in [("Review…", "Select all"), ("Plan…", "2 stateful objects")] {
+        browser.press(button).await;
+        browser.wait_for_text_in("dialog", last).await;
+        assert_accessible_on_phone(browser, button).await;
+        browser.press("Dismiss").await;
     }
     fixture.finish().await;
 }

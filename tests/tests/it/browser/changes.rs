@@ -30,7 +30,7 @@ async fn change_is_previewed_approved_and_followed() {
         )
         .await;
     browser.fill("place", &path).await;
-    browser.press("Preview").await;
+    browser.press("Show plan").await;
     browser.wait_for_text("1 to create").await;
     browser.wait_for_text_in(".plan ins", &path).await;
     assert_eq!(
@@ -46,7 +46,7 @@ async fn change_is_previewed_approved_and_followed() {
     browser.fill("template", &site.replace("one", "two")).await;
     // The parameter keeps its value from the current revision.
     browser.wait_for_text("No problems").await;
-    browser.press("Preview").await;
+    browser.press("Show plan").await;
     browser.wait_for_texts(".plan dd", &["one → two"]).await;
 
     // A concurrent update makes the approved plan stale.
@@ -56,6 +56,9 @@ async fn change_is_previewed_approved_and_followed() {
     );
     browser.press("Apply plan").await;
     browser.wait_for_texts(".plan dd", &["theirs → two"]).await;
+    browser
+        .wait_for_text_in(".plan .problem", "Nothing was applied")
+        .await;
     assert_eq!(fixture.read("page").as_deref(), Some("theirs"));
     browser.press("Apply plan").await;
     fixture.wait_for_status(3, "converged").await;
@@ -98,16 +101,15 @@ async fn failed_stack_can_be_compared_rolled_back_and_deleted() {
         .click("//li[@data-key=1]//button[.='Roll back…']")
         .await;
     browser
-        .wait_for_texts(
-            "dialog :is(strong, dd)",
-            &["delete", "update", "three → one"],
-        )
+        .wait_for_texts("dialog .changes strong", &["delete", "update"])
         .await;
+    browser.wait_for_text_in("dialog dd", " → one").await;
     browser.press("Roll back").await;
     fixture.wait_for_status(4, "converged").await;
     assert_eq!(fixture.read("page").as_deref(), Some("one"));
 
     browser.press("Delete…").await;
+    browser.wait_for_text_in("dialog", "1 to delete").await;
     browser
         .wait_for_texts("dialog :disabled", &["Delete stack"])
         .await;
@@ -139,16 +141,22 @@ resources:
     browser.press("Edit…").await;
     browser.fill("word", "x").await;
     browser.keys(&[BACKSPACE]).await;
-    browser.press("Preview").await;
-    browser.wait_for_text("No resource changes").await;
+    browser.press("Show plan").await;
+    browser.wait_for_text_in(".totals", "3 unchanged").await;
 
     // Displaying the plan scrolled the tabs under the top bar.
     browser.run("scrollTo(0, 0)").await;
     browser.press("Revisions").await;
-    browser.press("Roll back…").await;
-    browser.wait_for_texts("dialog dd", &["true → false"]).await;
+    browser.press("Show diff").await;
+    browser
+        .wait_for_texts(".revisions dd", &["true → false"])
+        .await;
     browser
         .wait_for_text("hidden parameters are not compared")
+        .await;
+    browser.press("Roll back…").await;
+    browser
+        .wait_for_texts("dialog .changes .name", &["extra"])
         .await;
     browser.run("history.back()").await;
     browser.wait_for_texts("dialog", &[]).await;

@@ -40,6 +40,8 @@ async fn cluster_page_shows_load_alarms_and_lost_quorum() {
     browser
         .wait_for_text("No leader: changes are unavailable")
         .await;
+    // No leader remains to expire the lease of the second member's engine.
+    browser.wait_for_text_in(ENGINES, "2\tunreachable").await;
     fixture.visit("stacks").await;
     browser
         .wait_for_text_in("#live", fixture.cluster.members[1].address())

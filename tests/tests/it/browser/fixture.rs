@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anneal_tests::{Anneal, Browser, Cluster};
+use anneal_tests::{Anneal, Browser, Cluster, eventually_async};
 
 pub(crate) const DESKTOP: (u32, u32) = (1280, 900);
 pub(crate) const PHONE: (u32, u32) = (360, 740);
@@ -20,6 +20,21 @@ pub(crate) const GATED: &str = "resources:
     properties: { create: 'echo in progress; until test -e DIR/gate; do sleep 0.1; done' }
   next: { type: OS::Heat::None, depends_on: slow }
 ";
+/// Template in which `port` gets a new id whenever it is created, and the paths of two stateful
+/// directories contain that id.
+const PORT: &str = r#"resources:
+  port:
+    type: Anneal::Command
+    properties:
+      create: 'echo >> DIR/ports; touch DIR/port; echo "{\"id\": \"p$(wc -l < DIR/ports)\"}"'
+      read: [test, -e, DIR/port]
+  data:
+    type: Anneal::Directory
+    properties: { path: { list_join: ['-', [DIR/data, { get_resource: port }]] } }
+  logs:
+    type: Anneal::Directory
+    properties: { path: { list_join: ['-', [DIR/logs, { get_resource: port }]] } }
+"#;
 
 pub(crate) struct BrowserFixture {
     pub(crate) browser: Browser,
@@ -78,6 +93,26 @@ impl BrowserFixture {
 
     pub(crate) fn read(&self, file: &str) -> Option<String> {
         fs::read_to_string(self.cluster.dir().join(file)).ok()
+    }
+
+    pub(crate) async fn wait_for_file(&self, file: &str, content: &str) {
+        eventually_async(file, async || match self.read(file) {
+            Some(found) if found == content => Ok(()),
+            other => Err(format!("{other:?}")),
+        })
+        .await;
+    }
+
+    pub(crate) fn exists(&self, file: &str) -> bool {
+        self.cluster.dir().join(file).exists()
+    }
+
+    /// Creates a stack whose drift repair needs approval to replace the directories `data-p1` and
+    /// `logs-p1`.
+    pub(crate) fn declare_held(&self, name: &str) {
+        self.declare(&format!("up {name}"), PORT);
+        fs::remove_file(self.cluster.dir().join("port")).expect("the port should exist");
+        self.cluster.anneal().run(&["stack", "check", name]);
     }
 
     pub(crate) async fn visit(&self, page: &str) {

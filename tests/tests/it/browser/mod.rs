@@ -5,9 +5,11 @@
 
 mod access;
 mod accessibility;
+mod approvals;
 mod changes;
 mod cluster;
 mod fixture;
 mod large;
+mod plans;
 mod stack;
 mod stacks;
