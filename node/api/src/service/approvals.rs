@@ -1,6 +1,6 @@
 //! Lists the actions that are held for approval, and releases them.
 
-use anneal_planner::submit::SubmitError;
+use anneal_planner::{submit::SubmitError, submitter::SubmitOutcome};
 use anneal_proto::v1;
 use anneal_provider::shown_id;
 use anneal_statemachine::{
@@ -77,15 +77,25 @@ impl Api {
                 message.actions.len()
             ))));
         }
-        let command = |request, stack| CommandKind::Approve {
-            request,
-            stack,
-            approval: self
-                .replica
-                .read(|state| still_held(state, stack, &message.actions)),
+        let mut changed = false;
+        let command = |request, stack| {
+            self.replica.read(|state| {
+                let approval = still_held(state, stack, &message.actions);
+                // The actions of a repeated request were released by its first attempt.
+                changed =
+                    approval != Approval::default() || state.request_outcome(request).is_some();
+                CommandKind::Approve {
+                    request,
+                    stack,
+                    approval,
+                }
+            })
         };
         let outcome = self.submitter.commit_stack_command(&target, command).await;
-        outcome.map(change_reply).map_err(to_status)
+        Ok(change_reply(SubmitOutcome {
+            changed,
+            ..outcome.map_err(to_status)?
+        }))
     }
 }
 
