@@ -96,8 +96,18 @@ pub(crate) fn mode() -> String {
 /// Returns whether `fault: replace` is active, which forces a replacement while `while_file`
 /// exists.
 pub(crate) fn forces_replacement(planned: &Value) -> bool {
-    let file = text(planned, "while_file");
-    text(planned, "fault") == Some("replace") && file.is_some_and(|file| Path::new(file).exists())
+    is_switched_on(planned, "replace")
+}
+
+/// Returns whether `fault: forget_place` is active. While `while_file` exists, reads then omit
+/// `place`, so that every plan requires a replacement.
+pub(crate) fn forgets_place(state: &Value) -> bool {
+    is_switched_on(state, "forget_place")
+}
+
+fn is_switched_on(object: &Value, kind: &str) -> bool {
+    let file = text(object, "while_file");
+    text(object, "fault") == Some(kind) && file.is_some_and(|file| Path::new(file).exists())
 }
 
 /// Waits until `while_file` is removed, or forever if the attribute is unset.

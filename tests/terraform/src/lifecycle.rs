@@ -15,7 +15,9 @@ use bytes::Bytes;
 use tokio::sync::RwLock;
 
 use crate::cloud::CloudClient;
-use crate::fault::{Fault, Operation, active_fault, crash, forces_replacement, mode, wait};
+use crate::fault::{
+    Fault, Operation, active_fault, crash, forces_replacement, forgets_place, mode, wait,
+};
 use crate::objects::{number, number_value, resolve_unknowns, set, text};
 use crate::schemas::{LEGACY_TYPE, THING};
 
@@ -174,6 +176,9 @@ impl Provider {
             if let (Some(remote), Some(account)) = (&mut remote, mode.strip_prefix("account=")) {
                 let arn = format!("arn:aws:rehearsal::{account}:{id}");
                 set(remote, "arn", Value::String(arn));
+            }
+            if let Some(remote) = remote.as_mut().filter(|remote| forgets_place(remote)) {
+                set(remote, "place", Value::Null);
             }
             Ok(encode(&remote.unwrap_or(Value::Null), &ty))
         };

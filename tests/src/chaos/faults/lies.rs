@@ -35,7 +35,7 @@ enum Lie {
     NotFound,
     /// The cloud reports every object of the stack as missing.
     MassNotFound,
-    /// Every plan of the Terraform provider requires a replacement.
+    /// The Terraform provider forgets an immutable attribute, so every plan requires a replacement.
     AlwaysReplace,
 }
 
@@ -119,7 +119,7 @@ impl Run {
         let mut document: Value = serde_json::from_str(&text).map_err(|e| e.to_string())?;
         if witness.lie == Lie::AlwaysReplace {
             let properties = &mut document["resources"]["data"]["properties"];
-            properties["fault"] = "replace".into();
+            properties["fault"] = "forget_place".into();
             properties["while_file"] = witness.switch.to_string_lossy().into();
         }
         let mut submission =
