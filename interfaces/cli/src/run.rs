@@ -15,9 +15,21 @@ use crate::{exit, log, suggestions};
 /// Default timeout for a single request to a member. `--timeout` overrides this value.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Flags of `plan`, `apply` and `destroy` that Terraform spells with a single dash.
+const TERRAFORM_FLAGS: [&str; 7] = [
+    "-auto-approve",
+    "-destroy",
+    "-detailed-exitcode",
+    "-json",
+    "-out",
+    "-refresh",
+    "-replace",
+];
+
 /// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let arguments = suggestions::rewrite_help(arguments.into_iter().collect());
+    let arguments = rewrite_terraform_flags(arguments);
     let arguments = match settings::merge_into_arguments(arguments) {
         Ok(arguments) => arguments,
         Err(problems) => {
@@ -50,6 +62,20 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             }
         }
     }
+}
+
+/// Adds the second dash to [`TERRAFORM_FLAGS`], because `-out` would otherwise mean `-o ut`.
+fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let command = subcommand_name(&arguments);
+    if matches!(command.as_deref(), Some("plan" | "apply" | "destroy")) {
+        for word in arguments.iter_mut().take_while(|word| *word != "--") {
+            let text = word.to_str().unwrap_or_default();
+            if TERRAFORM_FLAGS.contains(&text.split('=').next().unwrap_or_default()) {
+                *word = format!("-{text}").into();
+            }
+        }
+    }
+    arguments
 }
 
 /// Applies Terraform's convention to the commands that share its names. Code 2 means that a plan

@@ -61,6 +61,8 @@ pub(super) fn of_new_value(change: &v1::PropertyChange) -> Vec<String> {
 
 fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
     match (value.map(), value.text()) {
+        // A null property is not set.
+        _ if matches!(value, Side::Value(Value::Null)) => {}
         (Some(map), _) if depth > 0 && !map.is_empty() => {
             for (key, value) in map {
                 let name = format!("{name}.{}", cell(key));

@@ -172,9 +172,8 @@ fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> Str
             0 => "were not read for this plan".to_owned(),
             at => format!("were last read {} ago", text::span(elapsed_since(at))),
         };
-        notes.push(format!(
-            "Unchanged objects {age}. To read them now, run `anneal plan --refresh`."
-        ));
+        notes.push(format!("Unchanged objects {age}."));
+        notes.push("To read them now, use `anneal plan --refresh`.".to_owned());
     }
     notes.iter().map(|note| paragraph(note, 0)).collect()
 }
@@ -223,7 +222,10 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
         return summary_line(resources);
     }
     match (has_changes(summary), summary.drifted) {
-        (true, _) => "Plan: no object changes; only the stack itself changes.".to_owned(),
+        (true, _) => {
+            "Plan: only the stack's template, inputs or options change; no object changes."
+                .to_owned()
+        }
         (false, 0) => "No changes. The stack matches the template.".to_owned(),
         (false, _) => "No changes. The drift is reported, but not repaired.".to_owned(),
     }

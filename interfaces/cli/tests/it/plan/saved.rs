@@ -132,6 +132,14 @@ fn saved_plan_is_bound_to_its_cluster_stack_and_inputs() {
 }
 
 #[test]
+fn flags_may_be_spelled_as_in_terraform() {
+    let project = Project::new(SHOP);
+    project.run("plan shop.yaml -out=tfplan -detailed-exitcode", 2);
+    project.run("apply -auto-approve tfplan", 0);
+    assert_eq!(project.json("plan shop.yaml -destroy -json")["delete"], 2);
+}
+
+#[test]
 fn out_never_overwrites_other_files() {
     let project = Project::new(SHOP);
     let template = project.read("shop.yaml");
