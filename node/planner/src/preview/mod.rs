@@ -28,7 +28,7 @@ mod uncertain;
 
 use std::collections::{HashMap, HashSet};
 
-use anneal_definition::Lookup;
+use anneal_definition::{Lookup, nested::RESOLVER_SUFFIX};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -168,6 +168,8 @@ impl PlanSources<'_> {
         summary.unknown_groups = plan.unknown_groups;
         summary.warnings.extend(plan.warnings);
         let mut resources = plan.resources;
+        // Resolvers are internal, and `unknown_groups` reports their effect.
+        resources.retain(|resource| !resource.name.ends_with(RESOLVER_SUFFIX));
         if let Some(declared) = declared {
             resources = declared.complete(compiler, replica, resources)?;
         }

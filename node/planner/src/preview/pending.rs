@@ -22,6 +22,7 @@ use super::{
 use crate::submit::{SubmitError, property_path};
 
 const HEALTHY: ObservedState = ObservedState::Present { healthy: true };
+const UNFINISHED: &str = "an earlier update or repair has not completed";
 
 /// The inputs of a plan besides the difference and the stored state.
 pub(super) struct LiveState<'a> {
@@ -84,7 +85,6 @@ impl Planner<'_> {
         let Some((id, row, _)) = &instances.current else {
             return Ok(());
         };
-        let has_other_cause = !change.properties.is_empty() || self.set.contains_key(name);
         let drift = self.drift(*id, row);
         if matches!(change.action, "unchanged" | "update") {
             let is_forced = live.forced.contains(name);
@@ -92,7 +92,7 @@ impl Planner<'_> {
                 Some(reason) => self.plan_certain_replacement(definition, reason, change)?,
                 None if change.action == "unchanged" => {}
                 None if drift.is_some() => self.plan_repair(definition, instances, change)?,
-                None => self.plan_retry(definition, instances, has_other_cause, change),
+                None => self.plan_retry(definition, instances, change),
             }
         }
         change.is_forced = live.forced.contains(name) && change.action == "replace";
@@ -176,6 +176,8 @@ impl Planner<'_> {
             ReportedDrift::Vanished if !change.may_be_replaced || is_only_repaired => {
                 *change = self.plan_create(definition, false, &lookup)?;
             }
+            // The difference may come from the unfinished action itself.
+            ReportedDrift::Changed if row.fingerprint.is_none() => reason = UNFINISHED.to_owned(),
             ReportedDrift::Unhealthy => change.note_possible_replacement(reason.clone()),
             _ => {}
         }
@@ -212,7 +214,6 @@ impl Planner<'_> {
         &self,
         definition: &Definition,
         instances: &ResourceInstances,
-        has_other_cause: bool,
         change: &mut PlannedChange,
     ) {
         let Some((_, row, _)) = &instances.current else {
@@ -230,11 +231,14 @@ impl Planner<'_> {
             (_, ObservedState::Present { healthy: false }) => {
                 change.note_possible_replacement(describe(ReportedDrift::Unhealthy).to_owned());
             }
-            _ if has_other_cause || !change.reason.is_empty() => {}
+            _ if !change.reason.is_empty() => {}
+            _ if row.fingerprint.is_none() || row.observed != HEALTHY => {
+                UNFINISHED.clone_into(&mut change.reason);
+            }
             _ if definition.policy.always_update => {
                 "updated by every submission".clone_into(&mut change.reason);
             }
-            _ => "an earlier update or repair has not completed".clone_into(&mut change.reason),
+            _ => {}
         }
     }
 }

@@ -19,6 +19,7 @@ use anneal_statemachine::{
 use anneal_store::replica::Replica;
 
 use super::{
+    NESTED_TYPE,
     change::MAX_VALUES_BYTES,
     imported::{self, ImportedObjects},
     pending::LiveState,
@@ -281,7 +282,10 @@ impl<'a> Planner<'a> {
         change.is_volatile |= self
             .referenced_changes(definition)
             .any(|referenced| referenced.is_volatile);
-        if change.has_unknown_values && change.reason.is_empty() {
+        if *definition.type_name == *NESTED_TYPE && change.action == "create" {
+            // The properties are internal, and the resources inside show their own values.
+            change.changes.clear();
+        } else if change.has_unknown_values && change.reason.is_empty() {
             change.reason = self.describe_unknown(definition);
         }
         if let Some(before) = self.old_names.get(name)

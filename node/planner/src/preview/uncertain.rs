@@ -77,7 +77,7 @@ impl Planner<'_> {
         }
         let paths: Vec<String> = change.forcing.iter().map(PropertyPath::to_string).collect();
         change.note_possible_replacement(format!(
-            "{} cannot be changed in place, and {}",
+            "{} cannot be changed in place; {}",
             paths.join(", "),
             self.describe_unknown(definition)
         ));
@@ -206,10 +206,7 @@ impl Planner<'_> {
                 None => format!("the id of {}", reference.resource),
             })
             .collect();
-        format!(
-            "it uses values known only after apply: {}",
-            names.join(", ")
-        )
+        format!("uses values known after apply: {}", names.join(", "))
     }
 }
 

@@ -161,9 +161,8 @@ pub enum SubmitError {
     },
     /// The change would remove stateful resources from a protected stack.
     #[error(
-        "the stack is protected, and this change would delete {}; to delete them, first lift the \
-         protection in a separate change (`--protect=false`); to keep their objects, first set \
-         `deletion_policy: retain` on them",
+        "the stack is protected, and this change would delete {}; in a separate change first, lift \
+         the protection (`--protect=false`) or keep the objects (`deletion_policy: retain`)",
         list_names(names)
     )]
     RemovesStateful {

@@ -3,12 +3,13 @@
 use std::sync::{Arc, Mutex};
 
 use anneal_client::{PlanOptions, v1};
+use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
 use super::{
     Fixture, STACK, capacity_of, cloud::IMPOSSIBLE, group, id_of, object, options, submission,
 };
-use crate::service::up;
+use crate::service::{TestServer, up};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_immutable_value_may_replace_transitively() {
@@ -152,6 +153,37 @@ async fn unobserved_stack_is_refreshed_and_apply_repairs_its_drift() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn follower_plans_and_repairs_drift_on_a_host_other_than_the_leaders() {
+    let mut fixture = Fixture::new().await;
+    let leader = fixture.server.member.address().to_string();
+    let follower = TestServer::with(|config| {
+        config.join = vec![leader];
+        config.host_id = Some("other".into());
+    })
+    .await;
+    fixture.server.client = follower.client.clone();
+    eventually_async("the follower's engine is registered", async || {
+        let replica = follower.member.replica();
+        replica.read(|state| state.engines().count() == 2)
+    })
+    .await;
+    let path = follower.path("page");
+    let resources = json!({"page": {
+        "type": "Anneal::File",
+        "placement": {"host": "other"},
+        "properties": {"path": path, "content": "one"},
+    }});
+    fixture.converge(&submission(&resources)).await;
+    std::fs::write(&path, "two").unwrap();
+    let plan = fixture.plan_refreshed(&resources).await;
+    assert!(plan.summary.refreshed, "{plan:#?}");
+    assert_eq!(plan.resources["page"].action, "update");
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), "two");
+    fixture.apply(&plan).await;
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), "one");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn reported_and_ignored_drift_is_not_planned_for_repair() {
     let mut ignoring = object(json!({"size": "small"}));
     ignoring["ignore_changes"] = json!(["size"]);
@@ -177,6 +209,7 @@ async fn reverting_a_failed_update_is_planned_as_an_update() {
     fixture.fail(&resources(IMPOSSIBLE)).await;
     let plan = fixture.plan(&resources("small")).await;
     assert_eq!(plan.actions(), ["update disk"]);
+    assert!(plan.resources["disk"].because.contains("has not completed"));
     assert_eq!(fixture.apply(&plan).await, ["update disk"]);
 }
 
@@ -191,6 +224,7 @@ async fn members_of_an_unknown_group_may_be_deleted() {
     let fixture = Fixture::new().await;
     let plan = fixture.plan(&resources(3, 1)).await;
     assert_eq!(plan.summary.unknown_groups, ["all"]);
+    assert_eq!(Vec::from_iter(plan.resources.keys()), ["all", "quota"]);
     assert_eq!(fixture.apply(&plan).await.len(), 4);
     let settled = fixture.plan(&resources(3, 1)).await;
     assert!(!settled.summary.has_changes, "{settled:#?}");

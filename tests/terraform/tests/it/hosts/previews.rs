@@ -37,6 +37,27 @@ fn undetected_drift_invalidates_plan_and_appears_in_next_preview() {
 }
 
 #[test]
+fn unknown_value_of_an_updated_resource_may_replace() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    let things = |place: &str| {
+        format!(
+            "  site: {{ type: OS::Heat::TestResource, properties: {{ value: {place} }} }}
+  one: {{ type: rehearsal_thing, properties: {{ name: one, place: {{ get_attr: [site, output] }} }} }}
+"
+        )
+    };
+    fixture.declare("stack", &things("here"));
+    fixture.anneal().ok(&["up", "stack.yaml"]);
+    fixture.declare("stack", &things("there"));
+    let shown = preview(&fixture);
+    assert!(shown.contains("0 to replace"), "{shown}");
+    assert!(shown.contains("1 may be replaced"), "{shown}");
+    let plan = fixture.plan();
+    fixture.anneal().ok(&["up", "stack.yaml", "--plan", &plan]);
+    assert_eq!((fixture.created().len(), fixture.deleted().len()), (2, 1));
+}
+
+#[test]
 fn data_source_with_changed_arguments_is_previewed() {
     let fixture = MultiHostFixture::new(1, &[]);
     let things = |name: &str| {

@@ -92,13 +92,24 @@ fn unchanged_attribute_does_not_replace_dependents_during_replacement() {
 #[test]
 fn protected_dependent_blocks_deletion_of_dependencies() {
     let fixture = MultiHostFixture::new(1, &[]);
-    prepare_replacement(&fixture, "protect: true,");
+    // A submission is checked only against the protection that applied before it.
+    prepare_replacement(&fixture, "");
+    declare(&fixture, "there", "protect: true,");
     assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);
     fixture.wait_for_output(
         &["stack", "explain", "stack"],
         &["its dependent box cannot be"],
     );
     assert_eq!(fixture.deleted(), [""; 0]);
+}
+
+#[test]
+fn replacement_of_a_protected_dependent_is_rejected_at_submission() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    prepare_replacement(&fixture, "protect: true,");
+    let rejected = fixture.anneal().run(&["up", "stack.yaml"]).err;
+    assert!(rejected.contains("resource box is protected"), "{rejected}");
+    assert_eq!((fixture.created().len(), fixture.deleted().len()), (5, 0));
 }
 
 #[test]
@@ -113,7 +124,9 @@ fn create_first_dependent_delays_deletion_of_dependencies() {
 #[test]
 fn protected_dependent_blocks_create_first_replacement() {
     let fixture = MultiHostFixture::new(1, &[]);
-    prepare_replacement(&fixture, "protect: true, replacement_policy: create_first,");
+    prepare_replacement(&fixture, "replacement_policy: create_first,");
+    let options = "protect: true, replacement_policy: create_first,";
+    declare(&fixture, "there", options);
     assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);
     fixture.wait_for_output(
         &["stack", "explain", "stack"],
