@@ -129,10 +129,10 @@ async fn the_error_of_a_failed_deletion_is_redacted_in_the_stack_reason() {
     };
     create(&fixture, &home("old"), &["--wait"]);
     // The provider's error names this file, but the provider cannot know that the name is secret.
-    std::fs::write(root.path().join("old/PLANTED-key"), "").expect("a file");
+    std::fs::write(root.path().join("old/PLANTED-\"ü\""), "").expect("a file");
     write_template(&fixture, &home("new"));
     let update = fixture.cli().run(&["up", "app", "-f", "app.json"]);
-    assert!(update.err.contains("PLANTED-key"), "{}", update.err);
+    assert!(update.err.contains("PLANTED"), "{}", update.err);
     for command in [&["stack", "list"][..], &["stack", "show", "app"]] {
         let shown = fixture.cli_with(&fixture.viewer).json(command);
         let shown = shown.expect("a viewer may run it").to_string();
