@@ -275,7 +275,7 @@ impl Session {
         self.embedded.as_ref().is_none_or(Embedded::is_shared)
     }
 
-    /// Returns `true` if this process runs the member, so no other command is using the local state.
+    /// Returns `true` if this process runs the member, so no other command uses the local state.
     pub(crate) fn owns_member(&self) -> bool {
         self.embedded.as_ref().is_some_and(Embedded::is_owned)
     }

@@ -13,8 +13,8 @@ const GAP: u16 = 2;
 const MIN_LAST_COLUMN_WIDTH: usize = 24;
 /// Indentation of a cell that is printed below its row.
 const MARGIN: usize = 4;
-/// Name of the column that explains a status, and the maximum number of characters in its cells. The
-/// limit is generous, because the provider's error and the next command come last.
+/// Name of the column that explains a status, and the maximum number of characters in its cells.
+/// The limit is generous, because the provider's error and the next command come last.
 const REASON_COLUMN: (&str, usize) = ("reason", 400);
 
 /// The columns of a listing, carried across pages so that a long listing stays aligned.

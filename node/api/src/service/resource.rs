@@ -208,7 +208,7 @@ pub(crate) fn snapshot_resource(
     })
 }
 
-/// Returns the time of the next attempt, or `None` if no retry is scheduled or the stack is stopped.
+/// Returns the time of the next attempt, or `None` if none is scheduled or the stack is stopped.
 fn next_retry_ms(state: &StateMachine, stack: StackId, wait: Option<&WaitReason>) -> Option<u64> {
     let due_ms = match wait? {
         WaitReason::BackingOff { not_before_ms, .. } => *not_before_ms,
