@@ -49,7 +49,8 @@ async fn plan_shows_unknown_values_possible_replacements_and_stateful_objects() 
 
     // The plan's consent covers the possible replacement, so nothing is held.
     browser.press("Apply plan").await;
-    browser.wait_for_text("Up to date").await;
+    // Expanding the group adds a revision of its own.
+    fixture.wait_for_status(3, "converged").await;
     assert!(fixture.exists("new") && fixture.exists("data-b"));
     assert!(!fixture.exists("old") && !fixture.exists("data-a"));
     fixture.finish().await;
