@@ -94,6 +94,7 @@ impl ProviderRequest {
                 .map(value)
                 .collect(),
             inputs: used.inputs.clone(),
+            remark: Some("only ignored properties changed, so the object was not modified".into()),
             ..ReportedObject::default()
         }))
     }
