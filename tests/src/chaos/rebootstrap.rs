@@ -34,6 +34,9 @@ use crate::{
 /// The desired content of each stack. `None` means that the stack should not exist.
 type DesiredStacks = BTreeMap<String, Option<Content>>;
 
+/// Pairs of a stack name and a resource name.
+type ResourceNames = BTreeSet<(String, String)>;
+
 impl Run {
     /// Stops all clients and returns the evidence that they recorded.
     pub(super) async fn end_era(&mut self) -> Result<Evidence, Failure> {
@@ -60,6 +63,7 @@ impl Run {
     ) -> Result<(), Failure> {
         self.await_pause().await?;
         rebootstrap.found = self.read_recovered_stacks().await?;
+        let occupied = self.occupied_resources().await?;
         let desired = self.desired_stacks(&before);
         self.resubmit_and_adopt(&desired).await?;
         // Disable cloud faults, so that every object can be read before the cluster resumes. An
@@ -88,7 +92,8 @@ impl Run {
         let since = Duration::from_micros(now_us().saturating_sub(rebootstrap.at_us));
         sleep(late.saturating_sub(since)).await;
         self.check_all(Situation::AfterDisaster).await;
-        self.check_recovery(&desired, &rebootstrap).await?;
+        self.check_recovery(&desired, &occupied, &rebootstrap)
+            .await?;
         self.delete_all().await?;
         self.check_replicas_agree().await;
         self.evidence.ended.push((before, rebootstrap));
@@ -147,6 +152,31 @@ impl Run {
             }));
         }
         Ok(found)
+    }
+
+    /// Returns the resources that may have an object according to the recovered state. The cluster
+    /// does not search for objects to adopt for these resources.
+    ///
+    /// The cloud's journal cannot identify all of them: a create that was in flight may never have
+    /// reached the cloud, and the calls of a Terraform provider carry no token.
+    async fn occupied_resources(&self) -> Result<ResourceNames, Failure> {
+        let mut occupied = ResourceNames::new();
+        for stack in self.all_stacks() {
+            let name = StackName::new(&stack);
+            let listed = self.client.list_resources(&name, Read::default(), false);
+            let resources = match listed.all().await {
+                Ok(resources) => resources,
+                Err(Error::NotFound(_)) => continue,
+                Err(error) => return Err(Failure::Product(format!("{stack}: {error}"))),
+            };
+            for resource in resources {
+                let may_exist = resource.instance != 0 && resource.observed != "absent";
+                if may_exist || !resource.deposed.is_empty() {
+                    occupied.insert((stack.clone(), resource.name));
+                }
+            }
+        }
+        Ok(occupied)
     }
 
     fn all_stacks(&self) -> Vec<String> {
@@ -216,6 +246,7 @@ impl Run {
     async fn check_recovery(
         &mut self,
         desired: &DesiredStacks,
+        occupied: &ResourceNames,
         rebootstrap: &Rebootstrap,
     ) -> Result<(), Failure> {
         let ids = self.known_ids().await;
@@ -223,12 +254,16 @@ impl Run {
         let is_known = |object: &&Object| ids.contains(&object.id);
         let (known, left): (Vec<&Object>, Vec<&Object>) = inventory.iter().partition(is_known);
         let journal = self.cloud.journal()?;
+        let must_adopt = |object: &Object| {
+            let resource = (object.body.stack.clone(), object.body.name.clone());
+            is_adoptable(object) && !occupied.contains(&resource)
+        };
         let violations = wrongly_untracked(
             &left,
             &known,
             &journal,
             rebootstrap.recovery_point(),
-            is_adoptable,
+            must_adopt,
         );
         self.report_violations("object exists but belongs to no stack", violations);
         let existing_ids: BTreeSet<_> = known.iter().map(|object| object.id.clone()).collect();

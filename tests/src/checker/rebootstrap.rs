@@ -117,9 +117,13 @@ pub fn wrongly_untracked(
             && !recovered_resources.contains(&(&call.stack, &call.name))
             && is_adoptable(object)
         {
+            let of_resource = calls.values();
+            let of_resource = of_resource.filter(|c| c.stack == call.stack && c.name == call.name);
             violations.push(format!(
-                "{label} should have been adopted, but {} was created instead",
-                duplicate.id
+                "{label} should have been adopted, but {} was created instead; the cluster \
+                 recovered at {recovery_point:?}, and the resource's calls were {:?}",
+                duplicate.id,
+                of_resource.collect::<Vec<_>>()
             ));
         }
     }
