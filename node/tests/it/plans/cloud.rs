@@ -34,8 +34,8 @@ pub(super) struct CloudState {
     pub(super) replaces_unexpectedly: bool,
 }
 
-/// The provider of `Test::Object`. Changing `zone` replaces the object, and so does changing `image`
-/// if `is_strict` is set.
+/// The provider of `Test::Object`. Changing `zone` replaces the object, and so does changing
+/// `image` if `is_strict` is set.
 pub(super) struct Cloud {
     schemas: [TypeSchema; 1],
     state: Mutex<CloudState>,

@@ -119,7 +119,7 @@ impl Fixture {
         self.server.client.apply(&submission, &plan.options).await
     }
 
-    /// Applies the plan, checks that the stack converges with nothing held, and returns the effects.
+    /// Applies the plan, checks that the stack converges without holds, and returns the effects.
     async fn apply(&self, plan: &Plan) -> Vec<String> {
         let reply = self.submit(plan).await.unwrap();
         let name = &plan.submission.stack.name;
