@@ -344,6 +344,13 @@ fn downgrade_replacement_order(kind: &mut CommandKind) {
 
 /// Removes the consent settings, which older members would drop from their rows.
 fn downgrade_consent(kind: &mut CommandKind) {
+    if let CommandKind::Report { items } = kind {
+        for item in items {
+            if let ActionResult::NeedsReplace { is_repair, .. } = &mut item.result {
+                *is_repair = false;
+            }
+        }
+    }
     if let Some(difference) = difference_of(kind) {
         difference.consent = Default::default();
         if let Some(options) = &mut difference.options {

@@ -186,7 +186,9 @@ impl ApplyContext<'_> {
     /// object may need its name, address or disk.
     pub(crate) fn replace_marked(&mut self, id: InstanceId) -> bool {
         let owner = self.state.instance(id).row.resource;
-        if self.state.resource(owner).unsettled > 0
+        // While loading, the instance may be part of a cascade that is not computed yet.
+        if self.loading
+            || self.state.resource(owner).unsettled > 0
             || !self.state.wanted(id)
             || !self.dependents_notified(owner)
             || self.is_protected(owner)

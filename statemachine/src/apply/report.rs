@@ -118,10 +118,16 @@ impl ApplyContext<'_> {
                 Action::Update,
                 ActionResult::NeedsReplace {
                     reason: replace_reason,
+                    is_repair,
                     may_share_name,
                     cascade,
                 },
-            ) => self.on_needs_replace(id, assignment, &replace_reason, may_share_name, &cascade),
+            ) => {
+                if is_repair {
+                    self.attribute_to_drift(id);
+                }
+                self.on_needs_replace(id, assignment, &replace_reason, may_share_name, &cascade);
+            }
             (
                 Action::Create,
                 ActionResult::Conflict {

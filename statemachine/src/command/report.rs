@@ -123,6 +123,8 @@ pub enum ActionResult {
     NeedsReplace {
         /// Describes the properties that force the replacement.
         reason: Text,
+        /// Set if only drift requires the replacement, which a submission does not consent to.
+        is_repair: bool,
         /// Set if the old and new objects might have the same name, in which case deleting the old
         /// one could destroy the new one.
         may_share_name: bool,

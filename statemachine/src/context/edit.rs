@@ -6,7 +6,7 @@ use crate::command::IdScope;
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
-use crate::row::{InstanceRow, Origin, Role, RowKey, TombstoneRow};
+use crate::row::{InstanceRow, ObservedState, Role, RowKey, TombstoneRow};
 use crate::state::displacement::may_delete_before_create;
 use crate::state::instance::{Instance, LifecycleState};
 
@@ -88,6 +88,9 @@ impl ApplyContext<'_> {
         let pinned_before = instance.row.pinned_host().cloned();
         change(&mut instance.row);
         instance.row.last_change = self.index;
+        if instance.row.observed == (ObservedState::Present { healthy: true }) {
+            instance.row.consent.failed_create = false;
+        }
         let after = LifecycleState::of(&instance.row);
         let observed_after = instance.row.observed;
         assert!(
@@ -446,7 +449,9 @@ impl ApplyContext<'_> {
             self.state.wanted_unless_cascaded(id) && self.state.instance(id).row.seen_present;
         if has_vanished {
             // No user asked for this object to disappear.
-            self.set_cause(instance_owner(self, id), Origin::Automatic);
+            let (owner, needs_consent) = (instance_owner(self, id), self.needs_consent(id));
+            self.record_drift(owner);
+            self.state.resource_mut(owner).row.automatic.is_recreating |= needs_consent;
         }
         if self.state.instance(id).row.is_current() {
             let owner = instance_owner(self, id);

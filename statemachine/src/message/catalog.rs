@@ -30,7 +30,7 @@ messages! {
         /// The stack no longer exists.
         StackDeleted = "stack_deleted" => ("the stack was deleted");
         /// Every resource matches the template.
-        Converged = "converged" => ("all resources are up to date");
+        Converged = "converged" => ("no actions remain");
         /// The stack has not converged, and no action can start.
         Stuck = "stuck" => ("no resource can make progress");
         /// A failed resource halted the stack or triggered a rollback.
@@ -331,8 +331,8 @@ messages! {
             => ("waiting for the {hook} hook to be cleared");
         /// Replacing a stateful object needs approval; drift of `trigger` led to the replacement.
         ReplacementHeld { reason: Text, trigger: Option<Text> } = "replacement_held" => (
-            "replacement needs approval: {reason}{}",
-            suffix("; triggered by drift or an automatic change of ", trigger)
+            "replacement needs approval (forced by {reason}){}",
+            suffix(", after drift or an automatic change of ", trigger)
         );
         /// Deleting a stateful object needs approval.
         DeletionHeld = "deletion_held"

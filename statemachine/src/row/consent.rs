@@ -55,6 +55,8 @@ pub struct StackConsent {
     pub converged_at: u64,
     /// Index of the last applied plan, which ends earlier submissions' consent and approvals.
     pub planned_at: u64,
+    /// Index of the last drift that is being repaired, or of the last reread of external data.
+    pub drifted_at: u64,
     /// Recent disappearances of objects, with at most one entry per provider.
     pub vanished: Vec<VanishCount>,
 }
@@ -76,6 +78,9 @@ pub struct AutomaticChanges {
     /// The resource has caught up with the automatic changes of its inputs up to this index, and
     /// has not needed the approvals up to this index.
     pub applied_through: u64,
+    /// Set while the resource recreates a stateful object that was reported missing. The report may
+    /// be wrong, so cleaning up a failed create could delete the original object.
+    pub is_recreating: bool,
 }
 
 /// Consecutive drift repairs of a resource, each of which was undone by the next drift check.

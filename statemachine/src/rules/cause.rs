@@ -60,15 +60,13 @@ pub(crate) fn has_automatic_change(state: &State, id: ResourceId) -> bool {
         && !(is_read_only() && is_submitted(state, id, started_at - 1))
 }
 
-/// Returns the resource whose automatic change `id` has not caught up with: either `id` itself or a
-/// dependency that `id` references.
+/// Returns the resource whose automatic change `id` has not caught up with: a dependency that
+/// `id` references, or otherwise `id` itself.
 pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
-    if has_automatic_change(state, id) {
-        return Some(id);
-    }
     let applied_through = state.resource(id).row.automatic.applied_through;
     let since = applied_through.max(stack_consent(state, id).converged_at);
-    changed_inputs(state, id, Origin::Automatic, since).next()
+    let dependency = changed_inputs(state, id, Origin::Automatic, since).next();
+    dependency.or_else(|| has_automatic_change(state, id).then_some(id))
 }
 
 /// Returns the origin of the resource's pending change, or `None` if only an approval can permit a
@@ -123,6 +121,24 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
+    /// Records that the resource is changing because of an event outside the cluster.
+    pub(crate) fn record_drift(&mut self, id: ResourceId) {
+        if self.state.has(Feature::ConsentRequired) {
+            self.set_cause(id, Origin::Automatic);
+            let stack = self.state.resource(id).row.stack;
+            self.edit_stack(stack).consent.drifted_at = self.index;
+        }
+    }
+
+    /// Records that an update has found drift that no check had reported. The drift then takes
+    /// precedence over the submission that caused the update.
+    pub(crate) fn attribute_to_drift(&mut self, id: InstanceId) {
+        let owner = self.state.instance(id).row.resource;
+        if pending_origin(self.state, owner) == Some(Origin::Submission) {
+            self.set_cause(owner, Origin::Automatic);
+        }
+    }
+
     /// Records the cause of a resource whose definition a revision has changed or removed.
     pub(crate) fn record_revision_cause(&mut self, id: ResourceId, scope: ConsentScope) {
         let resource = self.state.resource_mut(id);
@@ -173,6 +189,7 @@ impl ApplyContext<'_> {
         row.automatic.applied_through = through.max(row.automatic.applied_through);
         if (1..=through).contains(&row.automatic.started_at) {
             row.automatic.started_at = 0;
+            row.automatic.is_recreating = false;
             if let Some(streak) = &mut row.repairs {
                 streak.last_ms = self.stamp.state_ms;
             }
@@ -185,5 +202,6 @@ impl ApplyContext<'_> {
         let moved = self.state.resource(from).row.automatic;
         let automatic = &mut self.state.resource_mut(to).row.automatic;
         automatic.started_at = automatic.started_at.max(moved.started_at);
+        automatic.is_recreating |= moved.is_recreating;
     }
 }

@@ -17,7 +17,7 @@ use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{Cause, Origin, ReportedDrift};
 use crate::rules::cascade::cascade_source;
-use crate::rules::cause::{has_automatic_change, pending_origin, stack_consent};
+use crate::rules::cause::{automatic_trigger, has_automatic_change, pending_origin, stack_consent};
 use crate::state::State;
 
 /// Returns whether deleting the instance's object could lose data.
@@ -56,7 +56,8 @@ fn origin_permits(state: &State, id: ResourceId, origin: Option<Origin>) -> bool
 /// Returns whether the instance can be destroyed without consent.
 fn is_exempt(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
-    row.tainted || row.consent.failed_create || !is_stateful(state, id)
+    let is_recreating = state.resource(row.resource).row.automatic.is_recreating;
+    ((row.tainted || row.consent.failed_create) && !is_recreating) || !is_stateful(state, id)
 }
 
 /// Returns whether an operator has approved or requested the destruction of the instance. A plan
@@ -67,9 +68,14 @@ fn is_approved(state: &State, id: InstanceId) -> bool {
     // A plan may list a group member that is first updated in place, and removed by a later
     // expansion.
     let resource = state.resource(row.resource);
-    let is_needed =
-        approved_at > resource.row.automatic.applied_through || resource.definition().is_none();
-    (is_needed && approved_at > stack.converged_at && approved_at >= stack.planned_at)
+    let is_removed = resource.definition().is_none();
+    let is_used_up = approved_at <= resource.row.automatic.applied_through;
+    // An approval does not cover later drift. Which drift led to the pending change is not
+    // recorded, so any drift in the stack counts.
+    let is_overtaken =
+        || approved_at < stack.drifted_at && automatic_trigger(state, row.resource).is_some();
+    let is_live = approved_at > stack.converged_at && approved_at >= stack.planned_at;
+    (is_live && (is_removed || !(is_used_up || is_overtaken())))
         || row.drift == Some(ReportedDrift::Replaced)
 }
 
@@ -103,16 +109,18 @@ fn needs_admission(state: &State, id: InstanceId) -> bool {
         && !row.delete_begun
         && !is_removed
         && !is_untracked
-        && deletion != Some(DeletionPolicy::Retain)
+        && (row.tainted || deletion != Some(DeletionPolicy::Retain))
         && !is_exempt(state, id)
 }
 
 /// Returns the origin of the change that makes a current instance obsolete.
 fn deletion_origin(state: &State, id: InstanceId) -> Option<Origin> {
-    match state.resource(state.instance(id).row.resource).definition() {
-        Some(_) => pending_origin(state, cascade_source(state, id)?),
-        // A removal that a user asked for needs no admission.
-        None => Some(Origin::Automatic),
+    let row = &state.instance(id).row;
+    match state.resource(row.resource).definition() {
+        Some(_) if !row.tainted => pending_origin(state, cascade_source(state, id)?),
+        // A removal that a user asked for needs no admission, and a failed create needs admission
+        // only during a drift repair.
+        _ => Some(Origin::Automatic),
     }
 }
 

@@ -120,7 +120,8 @@ impl ApplyContext<'_> {
         let resource = self.state.resource(id);
         let is_due =
             |current: &_| is_type_change_due(self.state, id) && may_replace(self.state, *current);
-        let Some(current) = resource.current.filter(is_due) else {
+        // While loading, the instance may be part of a cascade that is not computed yet.
+        let Some(current) = resource.current.filter(|it| !self.loading && is_due(it)) else {
             return false;
         };
         let row = &self.state.instance(current).row;

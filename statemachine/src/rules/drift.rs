@@ -5,7 +5,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::InstanceId;
 use crate::message::Message;
-use crate::row::{ObservedState, Origin, ReportedDrift};
+use crate::row::{ObservedState, ReportedDrift};
 use crate::state::State;
 
 /// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
@@ -76,7 +76,7 @@ impl ApplyContext<'_> {
         self.track_drift(id, false);
         self.release_hold(id);
         if self.state.wanted_unless_cascaded(id) {
-            self.set_cause(self.state.instance(id).row.resource, Origin::Automatic);
+            self.record_drift(self.state.instance(id).row.resource);
         }
         match drift {
             ReportedDrift::Vanished => {

@@ -13,6 +13,9 @@ use crate::rules::current::is_type_change_due;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
 
+const FAILED_RECREATE: &str =
+    "a failed create, whose cleanup would delete the missing object if that object still exists";
+
 /// Returns why an action on the instance needs approval, or `None` if no action is held.
 pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
     let row = &state.instance(id).row;
@@ -20,18 +23,19 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         return None;
     }
     let name = |resource: ResourceId| state.resource(resource).row.name.clone();
-    if !state.wanted(id) {
-        return (!may_delete(state, id)).then(|| match cascade_source(state, id) {
-            Some(source) => HoldReason::Cascade(name(source)),
-            None => HoldReason::Deletion,
-        });
-    }
     let replacement = |reason: Text| HoldReason::Replacement {
         reason,
         trigger: automatic_trigger(state, row.resource).map(name),
     };
+    if !state.wanted(id) {
+        return (!may_delete(state, id)).then(|| match cascade_source(state, id) {
+            _ if row.tainted => replacement(FAILED_RECREATE.into()),
+            Some(source) => HoldReason::Cascade(name(source)),
+            None => HoldReason::Deletion,
+        });
+    }
     if is_type_change_due(state, row.resource) && !may_replace(state, id) {
-        return Some(replacement("the resource type changed".into()));
+        return Some(replacement("a change of type".into()));
     }
     Some(match row.consent.hold.as_deref()? {
         Hold::Replacement { reason, .. } => replacement(reason.clone()),

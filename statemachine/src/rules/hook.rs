@@ -7,7 +7,7 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, WaitReason};
-use crate::row::{Action, HookRow, Origin};
+use crate::row::{Action, HookRow};
 use crate::rules::Readiness;
 use crate::rules::delete::delete_readiness;
 use crate::state::State;
@@ -89,7 +89,7 @@ impl ApplyContext<'_> {
             Some(_) if !read_only => self.record_revision_cause(id, consent),
             // Unless an update is already due, a new result comes from outside the submission.
             Some(desired) if desired == row.definition && row.fingerprint.is_some() => {
-                self.set_cause(id, Origin::Automatic)
+                self.record_drift(id)
             }
             Some(_) => {}
         }

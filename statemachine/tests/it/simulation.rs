@@ -294,6 +294,8 @@ fn consent_regression_seeds_preserve_invariants() {
             20_346,
             "a plan forces the replacement of a protected resource",
         ),
+        (24_347, "a type change and a cascade coincide at a restart"),
+        (26_738, "a failed create becomes healthy without a report"),
     ];
     for (seed, description) in seeds {
         let config = Config::from_seed(seed).with_consent(seed);

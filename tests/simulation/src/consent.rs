@@ -9,7 +9,7 @@ mod ledger;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_statemachine::command::{CommandKind, DriftObservation};
-use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_statemachine::id::{InstanceId, ResourceId, StackId};
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::{Applied, Outcome};
 use anneal_statemachine::row::{InstanceRow, ObservedState, Role};
@@ -39,6 +39,8 @@ pub struct ConsentOracle {
     ledgers: BTreeMap<StackId, Ledger>,
     /// Instances whose create succeeded at some point.
     in_use: BTreeSet<InstanceId>,
+    /// Resources whose stateful object was reported missing, and has not been recreated yet.
+    recreating: BTreeSet<ResourceId>,
     /// Obsolete instances whose deletion has had consent since they became obsolete.
     released: BTreeSet<InstanceId>,
 }
@@ -61,6 +63,10 @@ impl ConsentOracle {
             let resource = entry.before.resources[&row.resource];
             if let Some(ledger) = self.ledgers.get_mut(&resource.stack) {
                 record_instance_change(ledger, entry, *id);
+            }
+            let is_stateful = self.in_use.contains(id) && is_stateful(entry.before, row, world);
+            if is_enforced && is_stateful && is_lost(entry, *id) {
+                self.recreating.insert(row.resource);
             }
         }
         for (id, ledger) in &mut self.ledgers {
@@ -90,15 +96,22 @@ impl ConsentOracle {
         let (row, old) = (entry.after.instances[&id], entry.before.instances.get(&id));
         if row.observed == (ObservedState::Present { healthy: true }) && !row.tainted {
             self.in_use.insert(id);
+            if row.role == Role::Current {
+                self.recreating.remove(&row.resource);
+            }
         }
         let resource = entry.after.resources[&row.resource];
         let ledger = &self.ledgers[&resource.stack];
         let was_stateful = old.is_none_or(|old| is_stateful(entry.before, old, world));
-        let needs_consent =
-            self.in_use.contains(&id) && was_stateful && is_stateful(entry.after, row, world);
         let is_current = row.role == Role::Current;
+        let was_current = old.is_some_and(|it| it.role == Role::Current);
+        // A failed create may have hit the original object, if the provider was wrong.
+        let is_suspect = was_current && row.seen_present && self.recreating.contains(&row.resource);
+        let needs_consent = (self.in_use.contains(&id) || is_suspect)
+            && was_stateful
+            && is_stateful(entry.after, row, world);
         let consent = ledger.consent(entry, id);
-        let is_replaced = !is_current && old.is_some_and(|it| it.role == Role::Current);
+        let is_replaced = !is_current && was_current;
         let is_deleted = row.delete_begun && old.is_some_and(|it| !it.delete_begun);
         if is_replaced && old.is_some_and(|it| !it.delete_begun) {
             self.released.remove(&id);
@@ -138,6 +151,18 @@ fn is_stateful(model: &ReferenceModel, row: &InstanceRow, world: &World) -> bool
     model.policy(row.resource).stateful.unwrap_or(by_type)
 }
 
+/// Returns whether the entry removes an instance whose object is still wanted.
+fn is_lost(entry: &Entry, id: InstanceId) -> bool {
+    let old = entry.before.instances[&id];
+    !entry.after.instances.contains_key(&id)
+        && old.role == Role::Current
+        && old.seen_present
+        && !old.delete_begun
+        && !old.tainted
+        && entry.before.is_desired(old.resource)
+        && entry.after.is_desired(old.resource)
+}
+
 /// Records drift, the loss of an object and renames.
 fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     let (old, new) = (entry.before.instances[&id], entry.after.instances.get(&id));
@@ -153,14 +178,9 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
         }
         _ => false,
     };
-    let is_lost = new.is_none()
-        && old.seen_present
-        && !old.delete_begun
-        && !old.tainted
-        && entry.before.is_desired(old.resource);
     let is_repaired = new.is_some_and(|new| new.drift.is_none() && new.fingerprint.is_none());
-    if is_lost || (is_observed && is_repaired) {
-        ledger.record_automatic_change(name);
+    if is_lost(entry, id) || (is_observed && is_repaired) {
+        ledger.record_drift(name);
     }
     // Reported drift is repaired later. A probe can reveal drift too.
     let is_unknown = new.is_some_and(|it| it.observed == ObservedState::Unknown && it.seen_present);

@@ -30,6 +30,13 @@ pub fn report(item: &ReportItem) -> proto::Report {
                 ..
             }
         ),
+        is_repair: matches!(
+            item.result,
+            ActionResult::NeedsReplace {
+                is_repair: true,
+                ..
+            }
+        ),
         along: match &item.result {
             ActionResult::NeedsReplace { cascade: along, .. } => {
                 along.iter().map(|id| id.0).collect()
@@ -54,6 +61,7 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
         engine: parts::read_engine(item.engine)?,
         result: read_result(
             required(item.result, "the result of a report")?,
+            item.is_repair,
             item.may_share_name,
             item.along,
         )?,
@@ -120,6 +128,7 @@ fn result(result: &ActionResult) -> report::Result {
 
 fn read_result(
     result: report::Result,
+    is_repair: bool,
     may_share_name: bool,
     along: Vec<u64>,
 ) -> Result<ActionResult, DecodeError> {
@@ -128,6 +137,7 @@ fn read_result(
         From::Done(done) => ActionResult::Done(read_reported_object(done)?),
         From::NeedsReplace(because) => ActionResult::NeedsReplace {
             reason: because.into(),
+            is_repair,
             may_share_name,
             cascade: along.into_iter().map(InstanceId).collect(),
         },

@@ -181,6 +181,7 @@ fn resource(row: &ResourceRow) -> proto::ResourceRow {
         repairs: row.repairs.as_deref().map(consent::streak),
         automatic_started_at: row.automatic.started_at,
         automatic_applied_through: row.automatic.applied_through,
+        is_recreating: row.automatic.is_recreating,
     }
 }
 
@@ -209,6 +210,7 @@ fn read_resource(row: proto::ResourceRow) -> Result<ResourceRow, DecodeError> {
         automatic: AutomaticChanges {
             started_at: row.automatic_started_at,
             applied_through: row.automatic_applied_through,
+            is_recreating: row.is_recreating,
         },
         stack: StackId(row.stack),
         name: row.name.into(),

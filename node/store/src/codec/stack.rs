@@ -61,6 +61,7 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
         abandoning: row.abandoning,
         converged_at: row.consent.converged_at,
         planned_at: row.consent.planned_at,
+        drifted_at: row.consent.drifted_at,
         vanished: row
             .consent
             .vanished
@@ -130,6 +131,7 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
         consent: StackConsent {
             converged_at: row.converged_at,
             planned_at: row.planned_at,
+            drifted_at: row.drifted_at,
             vanished: row
                 .vanished
                 .into_iter()

@@ -589,6 +589,7 @@ fn reports() -> Vec<ReportItem> {
         ActionResult::Done(ReportedObject::default()),
         ActionResult::NeedsReplace {
             reason: "size".into(),
+            is_repair: false,
             may_share_name: false,
             cascade: Vec::new(),
         },

@@ -2,9 +2,10 @@
 
 use anneal_statemachine::{
     command::{
-        Approval, Change, CommandKind, Consent, ConsentScope, Difference, SetResource, StackOptions,
+        ActionResult, Approval, Change, CommandKind, Consent, ConsentScope, Difference, ReportItem,
+        SetResource, StackOptions,
     },
-    id::{InstanceId, ResourceId, Revision, StackId},
+    id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
         AutomaticChanges, Cause, Hold, InstanceConsent, Origin, PendingStep, RepairStreak, RowKey,
         RowValue, StackConsent, VanishCount,
@@ -12,7 +13,7 @@ use anneal_statemachine::{
 };
 
 use super::commands::{change, set_resource};
-use super::{Sample, digest, options, request, rows, sample};
+use super::{ENGINE, Sample, digest, options, request, rows, sample};
 
 type Row = (RowKey, RowValue);
 
@@ -34,6 +35,22 @@ fn resource_with_settings() -> SetResource {
     definition.policy.read_only = true;
     definition.policy.ignore_changes = vec!["/size".into(), "".into()];
     resource
+}
+
+fn replacement_for_drift() -> CommandKind {
+    let item = ReportItem {
+        id_scope: Default::default(),
+        instance: InstanceId(5),
+        token: Token(77),
+        engine: ENGINE,
+        result: ActionResult::NeedsReplace {
+            reason: "size".into(),
+            is_repair: true,
+            may_share_name: false,
+            cascade: Vec::new(),
+        },
+    };
+    CommandKind::Report { items: vec![item] }
 }
 
 pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
@@ -66,6 +83,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
     };
     vec![
         ("approve", approve),
+        ("report_replacement_for_drift", replacement_for_drift()),
         ("change_with_plan", with_consent(plan)),
         ("change_with_removals", with_consent(Consent::Removals)),
         ("change_without_consent", with_consent(Consent::Withheld)),
@@ -92,6 +110,7 @@ fn resource() -> Row {
     row.automatic = AutomaticChanges {
         started_at: 73,
         applied_through: 74,
+        is_recreating: false,
     };
     row.repairs = Some(Box::new(RepairStreak {
         count: 2,
@@ -111,12 +130,26 @@ fn stack() -> Row {
     row.consent = StackConsent {
         converged_at: 60,
         planned_at: 70,
+        drifted_at: 0,
         vanished: vec![VanishCount {
             provider: "OS".into(),
             count: 5,
             since_ms: 900,
         }],
     };
+    (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
+}
+
+fn recreating_resource() -> Row {
+    let mut row = rows::resource();
+    row.automatic.is_recreating = true;
+    let key = RowKey::Resource(ResourceId(4));
+    (key, RowValue::Resource(row.into()))
+}
+
+fn drifted_stack() -> Row {
+    let mut row = rows::stack(None, None);
+    row.consent.drifted_at = 75;
     (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
 }
 
@@ -140,6 +173,8 @@ pub(super) fn rows() -> Vec<Sample<Row>> {
         ),
         ("resource_with_cause", resource()),
         ("stack_with_consent", stack()),
+        ("resource_recreating", recreating_resource()),
+        ("stack_drifted", drifted_stack()),
     ];
     rows.map(|(name, row)| sample(name, row)).into()
 }

@@ -35,6 +35,7 @@ impl ApplyContext<'_> {
         // an update.
         let is_import = assignment.action == Action::Create && self.is_importing(id);
         let is_import_by_id = is_import && self.is_importing_by_id(id);
+        let is_quiet = self.is_unchanged_reread(id, assignment, &done);
         let now_s = self.wall_s();
         let realm = self.realm_of(id, assignment.definition);
         self.edit(id, |row| {
@@ -76,7 +77,9 @@ impl ApplyContext<'_> {
                 true => Message::Imported { remark },
                 false => Message::Applied { remark },
             };
-            self.emit_instance(id, kind, message);
+            if !is_quiet {
+                self.emit_instance(id, kind, message);
+            }
             // An imported object has yet to be updated to match the definition.
             if !is_import {
                 self.finish_action(id, assignment.token.0);
@@ -85,6 +88,24 @@ impl ApplyContext<'_> {
             self.reach_hook_after(owner, hook);
         }
         self.clear_retry_state(RetrySubject::Instance(id));
+    }
+
+    /// Returns whether the action only reread a read-only resource and found the same values.
+    fn is_unchanged_reread(
+        &self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        done: &ReportedObject,
+    ) -> bool {
+        let row = &self.state.instance(id).row;
+        let resource = self.state.resource(row.resource);
+        let is_same = |value: &Value| row.output(value.name.as_ref()) == Some(value.digest);
+        resource.policy().is_some_and(|policy| policy.read_only)
+            && resource.retry_state.is_none()
+            && assignment.action == Action::Update
+            && assignment.definition == row.definition
+            && done.values.len() == row.outputs.len()
+            && done.values.iter().all(is_same)
     }
 
     /// Handles a reported physical id that another instance already holds. Returns `true` if the
@@ -180,7 +201,6 @@ impl ApplyContext<'_> {
             row.observed = ObservedState::Present { healthy };
             row.seen_present = true;
             row.on_hold = false;
-            row.consent.failed_create &= !healthy;
         });
     }
 

@@ -473,17 +473,20 @@ impl ScenarioRunner {
             "gone" => ActionResult::Gone,
             "needs_replace" => ActionResult::NeedsReplace {
                 reason: words[1..].join(" ").into(),
+                is_repair: false,
                 may_share_name: false,
                 cascade: Vec::new(),
             },
             "needs_replace_in_place" => ActionResult::NeedsReplace {
                 reason: words[1..].join(" ").into(),
+                is_repair: false,
                 may_share_name: true,
                 cascade: Vec::new(),
             },
             // Syntax: `needs_replace_with INSTANCE…`
             "needs_replace_with" => ActionResult::NeedsReplace {
                 reason: "shape".into(),
+                is_repair: false,
                 may_share_name: true,
                 cascade: words[1..]
                     .iter()

@@ -56,6 +56,10 @@ pub(super) struct Ledger {
     pub(super) disturbed: BTreeSet<Text>,
     /// Resources that the current entry changes automatically.
     newly_automatic: BTreeSet<Text>,
+    /// Resources whose drift the current entry starts to repair.
+    newly_drifted: BTreeSet<Text>,
+    /// Settled instances that drift reached after their approval.
+    overtaken: BTreeSet<InstanceId>,
     /// Set if the current entry is a submission without a plan.
     is_submitting: bool,
     /// Set until a change that started at an old feature level has converged.
@@ -78,7 +82,7 @@ impl Ledger {
             Some("a submission destroys a stateful object")
         } else if !is_desired && self.removed.contains(name) {
             Some("a removal destroys a stateful object")
-        } else if self.approved.contains(&id) {
+        } else if self.approved.contains(&id) && !(is_desired && self.overtaken.contains(&id)) {
             Some("an approval destroys a stateful object")
         } else if self.marked.contains(&id) {
             Some("a mark destroys a stateful object")
@@ -117,6 +121,7 @@ impl Ledger {
                 Outcome::Accepted,
             ) if *stack == id => {
                 self.approved.extend(&approval.destroy);
+                self.overtaken.retain(|id| !approval.destroy.contains(id));
             }
             (
                 CommandKind::MarkHealth {
@@ -133,6 +138,7 @@ impl Ledger {
                     false => self.marked.remove(&instance),
                 };
                 self.disturbed.insert(resource.clone());
+                self.overtaken.clear();
                 self.repairing.clear();
             }
             _ => {}
@@ -196,6 +202,7 @@ impl Ledger {
         if !stack.is_some_and(|row| has_pending_changes(row)) {
             self.submitted.clear();
         }
+        self.overtaken.clear();
         self.approved = listed.destroy.iter().copied().collect();
         self.marked.extend(forced);
         let forced = forced
@@ -220,8 +227,13 @@ impl Ledger {
         }
     }
 
+    pub(super) fn record_drift(&mut self, name: &Text) {
+        self.record_automatic_change(name);
+        self.newly_drifted.insert(name.clone());
+    }
+
     /// Records drift of a resource, or a change by an automatic revision.
-    pub(super) fn record_automatic_change(&mut self, name: &Text) {
+    fn record_automatic_change(&mut self, name: &Text) {
         self.disturbed.insert(name.clone());
         self.newly_automatic.insert(name.clone());
     }
@@ -229,6 +241,19 @@ impl Ledger {
     /// Extends changes to the dependents that reference a changed resource.
     pub(super) fn propagate(&mut self, id: StackId, entry: &Entry, is_enforced: bool) {
         let mut automatic = std::mem::take(&mut self.newly_automatic);
+        let mut drifted = std::mem::take(&mut self.newly_drifted);
+        if matches!(
+            entry.kind,
+            CommandKind::Observe { .. } | CommandKind::Report { .. }
+        ) {
+            add_dependents(&mut drifted, id, entry.after);
+            let before = entry.before;
+            let settled = drifted
+                .into_iter()
+                .filter(|name| is_settled(id, before, name));
+            self.overtaken
+                .extend(settled.map(|name| before.current[&before.names[&(id, name)]]));
+        }
         if !is_enforced {
             self.predates_consent = true;
             self.disturbed.extend(names(id, entry.after));

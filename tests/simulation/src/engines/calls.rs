@@ -246,6 +246,7 @@ impl Engine {
                 env.coverage.record("a provider requires a replacement");
                 ActionResult::NeedsReplace {
                     reason: "shape".into(),
+                    is_repair: false,
                     may_share_name: instance.0.is_multiple_of(2),
                     cascade: match capabilities.outlives_engine {
                         true => cascade_candidates(env.rows),

@@ -67,10 +67,9 @@ impl ReferenceModel<'_> {
         let by_type = row.traits.is_stateful() && !is_declared_stateless;
         row.consent.deletion_admitted
             || row.delete_begun
-            || row.tainted
-            || row.consent.failed_create
+            || ((row.tainted || row.consent.failed_create) && !resource.automatic.is_recreating)
             || !policy.stateful.unwrap_or(by_type)
-            || policy.deletion == DeletionPolicy::Retain
+            || (policy.deletion == DeletionPolicy::Retain && !row.tainted)
             || (desired.is_none() && resource.cause.is_some_and(|it| it.index() > converged_at))
             || (converged_at == 0
                 && resource.automatic.started_at == 0
