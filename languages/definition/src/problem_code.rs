@@ -100,6 +100,8 @@ problem_codes! {
     ImportSkipped = "import_skipped",
     /// The update may change more resources than the preview shows.
     PreviewIncomplete = "preview_incomplete",
+    /// The change removes a safeguard against data loss, such as `protect`.
+    GuardRemoved = "guard_removed",
     /// Further problems are not listed. Arguments: `count`.
     ProblemsOmitted = "problems_omitted",
 }
