@@ -82,6 +82,13 @@ pub trait Progress: Send + Sync {
 
     /// Reports a warning for the operator. The call may still succeed.
     fn remark(&self, _remark: &str) {}
+
+    /// Returns `true` if the call may destroy the object with this [`CallContext::instance_id`] as
+    /// a side effect: the object is stateless, neither protected nor retained, and managed by the
+    /// call's own stack, which recreates the object if needed.
+    fn is_disposable(&self, _instance_id: &str) -> bool {
+        false
+    }
 }
 
 /// Receives notifications from [`Provider::watch`](crate::Provider::watch) about instances that
@@ -197,6 +204,13 @@ impl CallContext {
         if let Some(progress) = &self.progress {
             progress.remark(remark);
         }
+    }
+
+    /// Returns `true` if the call may destroy another instance's object as a side effect. See
+    /// [`Progress::is_disposable`].
+    pub(crate) fn is_disposable(&self, instance_id: &str) -> bool {
+        let progress = self.progress.as_ref();
+        progress.is_some_and(|progress| progress.is_disposable(instance_id))
     }
 
     /// Returns `true` if the call may still have side effects: the call is not cancelled, and

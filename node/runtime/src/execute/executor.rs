@@ -148,6 +148,7 @@ impl Executor {
             request.snapshot.assignment.clone(),
             Arc::clone(&guard.wait_tracker),
             scopes.clone(),
+            takeover::TaggedObjects::new(self),
         ));
         let ctx = self.context(&request, guard.cancel.clone(), Some(progress.clone()));
         if !ctx.may_act() {
@@ -183,12 +184,16 @@ impl Executor {
             request.snapshot.assignment.stack,
             request.snapshot.assignment.instance,
         );
-        let result = self.finish_step(
+        let is_drift = request.is_replaced_for_drift(&ctx, &response).await;
+        let mut result = self.finish_step(
             request,
             response,
             chunk,
             progress.take_physical_id().as_deref(),
         );
+        if let ActionResult::NeedsReplace { is_repair, .. } = &mut result {
+            *is_repair = is_drift;
+        }
         let mut result = cascade::add_dependents(self, &ctx, subject, result).await;
         let labels = ActionLabels {
             r#type,

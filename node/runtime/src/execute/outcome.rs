@@ -59,6 +59,7 @@ pub(crate) fn from_apply(
             let paths: Vec<String> = because.iter().map(ToString::to_string).collect();
             ActionResult::NeedsReplace {
                 reason: paths.join(", ").into(),
+                is_repair: false,
                 may_share_name: must_delete_first(schema, &used),
                 cascade: Vec::new(),
             }
@@ -184,6 +185,7 @@ pub(crate) fn declined(reason: impl Into<String>) -> ActionResult {
 pub(super) fn needs_replacement(because: &str) -> ActionResult {
     ActionResult::NeedsReplace {
         reason: because.into(),
+        is_repair: false,
         may_share_name: false,
         cascade: Vec::new(),
     }

@@ -11,6 +11,7 @@ use anneal_statemachine::view::AssignmentView;
 use super::executor::{lock, queue_report};
 use super::id_scope::Scopes;
 use super::request::ProviderRequest;
+use super::takeover::TaggedObjects;
 use crate::lease::Engine;
 
 /// Keeps the engine's count of waiting calls in sync with the state of one call.
@@ -55,6 +56,7 @@ pub(super) struct CallProgress {
     remarks: Mutex<Vec<String>>,
     wait_tracker: Arc<WaitTracker>,
     scopes: Scopes,
+    tagged: TaggedObjects,
 }
 
 impl CallProgress {
@@ -63,6 +65,7 @@ impl CallProgress {
         assignment: AssignmentView,
         wait_tracker: Arc<WaitTracker>,
         scopes: Scopes,
+        tagged: TaggedObjects,
     ) -> Self {
         Self {
             engine,
@@ -71,6 +74,7 @@ impl CallProgress {
             remarks: Mutex::default(),
             wait_tracker,
             scopes,
+            tagged,
         }
     }
 
@@ -102,5 +106,10 @@ impl Progress for CallProgress {
 
     fn remark(&self, remark: &str) {
         lock(&self.remarks).push(remark.to_owned());
+    }
+
+    fn is_disposable(&self, instance_id: &str) -> bool {
+        self.tagged
+            .is_disposable(self.assignment.stack, instance_id)
     }
 }

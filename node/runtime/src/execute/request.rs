@@ -6,6 +6,7 @@
 
 mod evaluation;
 mod ignored;
+mod repair;
 
 use std::path::Path;
 use std::sync::Arc;

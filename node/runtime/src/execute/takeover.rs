@@ -1,16 +1,18 @@
-//! Prevents a create from adopting an object that a live resource owns.
+//! Prevents a create from adopting an object that a live resource owns, and tells a delete which
+//! objects of other resources may be destroyed with its own.
 //!
 //! `overwrite`, `adopt` and imports are meant for objects without an owner. The provider knows
 //! which object a create would adopt, and the replica knows which resource owns that object.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 
 use anneal_provider::{ApplyRequest, CallContext, Occupant, OccupantRequest};
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::command::ActionResult;
-use anneal_statemachine::id::InstanceId;
+use anneal_statemachine::command::{ActionResult, DeletionPolicy};
+use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::row::Action;
-use anneal_store::cluster_id::id_at_creation;
+use anneal_store::{cluster_id::id_at_creation, replica::Replica};
 use futures_util::FutureExt;
 
 use super::call::{ProviderOperation, wait_for_abort};
@@ -171,6 +173,39 @@ fn live_owner(
         false => "a stack in another namespace".to_owned(),
     };
     Some(LiveOwner { name, same_stack })
+}
+
+/// Looks up the owners of the tagged objects that a provider finds during a call.
+pub(super) struct TaggedObjects {
+    replica: Replica,
+    cluster_id: Arc<str>,
+}
+
+impl TaggedObjects {
+    pub(super) fn new(shared: &Executor) -> Self {
+        Self {
+            replica: shared.replica.clone(),
+            cluster_id: Arc::clone(&shared.env.cluster_id),
+        }
+    }
+
+    /// Returns whether `tag` names a stateless instance of `stack` that is neither protected nor
+    /// retained. An object that has already been retained has no instance.
+    pub(super) fn is_disposable(&self, stack: StackId, tag: &str) -> bool {
+        let Some((cluster, instance)) = parse_tag(tag) else {
+            return false;
+        };
+        let check = |machine: &StateMachine| {
+            let row = machine.instance(instance)?.row;
+            let resource = machine.resource(row.resource)?;
+            let policy = resource.policy?;
+            let is_stateful = policy.stateful.unwrap_or(row.traits.is_stateful());
+            let is_kept = policy.protect || policy.deletion == DeletionPolicy::Retain;
+            Some(resource.stack == stack && !is_stateful && !is_kept)
+        };
+        id_at_creation(&self.cluster_id, instance) == cluster
+            && self.replica.read(check) == Some(true)
+    }
 }
 
 /// Splits an ownership tag into the cluster id and the instance.

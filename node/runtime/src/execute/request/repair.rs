@@ -1,0 +1,76 @@
+//! Recognizes a replacement that only drift requires.
+//!
+//! An update reverts drift that no check has reported yet. A submission consents to the effects of
+//! its own change only, so the state machine must know if the drift is the cause of a replacement.
+
+use std::panic::AssertUnwindSafe;
+
+use anneal_provider::{
+    Applied, CallContext, PlanRequest, PlannedAction, PropertyPath, Step, Values,
+};
+use futures_util::FutureExt;
+use serde_json::Value;
+
+use super::ProviderRequest;
+use crate::execute::call::{ProviderResponse, wait_for_abort};
+
+impl ProviderRequest {
+    /// Returns whether `response` demands a replacement that does not follow from the difference
+    /// between the applied and the desired properties.
+    pub(crate) async fn is_replaced_for_drift(
+        &self,
+        ctx: &CallContext,
+        response: &ProviderResponse,
+    ) -> bool {
+        let ProviderResponse::Applied(Ok(Applied::NeedsReplace { because })) = response else {
+            return false;
+        };
+        if because.is_empty() || !because.iter().all(|path| self.is_unchanged_property(path)) {
+            return false;
+        }
+        // A provider may blame an unchanged property for the change of another property. A plan
+        // starts from the stored state, and therefore shows the effect of the declared change alone.
+        let plan = self.provider.plan(PlanRequest {
+            type_name: &self.definition.type_name,
+            prior: Some(self.prior()),
+            properties: &self.properties,
+            unknown: &[],
+            config: &ctx.config,
+        });
+        let plan = tokio::select! {
+            biased;
+            plan = AssertUnwindSafe(plan).catch_unwind() => plan.ok().and_then(Result::ok),
+            _ = wait_for_abort(ctx) => None,
+        };
+        match plan.map(|plan| plan.action) {
+            Some(PlannedAction::Replace { because: declared }) => {
+                !because.iter().any(|path| declared.contains(path))
+            }
+            // If the plan failed, asking the operator is the safe choice.
+            _ => true,
+        }
+    }
+
+    /// Returns whether `path` is in a property of the type, and keeps its last applied value.
+    fn is_unchanged_property(&self, path: &PropertyPath) -> bool {
+        let schema = self.registry.schema(&self.definition.type_name);
+        let is_property = (schema.zip(path.top()))
+            .is_some_and(|(schema, name)| schema.any_property || schema.property(name).is_some());
+        let applied = self.prior_state.properties.as_ref();
+        is_property
+            && applied.is_some_and(|it| value_at(it, path) == value_at(&self.properties, path))
+    }
+}
+
+/// Returns the value at `path`, or the enclosing value if the path does not fit that value's shape.
+fn value_at<'a>(properties: &'a Values, path: &PropertyPath) -> Option<&'a Value> {
+    let mut value = properties.get(path.top()?)?;
+    for step in &path.0[1..] {
+        value = match (value, step) {
+            (Value::Object(entries), Step::Name(name)) => entries.get(name)?,
+            (Value::Array(items), Step::Index(index)) => items.get(*index)?,
+            _ => break,
+        };
+    }
+    Some(value)
+}
