@@ -1,6 +1,6 @@
 // The form for creating or updating a stack: edit the template, preview the plan, and apply it.
 
-import { CallError, call, stream, errorMessage } from "./api.js";
+import { CallError, call, errorMessage } from "./api.js";
 import { documents } from "./documents.js";
 import { el, render } from "./dom.js";
 import { retry } from "./live.js";
@@ -179,15 +179,8 @@ function form(existing, signal) {
   async function fetchProblems() {
     const { header, texts: sources } = planRequest();
     const request = submission({ ...header, name: header.name || "new" }, sources);
-    if (!existing) return (await call("Stacks/Validate", request, signal)).problems;
-    // Validate with a preview, which includes the stack's stored parameters and environments.
-    try {
-      for await (const { summary } of stream("Stacks/Preview", request, signal)) return summary.warnings;
-      return [];
-    } catch (error) {
-      if (error instanceof CallError && error.problems.length > 0) return error.problems;
-      throw error;
-    }
+    // With `keep_absent`, validation includes the stack's stored parameters and environments.
+    return (await call("Stacks/Validate", request, signal)).problems;
   }
 
   /** @param {Problem[]} diagnostics */

@@ -61,7 +61,7 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
         SubmitError::Protected { .. } => {
             status(Code::FailedPrecondition, "resource_protected", &message)
         }
-        SubmitError::RemovesStateful { .. } => {
+        SubmitError::RemovesStateful { .. } | SubmitError::ReplacesInProtectedStack { .. } => {
             status(Code::FailedPrecondition, "stack_protected", &message)
         }
         SubmitError::Deleting(_) => status(Code::FailedPrecondition, "deleting", &message),

@@ -36,7 +36,7 @@ use anneal_test_support::eventually_async;
 use openraft::storage::RaftLogStorageExt;
 
 /// Writes the data directory that the first release leaves after bootstrapping a cluster.
-async fn bootstrap_as_first_release(directory: &Path) {
+pub(crate) async fn bootstrap_as_first_release(directory: &Path) {
     let directory = DataDirectory::open(directory).unwrap();
     let mut log = LogStore::open(&directory.log(), 1 << 20).unwrap();
     log.set_identity(&Identity {
@@ -77,7 +77,7 @@ fn level(member: &Member) -> u32 {
 }
 
 /// Returns a configuration that disables automatic feature level upgrades.
-fn manual_upgrade_config(directory: &Path, join: &[&str]) -> Config {
+pub(crate) fn manual_upgrade_config(directory: &Path, join: &[&str]) -> Config {
     Config {
         raise_level_after: None,
         ..config(directory, join)

@@ -6,6 +6,7 @@
 
 mod existing;
 mod ignore_changes;
+mod plans;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

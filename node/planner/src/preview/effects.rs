@@ -36,6 +36,8 @@ struct ExistingInstance {
     is_exempt: bool,
     is_held: bool,
     is_being_deleted: bool,
+    /// Whether `deletion_policy: retain` keeps the object.
+    can_be_retained: bool,
 }
 
 impl Planner<'_> {
@@ -63,7 +65,8 @@ impl Planner<'_> {
             }
             let is_current = Some(instance.id) == change.instance;
             let is_displaced = change.restored.is_some() || instance.is_being_deleted;
-            if change.action != "delete" && (!is_current || is_displaced) {
+            let is_kept = is_retained && instance.can_be_retained;
+            if change.action != "delete" && (!is_current || is_displaced) && !is_kept {
                 change.delete_replaced += u64::from(!instance.is_exempt);
             }
             let is_destroyed = !is_current
@@ -71,8 +74,15 @@ impl Planner<'_> {
                 || change.may_be_replaced
                 || change.may_be_deleted
                 || matches!(change.action, "replace" | "delete");
-            let is_kept = is_retained && change.action == "delete";
-            change.stateful |= instance.is_stateful && !is_kept && (is_current || is_destroyed);
+            change.stateful |= instance.is_stateful
+                && match is_destroyed {
+                    true => !is_kept,
+                    false => is_current,
+                };
+            let is_replaced = change.action == "replace" || change.may_be_replaced;
+            if is_kept && is_current && is_replaced && instance.is_stateful {
+                change.add_reason("the old object is retained and will no longer be managed");
+            }
             if is_current && change.is_forced {
                 effects.replace.push(instance.id);
             }
@@ -122,6 +132,7 @@ impl Planner<'_> {
                     is_exempt: instance.row.tainted || instance.row.consent.failed_create,
                     is_held: state.hold_reason(instance.id).is_some(),
                     is_being_deleted: instance.row.delete_begun,
+                    can_be_retained: !instance.row.tainted,
                 })
                 .collect()
         })

@@ -18,11 +18,15 @@ use tokio::runtime::Handle;
 use super::{
     change::{self, SecretMask},
     planned_change::PlannedChange,
+    planned_values::PlannedValues,
     planner::Planner,
     read_call::MAX_CONCURRENT_READS,
     resource::evaluate,
 };
-use crate::submit::SubmitError;
+use crate::submit::{
+    SubmitError,
+    adoption::{adoption_property, may_be_enabled},
+};
 
 /// The state of each imported object, or the reason why the import would be rejected.
 pub(super) type ImportedObjects = HashMap<Text, Result<ObjectState, String>>;
@@ -74,6 +78,30 @@ impl Planner<'_> {
         let id = &object.physical_id;
         let has_owner = |state: &StateMachine| !state.holders(type_name, realm, id).is_empty();
         !id.contains(ID_SUFFIX_SEPARATOR) && self.replica().read(has_owner)
+    }
+
+    /// Notes if `change` may adopt an existing object, or replace an object that was just imported.
+    pub(super) fn note_foreign_objects(
+        &self,
+        definition: &Definition,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        let replaces = change.action == "replace" || change.may_be_replaced;
+        if let (true, Some(id)) = (replaces, change.instance)
+            && self.is_fresh_import(id)?
+        {
+            change.add_reason("the existing object was imported, not created by Anneal");
+        }
+        if (replaces || change.action == "create")
+            && let Some(property) = adoption_property(&definition.type_name)
+            && let after = evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?
+            && may_be_enabled(&after, property)
+        {
+            change.add_reason(&format!(
+                "may adopt an existing object, because `{property}` is set"
+            ));
+        }
+        Ok(())
     }
 
     /// Plans the changes that an object would undergo after its import.

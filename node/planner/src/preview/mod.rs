@@ -3,11 +3,13 @@
 //!
 //! Previews have no side effects. This module does not depend on proposals or gRPC.
 
+mod accepted;
 mod cascade;
 mod change;
 mod effects;
 mod full;
 mod groups;
+mod guards;
 mod ignored;
 mod import;
 mod imported;
@@ -156,6 +158,9 @@ impl PlanSources<'_> {
                 || base.is_some_and(|now| now.deleting),
             ..Default::default()
         };
+        summary
+            .warnings
+            .extend(guards::warnings(replica, &prepared));
         if header.in_full {
             full::describe(&mut summary, &prepared, replica)?;
         }

@@ -66,6 +66,8 @@ pub(super) struct Observations<'a> {
     /// Instances that need no further read, whether or not their read succeeded.
     visited: HashSet<InstanceId>,
     found: HashMap<InstanceId, Observation>,
+    /// Instances with a held action whose objects match their applied properties.
+    held_in_sync: HashSet<InstanceId>,
     /// The reason why each unreadable object could not be read, by resource name.
     pub(super) failures: BTreeMap<Text, String>,
 }
@@ -87,6 +89,10 @@ impl<'a> Observations<'a> {
         self.found.get(&id).map_or(&[], |it| &it.differences)
     }
 
+    pub(super) fn is_held_in_sync(&self, id: InstanceId) -> bool {
+        self.held_in_sync.contains(&id)
+    }
+
     /// Returns whether the object's host, if any, is this member's host.
     pub(super) fn is_on_this_host(&self, row: &InstanceRow) -> bool {
         !row.traits.host_bound || row.host.as_deref() == self.monitor.map(DriftMonitor::host)
@@ -94,6 +100,11 @@ impl<'a> Observations<'a> {
 
     /// Records the result of a read. Returns `true` if the result affects the plan.
     fn record(&mut self, target: &ReadTarget, result: Result<ObjectDrift, String>) -> bool {
+        let is_held_in_sync = target.row.consent.hold.is_some()
+            && matches!(&result, Ok(Some(found)) if found.is_empty());
+        if is_held_in_sync {
+            self.held_in_sync.insert(target.id);
+        }
         let (observation, differences) = match result {
             Err(reason) => {
                 self.failures.insert(target.name.clone(), reason);
@@ -101,7 +112,7 @@ impl<'a> Observations<'a> {
             }
             Ok(None) => (DriftObservation::Vanished, Vec::new()),
             Ok(Some(found)) if !found.is_empty() => (describe_changes(&found), found),
-            Ok(Some(_)) if target.row.drift.is_none() => return false,
+            Ok(Some(_)) if target.row.drift.is_none() => return is_held_in_sync,
             Ok(Some(_)) => (DriftObservation::InSync, Vec::new()),
         };
         let item = ObserveItem {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use anneal_provider::is_hosted;
 use anneal_statemachine::{
     command::{Definition, DriftPolicy},
     id::{InstanceId, Text},
@@ -23,6 +24,7 @@ use crate::submit::{SubmitError, property_path};
 
 const HEALTHY: ObservedState = ObservedState::Present { healthy: true };
 const UNFINISHED: &str = "an earlier update or repair has not completed";
+const DRIFT_UNDONE: &str = "the drift was undone, so the held replacement is no longer needed";
 
 /// The inputs of a plan besides the difference and the stored state.
 pub(super) struct LiveState<'a> {
@@ -88,7 +90,10 @@ impl Planner<'_> {
         let drift = self.drift(*id, row);
         if matches!(change.action, "unchanged" | "update") {
             let is_forced = live.forced.contains(name);
+            let is_undone =
+                !is_forced && self.is_held_drift_undone(definition, instances, change)?;
             match self.replacement_reason(name, definition, instances, is_forced) {
+                Some(_) if is_undone => DRIFT_UNDONE.clone_into(&mut change.reason),
                 Some(reason) => self.plan_certain_replacement(definition, reason, change)?,
                 None if change.action == "unchanged" => {}
                 None if drift.is_some() => self.plan_repair(definition, instances, change)?,
@@ -113,6 +118,31 @@ impl Planner<'_> {
             change.reason = format!("{}; the drift is only reported", describe(drift));
         }
         Ok(())
+    }
+
+    /// Returns whether a replacement was held for drift that no longer exists. A submission retries
+    /// the update, and the replacement is held again if the provider still requires one.
+    fn is_held_drift_undone(
+        &self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        change: &PlannedChange,
+    ) -> Result<bool, SubmitError> {
+        let (Some((id, row, _)), Some(live), Some(HoldReason::Replacement { .. })) =
+            (&instances.current, &self.live, &instances.hold)
+        else {
+            return Ok(false);
+        };
+        // The update of a Terraform object is planned from a refreshed state.
+        let is_in_sync = live.observations.is_held_in_sync(*id)
+            || (is_hosted(&definition.type_name) && change.plan_error.is_none() && !change.drifted);
+        let changes_nothing = change.action == "update"
+            && change.properties.is_empty()
+            && !change.may_be_replaced
+            && row.definition == definition.digest
+            && !definition.policy.always_update;
+        let is_healthy = row.observed == HEALTHY && !row.drift.is_some_and(ReportedDrift::is_mark);
+        Ok(is_in_sync && changes_nothing && is_healthy && self.applied_properties(*id)?.is_some())
     }
 
     /// Returns why the object is replaced although its provider could keep the object.
@@ -182,7 +212,13 @@ impl Planner<'_> {
             _ => {}
         }
         let after = evaluate(self.evaluator, &definition.body, &lookup)?;
-        let differences = live.observations.differences(*id);
+        let mut differences = live.observations.differences(*id).to_vec();
+        // A drifted value that the template now declares needs no repair.
+        let declared = serde_json::Value::from(after.properties.clone());
+        differences.retain(|it| {
+            let found = serde_json::from_str::<serde_json::Value>(&it.found);
+            !found.is_ok_and(|found| declared.pointer(&it.path) == Some(&found))
+        });
         let paths: Vec<_> = (differences.iter())
             .map(|it| property_path(&after.properties, &it.path))
             .collect();

@@ -46,8 +46,10 @@ pub(super) struct PlannedChange {
     pub(super) follows_replacement: bool,
     /// Set if the operator requested the replacement.
     pub(super) is_forced: bool,
-    /// Set if the change depends on a new result of a read-only resource.
-    pub(super) is_volatile: bool,
+    /// Digest of the new property values, if they depend on the result of a read-only resource.
+    /// Such a result can change between a plan and its apply.
+    pub(super) volatile_inputs: Option<Digest>,
+    pub(super) is_read_only: bool,
     pub(super) drifted: bool,
     /// Set if the drift policy repairs the drift.
     pub(super) repairs_drift: bool,

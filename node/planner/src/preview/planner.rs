@@ -279,15 +279,14 @@ impl<'a> Planner<'a> {
         self.plan_known_values(definition, &instances, &mut change)?;
         self.plan_unknown_group(name, definition, &mut change);
         change.instance = instances.current.as_ref().map(|(id, ..)| *id);
-        change.is_volatile |= self
-            .referenced_changes(definition)
-            .any(|referenced| referenced.is_volatile);
+        self.record_volatile_inputs(definition, &instances, &mut change)?;
         if *definition.type_name == *NESTED_TYPE && change.action == "create" {
             // The properties are internal, and the resources inside show their own values.
             change.changes.clear();
         } else if change.has_unknown_values && change.reason.is_empty() {
             change.reason = self.describe_unknown(definition);
         }
+        self.note_foreign_objects(definition, &mut change)?;
         if let Some(before) = self.old_names.get(name)
             && instances.current.is_some()
         {

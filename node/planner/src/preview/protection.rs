@@ -105,7 +105,7 @@ impl Planner<'_> {
         (self.base.as_ref()).is_some_and(|it| it.options.protect) || self.had_own_protection(name)
     }
 
-    fn had_own_protection(&self, name: &Text) -> bool {
+    pub(super) fn had_own_protection(&self, name: &Text) -> bool {
         self.stack().is_some_and(|stack| {
             self.replica().read(|state| {
                 let declared = state.declared(stack, self.stored_name(name));

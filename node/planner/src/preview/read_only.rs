@@ -5,8 +5,11 @@ use std::{cell::RefCell, collections::HashMap};
 
 use anneal_definition::{KnownValue, PartlyEvaluated};
 use anneal_provider::{Applied, ApplyRequest, ObjectState, Prior, Values};
-use anneal_resource::secrets::{Secrets, masked};
-use anneal_statemachine::{command::Definition, id::Text};
+use anneal_resource::{
+    secrets::{Secrets, masked},
+    values::canonical,
+};
+use anneal_statemachine::{command::Definition, digest::value_digest, id::Text};
 use tokio::runtime::Handle;
 
 use super::{
@@ -58,7 +61,6 @@ impl Planner<'_> {
             (change.action, change.drifted) = ("update", true);
             "the result has changed".clone_into(&mut change.reason);
         }
-        change.is_volatile = true;
         change.reference_id = reference_id.map(|id| KnownValue {
             value: id.into(),
             sensitive: !after.sensitive.is_empty(),
@@ -67,6 +69,26 @@ impl Planner<'_> {
         let secret = found.secret_attributes.into_iter();
         (change.secret_attributes).extend(secret.chain(stored.secret_attributes));
         self.mark_secret_attributes(definition, &after, change);
+        Ok(())
+    }
+
+    /// Records the values that `change` would apply, if a read-only resource contributes to them.
+    pub(super) fn record_volatile_inputs(
+        &self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        change.is_read_only = definition.policy.read_only;
+        let is_volatile = |it: &PlannedChange| it.is_read_only || it.volatile_inputs.is_some();
+        if change.action == "unchanged" || !self.referenced_changes(definition).any(is_volatile) {
+            return Ok(());
+        }
+        let after = match change.action {
+            "update" => self.evaluate_update(definition, instances)?,
+            _ => evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?,
+        };
+        change.volatile_inputs = Some(value_digest(&canonical(&after.properties.into())));
         Ok(())
     }
 

@@ -70,10 +70,15 @@ impl Planner<'_> {
                 "cannot replace {name}: its `restricted_actions` forbid a replacement"
             )));
         }
-        match policy.protect || self.options.protect || self.was_protected(name) {
-            true => Err(SubmitError::Protected {
+        if policy.protect || self.had_own_protection(name) {
+            return Err(SubmitError::Protected {
                 name: name.to_string(),
                 because: "replacement requested".to_owned(),
+            });
+        }
+        match self.options.protect || self.was_protected(name) {
+            true => Err(SubmitError::ReplacesInProtectedStack {
+                name: name.to_string(),
             }),
             false => Ok(()),
         }

@@ -110,7 +110,7 @@ impl Planner<'_> {
                     (before, found.private) = (accepted.properties, accepted.private);
                 }
                 let prior = prior_state(row, Some(&before), &found.private);
-                let planned = self.provider_plan(definition, Some(prior), &after);
+                let planned = self.plan_existing(name, definition, prior, &after);
                 if let Ok((_, planned)) = &planned {
                     drifted = self.drifted_attributes(
                         name,

@@ -50,7 +50,8 @@ pub(super) struct StackPlan {
     pub(super) effects: PlanEffects,
     /// The planned actions that can vary while the template and the stored stack stay the same.
     pub(super) varying: Vec<v1::PreviewResource>,
-    /// Digests of the current values that the change would overwrite in Terraform objects.
+    /// Digests of the current values that the change would overwrite in Terraform objects, and of
+    /// the new values that depend on read-only resources.
     pub(super) value_digests: Vec<Digest>,
     /// Set if a provider failed to produce a plan. The plan cannot be applied in that case.
     pub(super) plan_error: Option<SubmitError>,
@@ -239,13 +240,16 @@ impl StackPlan {
             ..action.clone()
         };
         let is_terraform = is_hosted(type_name);
-        let varies = is_terraform || change.is_volatile || change.action == "replace";
-        if varies && change.action != "unchanged" && !change.was_removed_earlier {
-            // A data source may return another value on every read, such as the current time.
-            if is_terraform && !change.is_volatile {
+        let varies = is_terraform || change.volatile_inputs.is_some() || change.action == "replace";
+        // A read-only resource may return another result on every read, such as the current time.
+        // Only the values that other changes use are part of the plan id.
+        let acts = change.action != "unchanged" && !change.is_read_only;
+        if varies && acts && !change.was_removed_earlier {
+            if is_terraform {
                 action.changes.clone_from(&resource.changes);
                 self.value_digests.extend(change.value_digest);
             }
+            self.value_digests.extend(change.volatile_inputs);
             self.varying.push(action);
         }
         self.resources.push(resource);

@@ -159,6 +159,12 @@ pub enum SubmitError {
         /// Reason why the resource cannot be updated in place.
         because: String,
     },
+    /// The operator requested the replacement of a resource in a protected stack.
+    #[error("the stack is protected, so resource {name} cannot be replaced")]
+    ReplacesInProtectedStack {
+        /// Name of the resource to replace.
+        name: String,
+    },
     /// The change would remove stateful resources from a protected stack.
     #[error(
         "the stack is protected, and this change would delete {}; in a separate change first, lift \
@@ -189,7 +195,7 @@ pub enum SubmitError {
 /// Maximum number of resources that an error message names.
 const MAX_LISTED_NAMES: usize = 10;
 
-fn list_names(names: &[String]) -> String {
+pub(crate) fn list_names(names: &[String]) -> String {
     let (listed, rest) = names.split_at(names.len().min(MAX_LISTED_NAMES));
     match rest.len() {
         0 => listed.join(", "),

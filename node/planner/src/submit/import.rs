@@ -57,15 +57,20 @@ pub(super) fn disable_rollback(
         return None;
     }
     options.on_failure = OnFailure::Halt;
-    Some(v1::Problem {
+    Some(rollback_disabled("the imported objects"))
+}
+
+/// Returns the warning that `on_failure` was changed to protect `objects`.
+pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
+    v1::Problem {
         severity: "warning".to_owned(),
         code: anneal_template::ProblemCode::RollbackDisabled.to_string(),
-        message:
-            "on_failure is set to halt, because a rollback would delete the imported objects. \
-                  Pass `--on-failure rollback` again with the next change"
-                .to_owned(),
+        message: format!(
+            "on_failure is set to halt, because a rollback would delete {objects}. Pass \
+             `--on-failure rollback` again with the next change"
+        ),
         ..Default::default()
-    })
+    }
 }
 
 /// Lets each declared resource that has no object adopt one left behind by a lost cluster.

@@ -48,8 +48,7 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String
 }
 
 /// Extends a plan id with the actions in `resources`, which can vary even when the declaration and
-/// the stack stay the same. `found` holds digests of the refreshed values on which Terraform plans
-/// are based.
+/// the stack stay the same. `found` holds digests of the values that were read for those actions.
 pub fn with_effects(
     plan_id: String,
     resources: &[v1::PreviewResource],

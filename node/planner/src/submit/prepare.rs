@@ -20,7 +20,7 @@ use anneal_statemachine::{
 use serde_json::Value;
 
 use super::{
-    blobs,
+    adoption, blobs,
     constraints::{ConstraintCheckers, ConstraintChecks},
     define::{DefinitionBuilder, restrict_to_level},
     deployed::DeployedStack,
@@ -221,6 +221,15 @@ impl Compiler {
         }
         if given.exported.is_some() {
             difference.action = Some(StackAction::Adopt);
+        }
+        if !is_new_export {
+            let base = base.as_ref();
+            warnings.extend(adoption::disable_rollback(
+                self,
+                stored,
+                base,
+                &mut difference,
+            )?);
         }
         if header.adopt {
             adopt_leftovers(stored, base.as_ref(), &mut difference);

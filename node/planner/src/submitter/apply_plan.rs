@@ -25,11 +25,11 @@ impl Submitter {
         limits_consent: bool,
     ) -> Result<SubmitOutcome, SubmitError> {
         let level = self.replica.read(StateMachine::feature_level);
-        let (mut approval, mut repairs) = (Approval::default(), Vec::new());
+        let (mut approval, mut listed) = (Approval::default(), Approval::default());
         if limits_consent && level >= Feature::ConsentRequired.since() {
             approval = effects.approval;
             approval.destroy.append(&mut effects.renewed);
-            repairs.clone_from(&approval.repair);
+            listed.clone_from(&approval);
             difference.consent = Consent::Plan {
                 approval: take_batch(&mut approval),
                 replace: effects.replace,
@@ -37,7 +37,7 @@ impl Submitter {
         }
         self.commit_observations(&effects.observed_before).await?;
         let mut outcome = self.propose(context, kind, difference).await?;
-        let rest = self.commit_rest(outcome.stack, approval, &effects.observed_after, repairs);
+        let rest = self.commit_rest(outcome.stack, approval, &effects.observed_after, listed);
         match rest.await {
             Ok(index) => outcome.index = outcome.index.max(index),
             // The change is committed, and an action that lacks an approval is held.
@@ -60,26 +60,23 @@ impl Submitter {
         stack: StackId,
         approval: Approval,
         observations: &[ObserveItem],
-        mut repairs: Vec<InstanceId>,
+        mut listed: Approval,
     ) -> Result<u64, SubmitError> {
         let index = self.commit_approval(stack, approval).await?;
         if observations.is_empty() {
             return Ok(index);
         }
         self.commit_observations(observations).await?;
-        // The observations may have engaged a brake on a repair that the plan lists.
+        // The observations void earlier approvals, and may have engaged a brake on a repair. The
+        // plan has shown this drift, so the `listed` actions are approved again.
         self.replica.read(|state| {
-            repairs.retain(|id| {
+            listed.repair.retain(|id| {
                 state
                     .hold_reason(*id)
                     .is_some_and(|it| !it.is_destructive())
             });
         });
-        let approval = Approval {
-            destroy: Vec::new(),
-            repair: repairs,
-        };
-        Ok(index.max(self.commit_approval(stack, approval).await?))
+        Ok(index.max(self.commit_approval(stack, listed).await?))
     }
 
     /// Commits `approval` in batches. Returns the index of the last entry, or 0.

@@ -296,7 +296,8 @@ impl Submitter {
         });
     }
 
-    /// Validates a submission without reference to a stored stack, and returns its warnings.
+    /// Validates a submission and returns its warnings. The stored stack is used only to complete a
+    /// partial update (`keep_absent`), and no object is read.
     ///
     /// # Errors
     ///
@@ -308,14 +309,18 @@ impl Submitter {
     ) -> Result<Vec<v1::Problem>, SubmitError> {
         let received = Arc::new(received);
         let submission = Arc::clone(&received);
-        let validated = self
-            .run_submission_job(&received, move |compiler, _| compiler.validate(&submission))
-            .await?;
-        let mut warnings = validated.warnings;
-        warnings.extend(
-            self.check_constraints(validated.constraint_checks, &received)
-                .await?,
-        );
+        let compile = move |compiler: &Compiler, replica: &Replica| {
+            let header = &submission.header;
+            let is_partial = header.keep_absent && header.verb() == v1::Verb::Update;
+            if is_partial && replica.stack(&header.namespace, &header.name).is_some() {
+                let prepared = compiler.prepare(&submission, replica)?;
+                return Ok((prepared.warnings, prepared.constraint_checks));
+            }
+            let validated = compiler.validate(&submission)?;
+            Ok((validated.warnings, validated.constraint_checks))
+        };
+        let (mut warnings, checks) = self.run_submission_job(&received, compile).await?;
+        warnings.extend(self.check_constraints(checks, &received).await?);
         Ok(warnings)
     }
 

@@ -10,7 +10,7 @@ use crate::service::id;
 
 impl Fixture {
     /// Runs a drift check, waits until only held actions remain, and returns their number.
-    async fn check_until_held(&self) -> u64 {
+    pub(super) async fn check_until_held(&self) -> u64 {
         let stack = StackName::new(STACK);
         self.server.client.check(&id(), &stack).await.unwrap();
         let held = eventually_async("only held actions remain", async || {

@@ -1,16 +1,21 @@
 //! Tests that a plan is an upper bound on what its apply does, and consents to nothing else.
 
+mod adoption;
 mod cloud;
 mod consent;
+mod data_sources;
 mod heat;
+mod levels;
 mod protection;
 mod random;
 mod truth;
 mod verbs;
+mod warnings;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_client::{Ended, Error, PlanOptions, StackName, Submission, v1};
+use anneal_node::Config;
 use anneal_provider::{Companion, Registry};
 use serde_json::{Value, json};
 
@@ -38,6 +43,12 @@ struct Plan {
 }
 
 impl Plan {
+    /// Returns the messages of the warnings with the given code.
+    fn warnings(&self, code: &str) -> Vec<&str> {
+        let matching = self.summary.warnings.iter().filter(|it| it.code == code);
+        matching.map(|it| &*it.message).collect()
+    }
+
     /// Returns entries such as `update web` for the fake cloud's objects that the plan acts on.
     fn actions(&self) -> Vec<String> {
         let objects = self
@@ -56,10 +67,14 @@ impl Plan {
 
 impl Fixture {
     async fn new() -> Self {
+        Self::configured(|_| {}).await
+    }
+
+    async fn configured(settings: impl FnOnce(&mut Config)) -> Self {
         let cloud = Arc::new(Cloud::new());
         let mut registry = Registry::built_in(&Companion::this_program());
         registry.add(cloud.clone()).unwrap();
-        let server = TestServer::with_registry(registry, |_| {}).await;
+        let server = TestServer::with_registry(registry, settings).await;
         Self { server, cloud }
     }
 

@@ -106,3 +106,20 @@ async fn replacing_a_dependency_of_a_protected_resource_is_rejected() {
         .converge(&submission(&resources("a", 2, true)))
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_replacement_request_names_the_protection_that_applies() {
+    let mut guarded = object(json!({}));
+    guarded["protect"] = json!(true);
+    let resources = json!({"disk": object(json!({})), "guarded": guarded});
+    let fixture = Fixture::new().await;
+    fixture.converge(&with_protection(&resources, true)).await;
+    for (name, reason) in [
+        ("disk", "stack_protected"),
+        ("guarded", "resource_protected"),
+    ] {
+        let replace = options(|it| it.replace = vec![name.into()]);
+        let plan = fixture.try_plan(submission(&resources), replace).await;
+        assert_eq!(rejection(plan).0, reason);
+    }
+}

@@ -1,10 +1,8 @@
 //! Tests that a plan shows everything that its apply may do.
 
-use std::sync::{Arc, Mutex};
-
 use anneal_client::{PlanOptions, v1};
 use anneal_test_support::eventually_async;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     Fixture, STACK, capacity_of, cloud::IMPOSSIBLE, group, id_of, object, options, submission,
@@ -236,31 +234,4 @@ async fn members_of_an_unknown_group_may_be_deleted() {
     let effects = fixture.apply(&plan).await;
     let deletions = effects.iter().filter(|it| it.starts_with("delete"));
     assert_eq!(deletions.count(), 2, "{effects:?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn read_only_resource_is_reread_for_each_plan() {
-    let zone = Arc::new(Mutex::new("a"));
-    let served = Arc::clone(&zone);
-    let respond = move || std::future::ready(json!({"zone": *served.lock().unwrap()}).to_string());
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/", listener.local_addr().unwrap());
-    let router = axum::Router::new().fallback(respond);
-    let service = tokio::spawn(async move { axum::serve(listener, router).await });
-    let lookup = json!({"url": url, "read": {"path": ""}, "attributes": {"zone": "/zone"}});
-    let resources: Value = json!({
-        "lookup": {"type": "Anneal::Http", "properties": lookup},
-        "server": object(json!({"zone": {"get_attr": ["lookup", "zone"]}})),
-    });
-    let fixture = Fixture::with(&resources).await;
-    let plan = fixture.plan(&resources).await;
-    assert!(!plan.summary.has_changes, "{plan:#?}");
-
-    *zone.lock().unwrap() = "b";
-    let plan = fixture.plan(&resources).await;
-    assert_eq!(plan.actions(), ["replace server"]);
-    assert_eq!(plan.resources["server"].changes[0].after, "\"b\"");
-    let effects = fixture.apply(&plan).await;
-    assert_eq!(effects, ["create server", "delete server"]);
-    service.abort();
 }

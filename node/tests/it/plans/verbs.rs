@@ -1,10 +1,13 @@
 //! Tests the plans of deletions, rollbacks, requested replacements and the stored template.
 
-use anneal_client::{PlanOptions, StackName, Submission, Text, v1};
+use anneal_client::{
+    PlanOptions, StackName, Submission, Text,
+    v1::{self, stacks_client::StacksClient},
+};
 use anneal_test_support::eventually_async;
 use serde_json::json;
 
-use super::{Fixture, STACK, group, id_of, object, options, rejection, submission};
+use super::{Fixture, STACK, document, group, id_of, object, options, rejection, submission};
 
 fn stored_template() -> Submission {
     Submission::new(v1::Verb::Update, StackName::new(STACK), Text::new("", ""))
@@ -112,4 +115,46 @@ async fn inputs_that_the_verb_would_ignore_are_rejected() {
         assert_eq!(rejection(result).0, "invalid_argument");
     }
     assert_eq!(fixture.server.show(STACK).await.revision, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn validation_of_a_partial_update_uses_stored_parameters_and_reads_no_object() {
+    let template = |property: &str| {
+        let mut template =
+            document(&json!({"disk": object(json!({property: {"get_param": "zone"}}))}));
+        template["parameters"] = json!({"zone": {"type": "string"}});
+        template.to_string()
+    };
+    let fixture = Fixture::new().await;
+    let mut first = submission(&json!({}));
+    first.document = Text::new("stack.json", template("zone"));
+    first.parameters.push(("zone".into(), "a".into()));
+    fixture.converge(&first).await;
+    let reads = fixture.cloud.state().reads;
+    let address = format!("http://{}", fixture.server.member.address());
+    let mut stacks = StacksClient::connect(address).await.unwrap();
+    for (property, expected) in [("size", &[][..]), ("sise", &["unknown_property"])] {
+        let header = v1::SubmitHeader {
+            name: STACK.into(),
+            verb: v1::Verb::Update.into(),
+            keep_absent: true,
+            ..Default::default()
+        };
+        let text = v1::TextPart {
+            kind: v1::text_part::Kind::Template.into(),
+            name: "stack.json".into(),
+            data: template(property).into(),
+            ..Default::default()
+        };
+        let whole = v1::SubmitWhole {
+            header: Some(header),
+            texts: vec![text],
+        };
+        let chunk = Some(v1::submit_chunk::Chunk::Whole(whole));
+        let reply = stacks.validate(tokio_stream::iter([v1::SubmitChunk { chunk }]));
+        let problems = reply.await.unwrap().into_inner().problems;
+        let codes: Vec<&str> = problems.iter().map(|it| &*it.code).collect();
+        assert_eq!(codes, expected);
+    }
+    assert_eq!(fixture.cloud.state().reads, reads);
 }

@@ -118,6 +118,14 @@ impl<'a> Planner<'a> {
         Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
+    /// Returns whether the instance was imported and has not been updated since. An import stores
+    /// null as the applied properties.
+    pub(in crate::preview) fn is_fresh_import(&self, id: InstanceId) -> Result<bool, SubmitError> {
+        let rows = self.replica.rows();
+        let bytes = rows.newest().properties(id).map_err(SubmitError::storage)?;
+        Ok(bytes.is_some_and(|bytes| *bytes == *b"null"))
+    }
+
     pub(in crate::preview) fn private(&self, id: InstanceId) -> Result<Bytes, SubmitError> {
         let rows = self.replica.rows();
         let private = rows.newest().private(id).map_err(SubmitError::storage)?;

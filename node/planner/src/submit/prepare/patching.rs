@@ -11,7 +11,7 @@ use crate::submit::error::SubmitError;
 use crate::submit::reader::{CurrentStack, StackReader};
 use crate::submit::receive::ReceivedSubmission;
 use crate::submit::renamed::detect_renames;
-use crate::submit::{blobs, difference, patch};
+use crate::submit::{adoption, blobs, difference, patch};
 
 impl Compiler {
     pub(super) fn prepare_patch(
@@ -65,6 +65,13 @@ impl Compiler {
             &patched.moved,
             &mut difference,
         )?;
+        let (base, mut warnings) = (Some(&current_stack), patched.warnings);
+        warnings.extend(adoption::disable_rollback(
+            self,
+            stored,
+            base,
+            &mut difference,
+        )?);
         let parameters = match &difference.parameters {
             Some(changed) => blobs::read_parameters(&changed.bytes)?,
             None => stored_parameters(stored, &current_stack)?,
@@ -78,7 +85,7 @@ impl Compiler {
                 &parameters,
             )?,
             difference,
-            warnings: patched.warnings,
+            warnings,
         })
     }
 

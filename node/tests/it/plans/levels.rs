@@ -1,0 +1,73 @@
+//! Tests plans in a cluster whose feature level does not support consent yet.
+
+use anneal_client::{PlanOptions, StackName, Submission};
+use anneal_node::Config;
+use anneal_statemachine::{StateMachine, level::Feature};
+use anneal_test_support::eventually_async;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{Fixture, STACK, object, options, rejection, submission};
+use crate::levels::{bootstrap_as_first_release, manual_upgrade_config};
+
+fn disk_in(zone: &str) -> Value {
+    json!({"disk": object(json!({"zone": zone}))})
+}
+
+/// Starts a member at the first release's feature level, with a converged stack.
+async fn old_cluster(directory: &TempDir) -> Fixture {
+    bootstrap_as_first_release(directory.path()).await;
+    let fixture = Fixture::configured(|config| {
+        *config = Config {
+            capacity: config.capacity,
+            ..manual_upgrade_config(directory.path(), &[])
+        };
+    })
+    .await;
+    fixture.converge(&submission(&disk_in("a"))).await;
+    let replica = fixture.server.member.replica();
+    assert!(replica.read(StateMachine::feature_level) < Feature::ConsentRequired.since());
+    fixture
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn plan_id_is_verified_and_replace_is_rejected() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = old_cluster(&directory).await;
+    let stale = fixture.plan(&disk_in("c")).await;
+    let plan = fixture.plan(&disk_in("b")).await;
+    assert_eq!(plan.actions(), ["replace disk"]);
+    assert_eq!(fixture.apply(&plan).await, ["create disk", "delete disk"]);
+    assert_eq!(rejection(fixture.submit(&stale).await).0, "plan_stale");
+
+    let replace = options(|it| it.replace = vec!["disk".into()]);
+    let (_, message) = rejection(fixture.try_plan(submission(&disk_in("b")), replace).await);
+    assert!(message.contains("anneal cluster upgrade"), "{message}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rollback_and_deletion_are_planned_and_applied() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = old_cluster(&directory).await;
+    let plan_deletion = || {
+        let delete = Submission::delete(StackName::new(STACK));
+        fixture.try_plan(delete, PlanOptions::default())
+    };
+    fixture.converge(&submission(&disk_in("b"))).await;
+    let stale = plan_deletion().await.unwrap();
+    let rollback = Submission::rollback(StackName::new(STACK));
+    let plan = fixture.try_plan(rollback, options(|it| it.to_revision = Some(1)));
+    let plan = plan.await.unwrap();
+    assert_eq!(plan.actions(), ["replace disk"]);
+    assert_eq!(fixture.apply(&plan).await, ["create disk", "delete disk"]);
+    assert_eq!(rejection(fixture.submit(&stale).await).0, "plan_stale");
+
+    let plan = plan_deletion().await.unwrap();
+    assert_eq!(plan.actions(), ["delete disk"]);
+    fixture.submit(&plan).await.unwrap();
+    eventually_async("the stack is deleted", async || {
+        plan_deletion().await.is_err()
+    })
+    .await;
+    assert_eq!(fixture.cloud.take_effects(), ["delete disk"]);
+}
