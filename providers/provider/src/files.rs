@@ -2,6 +2,7 @@
 
 mod accept;
 mod accounts;
+mod contents;
 mod directory;
 mod excerpt;
 mod file;

@@ -170,6 +170,91 @@ fn adopt_does_not_take_the_directory_of_a_live_stack() {
     assert!(path.exists());
 }
 
+/// Returns a directory resource that is deleted together with its contents.
+fn forced_directory(path: &Path) -> Value {
+    json!({"type": "Anneal::Directory", "properties": {"path": path, "force": true}})
+}
+
+/// Waits for an event which says that `inner` prevents the deletion of a directory.
+fn await_blocked_by(cluster: &Cluster, stack: &str, inner: &Path) {
+    let reason = format!("{}, which Anneal manages separately", inner.display());
+    eventually("the deletion is refused", TEST_TIMEOUT, || {
+        let events = cluster.anneal().ok(&["stack", "events", stack]).out;
+        events.contains(&reason).then_some(()).ok_or(events)
+    });
+}
+
+#[test]
+fn forced_delete_spares_retained_objects_and_objects_of_other_stacks() {
+    let cluster = Cluster::start(1, &[]);
+    for (kind, is_retained) in [
+        ("Directory", true),
+        ("Directory", false),
+        ("File", true),
+        ("File", false),
+    ] {
+        let stack = format!("{kind}-{is_retained}").to_lowercase();
+        let top = cluster.dir().join(&stack);
+        let path = top.join("plain/inner");
+        let outer = forced_directory(&top);
+        up(&cluster, &stack, json!({"top": outer}));
+        fs::create_dir(top.join("plain")).expect("a directory");
+        fs::write(top.join("unmanaged"), "rows").expect("a file");
+        let mut inner = json!({"type": format!("Anneal::{kind}"), "properties": {"path": path}});
+        if kind == "File" {
+            inner["properties"]["content"] = json!("rows");
+        }
+        if is_retained {
+            inner["deletion_policy"] = json!("retain");
+            up(&cluster, &stack, json!({"top": outer, "inner": inner}));
+        } else {
+            up(&cluster, &format!("other-{stack}"), json!({"inner": inner}));
+        }
+        cluster.anneal().ok(&["stack", "delete", &stack]);
+        await_blocked_by(&cluster, &stack, &path);
+        assert!(path.exists() && top.join("unmanaged").exists(), "{stack}");
+    }
+}
+
+#[test]
+fn forced_delete_spares_its_own_replacement() {
+    let cluster = Cluster::start(1, &[]);
+    let (old, new) = (cluster.dir().join("m"), cluster.dir().join("m/sub"));
+    let at = |path: &Path| {
+        let mut directory = forced_directory(path);
+        directory["replacement_policy"] = json!("create_first");
+        json!({"data": directory})
+    };
+    up(&cluster, "moved", at(&old));
+    let file = write_template(&cluster, "moved", &at(&new));
+    let anneal = cluster.anneal();
+    anneal.ok(&["stack", "update", "moved", "-f", &file]);
+    await_blocked_by(&cluster, "moved", &new);
+    assert!(new.exists());
+
+    // Follow the advice in the error.
+    let mut retained = at(&new);
+    retained["data"]["deletion_policy"] = json!("retain");
+    up(&cluster, "moved", retained);
+    assert!(new.exists());
+}
+
+#[test]
+fn forced_delete_removes_plain_files_of_its_own_stack() {
+    let cluster = Cluster::start(1, &[]);
+    let top = cluster.dir().join("site");
+    let mut resources = file(&top.join("page"), "text");
+    resources["file"]["depends_on"] = json!("top");
+    resources["top"] = forced_directory(&top);
+    up(&cluster, "site", resources);
+    // The file stays declared, so only the forced delete can remove it.
+    let mut remaining = file(&top.join("page"), "text");
+    remaining["top"] = forced_directory(&cluster.dir().join("elsewhere"));
+    remaining["file"]["drift"] = json!("report");
+    up(&cluster, "site", remaining);
+    assert!(!top.exists());
+}
+
 #[test]
 fn overwrite_spares_the_file_of_another_local_cluster_while_its_state_exists() {
     let root = tempfile::tempdir().expect("a directory");

@@ -15,6 +15,7 @@ use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, openat, unlinkat};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
+use super::contents::check_deletable;
 use super::fs_util::{
     error_before_effect, error_with_unknown_outcome, expired_error, is_not_found, mount_point_error,
 };
@@ -128,6 +129,7 @@ impl FsObject for Directory {
                 Err(error_before_effect("delete", path, &error))
             }
             Err(_) if known.is_some_and(|known| known.force) => {
+                check_deletable(ctx, path)?;
                 let dir = openat(CWD, path, OPEN_DIR, Mode::empty())
                     .map_err(|error| error_before_effect("open", path, &error.into()))?;
                 remove_all_in(ctx, &dir, path)?;
