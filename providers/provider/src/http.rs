@@ -5,8 +5,10 @@ mod actions;
 mod clients;
 mod exchange;
 mod fields;
+mod matching;
 mod orphans;
 mod ownership;
+mod precondition;
 mod probe;
 mod schema;
 mod scope;
@@ -242,8 +244,15 @@ impl Provider for HttpProvider {
         let mut comparison = Comparison::new(&request);
         if let Some(previous) = HttpSpec::from_prior(prior) {
             let has = |name: &str| given(request.properties, name).is_some();
+            let last_response = prior.attributes.and_then(|it| it.get("body"));
+            let is_present = last_response.is_some_and(|found| {
+                let spec = HttpSpec::parse(request.properties);
+                request.unknown.is_empty()
+                    && spec.is_ok_and(|spec| spec.is_change_present(&previous, found))
+            });
             let effect = |name: &str| match name {
                 "url" => OnChange::Replace,
+                _ if is_present => OnChange::InPlace,
                 "create" | "body" if has("create") && !has("update") => OnChange::Replace,
                 _ => OnChange::InPlace,
             };

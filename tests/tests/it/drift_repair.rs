@@ -1,5 +1,7 @@
 //! Tests that changes outside of Anneal are detected and repaired automatically.
 
+mod unreported;
+
 use std::{fs, path::Path};
 
 use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};

@@ -3,12 +3,13 @@
 use super::clients::HttpClients;
 use super::exchange::{ApiResponse, exchange};
 use super::ownership::{clear_pending_create, with_original_token};
+use super::precondition::PRECONDITION_FAILED;
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
 use super::{HttpProvider, drifted_fields, without_effect};
 use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
 use crate::path::PropertyPath;
-use crate::request::{Applied, ObjectState, Prior};
+use crate::request::{Applied, Prior};
 use crate::schema::OnChange;
 
 /// Returns the effect of changing property `name`, or `None` if the remote object is unaffected.
@@ -86,9 +87,10 @@ impl HttpProvider {
         }
         let sent = self.send_create(ctx, &spec, action).await;
         clear_pending_create(ctx, &sent);
-        let object = sent?;
-        ctx.report_physical_id(&object.physical_id);
-        Ok(Applied::Done(object))
+        if let Ok(Applied::Done(object)) = &sent {
+            ctx.report_physical_id(&object.physical_id);
+        }
+        sent
     }
 
     async fn send_create(
@@ -96,13 +98,17 @@ impl HttpProvider {
         ctx: &CallContext,
         spec: &HttpSpec,
         create: &RequestSpec,
-    ) -> Result<ObjectState, Failure> {
-        let create = with_original_token(ctx, spec, create)?;
-        let response = self.send(ctx, spec, &create, None).await?;
-        if !create.expects(response.status) {
-            return Err(response.failure("create"));
+    ) -> Result<Applied, Failure> {
+        let request = spec.with_precondition(with_original_token(ctx, spec, create)?);
+        let response = self.send(ctx, spec, &request, None).await?;
+        if create.expects(response.status) {
+            let object = self.created_object(spec.clone(), &response)?;
+            return Ok(Applied::Done(object));
         }
-        self.created_object(spec.clone(), &response)
+        if response.status == PRECONDITION_FAILED && spec.needs_precondition(create) {
+            return self.after_failed_precondition(ctx, spec, create).await;
+        }
+        Err(response.failure("create"))
     }
 
     pub(super) async fn update(
@@ -126,10 +132,12 @@ impl HttpProvider {
             .filter(|path| effect(path) == Some(OnChange::Replace))
             .cloned()
             .collect();
-        if !because.is_empty() {
+        let id = spec.id_or_url(prior.physical_id);
+        if let Some(previous) = previous.as_ref().filter(|_| !because.is_empty())
+            && !self.has_change(ctx, (previous, &spec), &id).await?
+        {
             return Ok(Applied::NeedsReplace { because });
         }
-        let id = spec.id_or_url(prior.physical_id);
         let skip_request = !changed.is_empty() && changed.iter().all(|path| effect(path).is_none());
         if let Some(action) = spec
             .update

@@ -45,6 +45,30 @@ pub(super) fn differences(
     differences
 }
 
+/// Returns whether the object `found` shows every difference between the bodies `before` and
+/// `after`. A change to a field that the server does not return can never be confirmed.
+pub(super) fn has_changed_as_declared(
+    before: &Value,
+    after: &Value,
+    found: &Value,
+    observed: &[String],
+) -> bool {
+    let mut is_confirmed = true;
+    visit_leaves(after, &mut String::new(), &mut |pointer, wanted| {
+        let old = before.pointer(pointer);
+        // Matching ignores extra keys, so a value that also matches the old value proves nothing.
+        let is_new = |actual: &Value| {
+            values_match(wanted, actual) && !old.is_some_and(|old| values_match(old, actual))
+        };
+        is_confirmed &= old == Some(wanted) || found.pointer(pointer).is_some_and(is_new);
+    });
+    visit_leaves(before, &mut String::new(), &mut |pointer, _| {
+        let is_gone = found.pointer(pointer).is_none() && observed.iter().any(|it| it == pointer);
+        is_confirmed &= after.pointer(pointer).is_some() || is_gone;
+    });
+    is_confirmed
+}
+
 /// Returns the body that describes the object `found` as it is now: the object's fields, plus the
 /// declared placeholders and the declared fields that the server has never returned, such as
 /// passwords. Returns `None` if the server has removed the value at `pointer`.
@@ -189,6 +213,29 @@ mod tests {
             current_body(&declared, Some(&found), "", &observed),
             Some(json!({"size": 3, "password": "x", "by": "{key}", "added": true}))
         );
+    }
+
+    #[test]
+    fn change_is_confirmed_only_if_the_object_shows_every_difference() {
+        let before = json!({"size": 1, "password": "a", "rules": [{"a": 1, "b": 2}]});
+        let observed = ["/size".to_owned(), "/rules".to_owned()];
+        let found = json!({"size": 7, "rules": [{"a": 1, "b": 2}], "zone": "z"});
+        let is_confirmed = |field: &str, value: Option<Value>| {
+            let mut after = before.as_object().unwrap().clone();
+            after.insert("size".to_owned(), json!(7));
+            match value {
+                Some(value) => after.insert(field.to_owned(), value),
+                None => after.remove(field),
+            };
+            has_changed_as_declared(&before, &after.into(), &found, &observed)
+        };
+        assert!(is_confirmed("size", Some(json!(7))));
+        assert!(is_confirmed("zone", Some(json!("z"))));
+        assert!(!is_confirmed("size", Some(json!(8))));
+        assert!(!is_confirmed("password", Some(json!("b"))));
+        assert!(!is_confirmed("password", None));
+        assert!(!is_confirmed("rules", Some(json!([{"a": 1}]))));
+        assert!(!is_confirmed("rules", None));
     }
 
     #[test]

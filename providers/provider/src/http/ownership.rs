@@ -151,18 +151,23 @@ impl HttpProvider {
         };
         found.retain(|candidate| candidate.ours != Some(true));
         if let Some(existing) = found.first().filter(|_| replaces) {
-            let message = "the object already exists and was not created by this resource, so `create` was \
-             not sent. Remove the object, or set `adopt: true` to overwrite it (it will then \
-             be deleted with the resource)";
-            return Ok(Some(Applied::Conflict {
-                physical_id: existing.id.clone(),
-                message: message.to_owned(),
-            }));
+            return Ok(Some(conflict(existing.id.clone())));
         }
         let pending = RECORDS.load::<PendingCreate>(ctx)?.unwrap_or_default();
         let ids = Some(found.into_iter().map(|candidate| candidate.id).collect());
         let pending = PendingCreate { ids, ..pending };
         RECORDS.save(ctx, &pending).map(|()| None)
+    }
+}
+
+/// Returns the result of a create that would have overwritten an existing object.
+pub(super) fn conflict(physical_id: String) -> Applied {
+    let message = "the object already exists and was not created by this resource, so it was \
+                   left unchanged. Remove the object, or set `adopt: true` to overwrite it (it \
+                   will then be deleted with the resource)";
+    Applied::Conflict {
+        physical_id,
+        message: message.to_owned(),
     }
 }
 

@@ -122,7 +122,7 @@ impl HttpProvider {
         spec: &HttpSpec,
         create: &RequestSpec,
     ) -> Result<LostCreateOutcome, Failure> {
-        let create = with_original_token(ctx, spec, create)?;
+        let create = spec.with_precondition(with_original_token(ctx, spec, create)?);
         let response = self.send(ctx, spec, &create, None).await?;
         if !create.expects(response.status) {
             return match response.status {
@@ -130,7 +130,7 @@ impl HttpProvider {
                 404 | 410 => Ok(LostCreateOutcome::Absent),
                 // Ambiguous: the server may have rejected the first request too, or may have
                 // created the object and now rejects the reused key or the duplicate name.
-                400 | 422 => Err(Failure::cannot_tell(format!(
+                400 | 412 | 422 => Err(Failure::cannot_tell(format!(
                     "{}\nThe first request may have created the object; run `anneal resource \
                      resolve` to specify whether it exists",
                     response.failure("repeated create")

@@ -55,7 +55,7 @@ pub(super) fn is_pointer(text: &str) -> bool {
 }
 
 /// The configuration of a single request, such as `create` or `read`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct RequestSpec {
     pub(super) method: String,
     pub(super) path: String,

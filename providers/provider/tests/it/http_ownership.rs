@@ -30,6 +30,8 @@ struct FakeSite {
     drop_response: bool,
     /// Return an error for the next mutating request without executing it.
     drop_request: bool,
+    /// The number of upcoming reads that wrongly return 404.
+    false_not_found: u32,
 }
 
 type Shared = Arc<Mutex<FakeSite>>;
@@ -56,6 +58,14 @@ async fn handle_request(
     let changes = method != Method::GET;
     if changes && std::mem::take(&mut site.drop_request) {
         return StatusCode::BAD_GATEWAY.into_response();
+    }
+    if !changes && site.false_not_found > 0 {
+        site.false_not_found -= 1;
+        return StatusCode::NOT_FOUND.into_response();
+    }
+    let is_conditional = headers.get("if-none-match").is_some_and(|tag| tag == "*");
+    if is_conditional && site.objects.contains_key(uri.path()) {
+        return StatusCode::PRECONDITION_FAILED.into_response();
     }
     let key = headers.get("idempotency-key");
     let key = key.map(|key| key.to_str().unwrap().to_owned());
@@ -147,6 +157,46 @@ fn named(url: &str, more: Value) -> Values {
 
 fn lost_create(properties: &Values) -> Aim<'_> {
     Aim::new(ActionKind::Create, Some(properties))
+}
+
+#[tokio::test]
+async fn put_after_false_not_found_does_not_overwrite_existing_object() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let (call, theirs) = (host.call("1", 1), json!({"text": "theirs"}));
+    let create_unseen = async |more: Value, false_not_found| {
+        {
+            let mut site = site.lock().unwrap();
+            site.objects.insert("/page".to_owned(), theirs.clone());
+            site.false_not_found = false_not_found;
+        }
+        let applied = create(&provider, &call, HTTP, &page(&url, more)).await;
+        (applied, site.lock().unwrap().objects["/page"].clone())
+    };
+    for false_not_found in [1, 2] {
+        let (applied, object) = create_unseen(json!({}), false_not_found).await;
+        assert!(
+            matches!(applied, Ok(Applied::Conflict { .. })),
+            "{applied:?}"
+        );
+        assert_eq!(object, theirs);
+    }
+    // The template's own precondition replaces the default.
+    let (applied, object) = create_unseen(json!({"headers": {"if-none-match": "\"1\""}}), 1).await;
+    expect_done(applied);
+    assert_eq!(object["text"], "ours");
+}
+
+#[tokio::test]
+async fn repeated_put_recognizes_its_own_object_without_overwriting_it() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let tagged = page(&url, json!({"body": {"text": "ours", "by": "{instance}"}}));
+    site.lock().unwrap().drop_response = true;
+    create(&provider, &host.call("1", 1), HTTP, &tagged)
+        .await
+        .unwrap_err();
+    site.lock().unwrap().objects.get_mut("/page").unwrap()["rows"] = json!(3);
+    expect_done(create(&provider, &host.call("1", 2), HTTP, &tagged).await);
+    assert_eq!(site.lock().unwrap().objects["/page"]["rows"], 3);
 }
 
 #[tokio::test]

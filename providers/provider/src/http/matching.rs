@@ -1,0 +1,64 @@
+//! Recognizes a template change that only accepts drift. An object that already has the new values
+//! needs no replacement, even if the resource has no `update` request.
+
+use serde_json::Value;
+
+use super::fields::has_changed_as_declared;
+use super::spec::{HttpSpec, RequestSpec};
+use super::{HttpProvider, without_effect};
+use crate::call::CallContext;
+use crate::failure::{Failure, FailureClass};
+
+impl HttpSpec {
+    /// Returns the previous and the new desired body, if the object can be read and no other part
+    /// of the create request has changed.
+    fn body_change<'a>(&'a self, previous: &'a Self) -> Option<(&'a Value, &'a Value)> {
+        let is_comparable = self.read.is_some()
+            && self.url == previous.url
+            && self.create_settings() == previous.create_settings();
+        (previous.desired().zip(self.desired())).filter(|_| is_comparable)
+    }
+
+    /// Returns the create request, without its body if that body describes the desired state.
+    fn create_settings(&self) -> Option<RequestSpec> {
+        let mut create = self.create.clone()?;
+        if matches!(self.desired_request(), Some(("create", _))) {
+            create.body = None;
+        }
+        Some(create)
+    }
+
+    /// Returns whether the object `found` already reflects the whole change from `previous`.
+    pub(super) fn is_change_present(&self, previous: &Self, found: &Value) -> bool {
+        self.body_change(previous).is_some_and(|(before, after)| {
+            has_changed_as_declared(before, after, found, &previous.seen_fields)
+        })
+    }
+}
+
+impl HttpProvider {
+    /// Reads the object, and returns whether the object already reflects the change from
+    /// `previous` to `spec`.
+    pub(super) async fn has_change(
+        &self,
+        ctx: &CallContext,
+        (previous, spec): (&HttpSpec, &HttpSpec),
+        id: &str,
+    ) -> Result<bool, Failure> {
+        let Some((read, _)) = spec.read.as_ref().zip(spec.body_change(previous)) else {
+            return Ok(false);
+        };
+        let failure = match self.send(ctx, spec, read, Some(id)).await {
+            Ok(response) if read.expects(response.status) => {
+                return Ok(spec.is_change_present(previous, &response.json()));
+            }
+            Ok(response) => response.failure("read"),
+            Err(failure) => failure,
+        };
+        // An outage must not decide on a replacement, but a missing object must not block one.
+        match failure.class {
+            FailureClass::Permanent => Ok(false),
+            _ => Err(without_effect(failure)),
+        }
+    }
+}
