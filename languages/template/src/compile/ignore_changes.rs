@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use anneal_definition::problem::nearest;
 use anneal_definition::push_pointer;
-use anneal_definition::value::Value;
+use anneal_definition::value::{Entries, Value};
 
 /// Maximum number of paths. The paths are stored with every resource that inherits them.
 const MAX_PATHS: usize = 64;
@@ -47,10 +48,41 @@ pub(crate) fn parse(value: Value) -> Result<BTreeSet<Arc<str>>, String> {
 
 /// Returns the names of the top-level properties that `pointers` select parts of.
 pub(crate) fn property_names(pointers: &BTreeSet<Arc<str>>) -> BTreeSet<String> {
-    let names = pointers.iter().filter_map(|it| it.split('/').nth(1));
-    names
-        .map(|name| name.replace("~1", "/").replace("~0", "~"))
-        .collect()
+    let names = pointers.iter().filter_map(|it| segments(it).next());
+    names.collect()
+}
+
+fn segments(pointer: &str) -> impl Iterator<Item = String> {
+    let escaped = pointer.split('/').skip(1);
+    escaped.map(|name| name.replace("~1", "/").replace("~0", "~"))
+}
+
+/// Returns a warning if `pointer` selects a map key that `properties` lacks, but a similar key
+/// exists. Other undeclared keys are valid, because another system may add them to the object.
+pub(crate) fn typo_warning(pointer: &str, properties: &Entries) -> Option<String> {
+    let mut segments = segments(pointer);
+    let mut path = segments.next()?;
+    let mut value = properties.get(&path)?;
+    for segment in segments {
+        // The keys of a secret value must not be shown, so `Value::Sensitive` ends the search.
+        match value {
+            Value::List(items) => {
+                value = items.get(segment.parse::<usize>().ok()?)?;
+                path = format!("{path}[{segment}]");
+            }
+            Value::Map(entries) => {
+                let Some(inner) = entries.get(&segment) else {
+                    let similar = nearest(&segment, entries.keys().map(String::as_str))?;
+                    return Some(format!(
+                        "{path} has no key {segment:?}; did you mean {similar:?}?"
+                    ));
+                };
+                (value, path) = (inner, format!("{path}.{segment}"));
+            }
+            _ => return None,
+        }
+    }
+    None
 }
 
 fn to_pointer(path: &str) -> Option<String> {

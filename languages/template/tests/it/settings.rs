@@ -79,10 +79,36 @@ resources:
 }
 
 #[test]
+fn misspelled_key_in_ignored_path_is_a_warning() {
+    let warnings = |path: &str| {
+        let template = format!(
+            "resources:
+  web:
+    type: Test::Server
+    ignore_changes: ['{path}']
+    properties: {{ image: a, listeners: [{{ port: 80 }}] }}"
+        );
+        let warnings = compile_ok(&template, &[]).warnings;
+        warnings.iter().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    let expected = r#"listeners[0] has no key "pord"; did you mean "port"?"#;
+    let found = warnings("listeners[0].pord");
+    assert!(found.len() == 1 && found[0].contains(expected), "{found:?}");
+    for path in [
+        "listeners[0].port",
+        "listeners[0].weight",
+        "listeners[1].pord",
+    ] {
+        assert_eq!(warnings(path), [""; 0], "{path}");
+    }
+}
+
+#[test]
 fn invalid_settings_are_rejected_with_advice() {
     for (template, expected) in [
         (server("statefull: true"), "did you mean stateful?"),
         (server("ignore_change: []"), "did you mean ignore_changes?"),
+        (server("lifecycle: {}"), "set `ignore_changes`, `protect`"),
         (server("stateful: maybe"), "must be true or false"),
         (server("ignore_changes: [imgae]"), "did you mean image?"),
         (

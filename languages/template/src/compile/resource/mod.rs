@@ -52,6 +52,11 @@ const KEYS: &[&str] = &[
     "timeout",
 ];
 
+/// The error for Terraform's `lifecycle` block.
+const LIFECYCLE_HINT: &str = "unknown key \"lifecycle\"; set `ignore_changes`, `protect` (for \
+    prevent_destroy) or `replacement_policy: create_first` (for create_before_destroy) directly \
+    on the resource";
+
 /// An unsupported group type, which gets a dedicated error message.
 const INSTANCE_GROUP: &str = "OS::Heat::InstanceGroup";
 
@@ -241,6 +246,10 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                     folder.place.leave();
                 }
                 other if KEYS.contains(&other) => {}
+                "lifecycle" => {
+                    let path = folder.place.text_with("lifecycle");
+                    folder.reporter.error(key.key, path, LIFECYCLE_HINT);
+                }
                 other => {
                     let path = folder.place.text_with(other);
                     folder

@@ -70,6 +70,9 @@ impl<'a> ResourceCompiler<'a, '_> {
         if body::resource_depth(&properties) > body::MAX_DEPTH {
             folder.error(outline.entry.key, body::too_deep_message());
         }
+        if !is_composite {
+            warn_about_ignored_keys(outline.entry, &meta, &properties, &mut folder);
+        }
         let uses = folder.uses;
         let guards = &self.context.environment.registry.guards;
         guards.apply_to(&scope.level.qualified_name(outline.name), &mut meta);
@@ -146,6 +149,22 @@ fn check_ignored_properties(
         } else {
             let known = schema.properties.keys().map(String::as_str);
             reporter.unknown(node, path, "property", &name, known);
+        }
+    }
+}
+
+/// Warns about the paths in `ignore_changes` that seem to misspell a key within a property.
+fn warn_about_ignored_keys(
+    resource: Entry<'_>,
+    meta: &Meta,
+    properties: &Entries,
+    folder: &mut Folder<'_, '_, '_>,
+) {
+    for pointer in &meta.ignore_changes {
+        if let Some(message) = ignore_changes::typo_warning(pointer, properties) {
+            let node = resource.value.get("ignore_changes").unwrap_or(resource.key);
+            let path = folder.place.text_with("ignore_changes");
+            folder.reporter.warning(node, path, message);
         }
     }
 }
