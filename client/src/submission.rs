@@ -29,6 +29,34 @@ impl Text {
             data: data.into(),
         }
     }
+
+    /// Like [`Text::new`], but converts UTF-16 contents to UTF-8.
+    pub fn decoded(name: impl Into<String>, data: impl Into<Bytes>) -> Self {
+        Self::new(name, as_utf8(data.into()))
+    }
+}
+
+/// Converts UTF-16, which some editors call "Unicode", to UTF-8. Other data is returned unchanged.
+fn as_utf8(data: Bytes) -> Bytes {
+    let pair = |bytes: &[u8]| [bytes[0], bytes[1]];
+    let read: Option<fn([u8; 2]) -> u16> = match *data {
+        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
+        // Without a byte order mark, detect UTF-16 from the first two characters, which are assumed
+        // to be ASCII.
+        [1..=0xff, 0, 1..=0xff, 0, ..] => Some(u16::from_le_bytes),
+        [0, 1..=0xff, 0, 1..=0xff, ..] => Some(u16::from_be_bytes),
+        _ => None,
+    };
+    let Some(read) = read.filter(|_| data.len().is_multiple_of(2)) else {
+        return data;
+    };
+    let units = data.chunks_exact(2).map(|bytes| read(pair(bytes)));
+    let text: Result<String, _> = char::decode_utf16(units).collect();
+    match text {
+        Ok(text) => text.trim_start_matches('\u{feff}').to_owned().into(),
+        Err(_) => data,
+    }
 }
 
 /// Less common options for a [`Submission`].

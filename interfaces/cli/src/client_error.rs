@@ -213,11 +213,12 @@ fn hint_for(error: &Error) -> String {
             rejection.revision
         ),
         (Error::Refused(_), "stack_protected") => {
-            "remove the protection first with `anneal stack update NAME -f FILE --protect=false`"
-                .into()
+            "remove the protection first with `anneal apply --stack NAME --protect=false`".into()
         }
         (Error::Refused(_), "resource_protected") => {
-            "remove `protect: true` from the resource first, in a separate update".into()
+            "remove `protect: true` from the resource first, in a separate update; if the stack is \
+             protected, run `anneal apply --stack NAME --protect=false`"
+                .into()
         }
         (Error::Refused(_), "level_held_back") => {
             "upgrade those members, or remove permanently lost members with `anneal cluster \

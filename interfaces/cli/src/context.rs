@@ -3,6 +3,7 @@
 //!
 //! This module does not depend on any individual command.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use anneal_client::{Client, ClientBuilder, EndpointError, Error, StackName};
@@ -59,6 +60,8 @@ pub(crate) struct CliContext {
 pub(crate) struct Session {
     pub(crate) client: Client,
     embedded: Option<Embedded>,
+    /// Set once the command has checked the other stacks for unfinished work.
+    pub(crate) other_stacks_checked: OnceLock<()>,
 }
 
 impl CliContext {
@@ -84,6 +87,10 @@ impl CliContext {
     /// error, so progress is printed only if the interval was set explicitly.
     pub(crate) fn json_progress_interval(&self) -> Option<Duration> {
         self.common.progress_interval.and(self.progress_interval())
+    }
+
+    pub(crate) fn template_limits(&self) -> anneal_template::Limits {
+        self.template_limits.limits()
     }
 
     pub(crate) fn namespace(&self) -> &str {
@@ -205,6 +212,7 @@ impl CliContext {
         Ok(Session {
             client: builder.build().map_err(usage_error)?,
             embedded: None,
+            other_stacks_checked: OnceLock::new(),
         })
     }
 
@@ -222,6 +230,7 @@ impl CliContext {
                 .build()
                 .map_err(usage_error)?,
             embedded: Some(embedded),
+            other_stacks_checked: OnceLock::new(),
         };
         if has_engine && let Err(failure) = self.wait_for_engine(&session.client).await {
             session.close().await;

@@ -30,7 +30,6 @@ mod submission;
 mod suggestions;
 #[cfg(feature = "openstack")]
 mod tenants;
-mod tfstate;
 mod tls;
 mod token;
 mod traces;

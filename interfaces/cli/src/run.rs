@@ -15,15 +15,21 @@ use crate::{exit, log, suggestions};
 /// Default timeout for a single request to a member. `--timeout` overrides this value.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Flags of `plan`, `apply` and `destroy` that Terraform spells with a single dash.
-const TERRAFORM_FLAGS: [&str; 7] = [
+/// Flags that Terraform's `plan`, `apply` and `destroy` spell with a single dash. Those that Anneal
+/// lacks are rejected with a tip.
+const TERRAFORM_FLAGS: [&str; 12] = [
     "-auto-approve",
     "-destroy",
     "-detailed-exitcode",
     "-json",
     "-out",
+    "-parallelism",
     "-refresh",
+    "-refresh-only",
     "-replace",
+    "-target",
+    "-var",
+    "-var-file",
 ];
 
 /// Parses `arguments`, runs the selected command and returns its exit code.

@@ -205,29 +205,6 @@ pub(crate) fn decode_utf8(text: &Text) -> Result<SourceText<'_>, Box<v1::Problem
     }
 }
 
-/// Converts UTF-16, which some editors call "Unicode", to UTF-8. Other data is returned unchanged.
-pub(crate) fn as_utf8(data: Bytes) -> Bytes {
-    let pair = |bytes: &[u8]| [bytes[0], bytes[1]];
-    let read: Option<fn([u8; 2]) -> u16> = match *data {
-        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        // Without a byte order mark, detect UTF-16 from the first two characters, which are assumed
-        // to be ASCII.
-        [1..=0xff, 0, 1..=0xff, 0, ..] => Some(u16::from_le_bytes),
-        [0, 1..=0xff, 0, 1..=0xff, ..] => Some(u16::from_be_bytes),
-        _ => None,
-    };
-    let Some(read) = read.filter(|_| data.len().is_multiple_of(2)) else {
-        return data;
-    };
-    let units = data.chunks_exact(2).map(|bytes| read(pair(bytes)));
-    let text: Result<String, _> = char::decode_utf16(units).collect();
-    match text {
-        Ok(text) => text.trim_start_matches('\u{feff}').to_owned().into(),
-        Err(_) => data,
-    }
-}
-
 /// Converts a file reference to a path. Templates exported by Heat use URLs such as
 /// `file:///srv/my%20page.html`.
 fn path_of(reference: &str) -> PathBuf {
@@ -296,7 +273,7 @@ pub(crate) fn read_document(path: &Path, limits: &Limits) -> Outcome<Text> {
         File::open(path).and_then(|file| read_bounded(file, limits.text_bytes))
     };
     match read {
-        Ok(Some(data)) => Ok(Text::new(name, as_utf8(data))),
+        Ok(Some(data)) => Ok(Text::decoded(name, data)),
         Ok(None) => Err(Failure::new(format!(
             "{name}: larger than {} bytes",
             limits.text_bytes
@@ -442,6 +419,7 @@ mod tests {
     #[test]
     fn utf_16_documents_are_converted() {
         let text = "b: Zürich 😀\n";
+        let as_utf8 = |data: Bytes| Text::decoded("web.yaml", data).data;
         let saved = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Bytes {
             let units = mark.encode_utf16().chain(text.encode_utf16());
             units.flat_map(bytes).collect::<Vec<u8>>().into()

@@ -29,8 +29,17 @@ const TIPS: &[(&[&str], &str)] = &[
         "to show a stack's outputs, run: anneal stack outputs STACK",
     ),
     (
-        &["refresh", "drift"],
+        &["refresh", "drift", "--refresh-only"],
         "to detect drift, run: anneal stack check STACK --report-only",
+    ),
+    (&["--var"], "to set a parameter, pass -p NAME=VALUE"),
+    (
+        &["--var-file"],
+        "to read parameters from an environment file, pass -e FILE",
+    ),
+    (
+        &["--target"],
+        "a plan always covers the whole stack; to replace one resource, pass --replace RESOURCE",
     ),
     (
         &["taint"],
@@ -71,7 +80,7 @@ const TIPS: &[(&[&str], &str)] = &[
     ),
     (
         &["init"],
-        "no initialization is needed; run: anneal up -f FILE",
+        "no initialization is needed; run: anneal plan FILE, then: anneal apply FILE",
     ),
     (
         &["start", "server", "daemon", "agent"],

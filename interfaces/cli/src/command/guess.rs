@@ -1,11 +1,11 @@
-//! Guards for the cases in which `up` and `down` would act on a guess.
+//! Guards for the cases in which a command would act on a guess.
 //!
-//! On a terminal, the guards ask. Elsewhere they only warn, because scripts written for earlier
-//! releases must keep working.
+//! `plan` and `apply` add a warning to the plan. On a terminal, `up` and `down` ask.
+//! Elsewhere they only warn, because scripts written for earlier releases must keep working.
 
 use std::collections::BTreeSet;
 
-use anneal_client::{Client, Read, StackName};
+use anneal_client::{Client, Read, StackName, v1};
 use anneal_template::Limits;
 
 use super::plan::request::PlanRequest;
@@ -51,20 +51,19 @@ pub(super) async fn confirm_only_stack(
     }
 }
 
-/// Confirms a template that would empty its stack or, if the stack name `is_derived` from the file
+/// Confirms a template that would empty its stack or, if the stack name was derived from the file
 /// name, that seems to belong to another project. A confirmed plan is pinned in `request`.
 pub(super) async fn confirm_template(
     ctx: &CliContext,
     session: &Session,
     confirmation: Confirmation,
     request: &mut PlanRequest,
-    (is_derived, limits): (bool, &Limits),
 ) -> Outcome {
     if confirmation.yes || request.submission.plan_id.is_some() {
         return Ok(());
     }
-    let mismatch = find_mismatch(&session.client, request, limits).await;
-    let Some(mismatch) = mismatch.filter(|it| is_derived || *it == Mismatch::Empty) else {
+    let Some(mismatch) = find_mismatch(&session.client, request, &ctx.template_limits()).await
+    else {
         return Ok(());
     };
     // Only the plan can tell a renamed resource from a removed resource.
@@ -76,7 +75,7 @@ pub(super) async fn confirm_template(
         }
         _ => return Ok(()),
     };
-    let warning = warning(mismatch, request, plan.summary.delete);
+    let warning = warning(mismatch, request, plan.summary.delete, "up");
     if !confirm::is_attended() {
         output::note(&warning);
         return Ok(());
@@ -89,18 +88,40 @@ pub(super) async fn confirm_template(
     Ok(())
 }
 
-fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64) -> String {
+/// Warns if a plan that deletes `deleted` resources results from a template that would empty its
+/// stack, or that seems to belong to another project.
+pub(super) async fn warn_about_template(
+    ctx: &CliContext,
+    session: &Session,
+    request: &PlanRequest,
+    deleted: u64,
+) {
+    if deleted > 0
+        && request.submission.verb == v1::Verb::Up
+        && let Some(mismatch) =
+            find_mismatch(&session.client, request, &ctx.template_limits()).await
+    {
+        output::note(&warning(mismatch, request, deleted, "apply"));
+    }
+}
+
+/// Formats the warning, with advice for the subcommand `verb`.
+fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) -> String {
     let (file, stack) = (&request.submission.document.name, request.stack());
     let deleted = text::pluralize(deleted, "resource");
+    let (advice, name) = match verb {
+        "up" => ("; if intended, pass --yes", "NAME"),
+        _ => ("", "--stack NAME"),
+    };
     match mismatch {
         Mismatch::Empty => format!(
             "warning: {file} declares no resources\n  \
-             this empties stack {stack} by deleting {deleted}; if intended, pass --yes"
+             this empties stack {stack} by deleting {deleted}{advice}"
         ),
         Mismatch::Unrelated => format!(
             "warning: stack {stack} already exists, and may belong to another project\n  \
-             {file} deletes {deleted} of that stack; if intended, pass --yes\n  \
-             to create a separate stack, run `anneal up NAME -f {file}`"
+             {file} deletes {deleted} of that stack{advice}\n  \
+             to create a separate stack, run `anneal {verb} {name} -f {file}`"
         ),
     }
 }
@@ -131,5 +152,7 @@ async fn find_mismatch(
     };
     let kept = existing.iter().filter(|name| declared.contains_key(**name));
     let kept = kept.count();
-    (kept * 2 < existing.len() && kept * 2 < declared.len()).then_some(Mismatch::Unrelated)
+    let is_unrelated = kept * 2 < existing.len() && kept * 2 < declared.len();
+    // An explicit stack name is not a guess.
+    (is_unrelated && request.named_after.is_some()).then_some(Mismatch::Unrelated)
 }

@@ -123,6 +123,7 @@ impl Command {
         match self {
             Self::Plan(plan) => Some(plan.change.selection.inputs.limits),
             Self::Apply(apply) => Some(apply.change.selection.inputs.limits),
+            Self::Destroy(destroy) => Some(destroy.selection.inputs.limits),
             Self::Up(up) => Some(up.inputs.limits),
             Self::Stack(stack) => stack.template_limits(),
             _ => None,

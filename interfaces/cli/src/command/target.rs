@@ -21,7 +21,7 @@ pub(super) struct Target {
     pub(super) file: PathBuf,
     pub(super) stack: StackName,
     /// Whether the stack name was derived from the template's path.
-    pub(super) is_derived: bool,
+    is_derived: bool,
 }
 
 impl Target {
@@ -52,6 +52,11 @@ impl Target {
             is_derived,
         })
     }
+
+    /// Returns the template's path if the stack name was derived from that path.
+    pub(super) fn named_after(&self) -> Option<PathBuf> {
+        self.is_derived.then(|| self.file.clone())
+    }
 }
 
 fn template_path(given: Option<&Path>) -> Outcome<PathBuf> {
@@ -69,6 +74,13 @@ fn template_path(given: Option<&Path>) -> Outcome<PathBuf> {
 /// Returns `true` if the stack name argument is actually the path of an existing template file.
 pub(crate) fn is_template(name: &str) -> bool {
     has_template_extension(name) && Path::new(name).is_file()
+}
+
+/// Returns `true` if `argument` can only be a stack name, and no default template exists.
+pub(super) fn is_stack_without_template(argument: &str) -> bool {
+    !has_template_extension(argument)
+        && !Path::new(argument).is_file()
+        && !Path::new(DEFAULT_TEMPLATE).exists()
 }
 
 fn has_template_extension(name: &str) -> bool {
@@ -182,6 +194,14 @@ pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
         Failure::Usage(format!("{error}; specify a name with `-f '{file}' NAME`"))
     })?;
     Ok(name)
+}
+
+/// Describes the part of the path `file` that [`default_stack_name`] uses.
+pub(super) fn name_origin(file: &Path) -> String {
+    match file.ends_with(DEFAULT_TEMPLATE) {
+        true => format!("the directory of {}", file.display()),
+        false => file.display().to_string(),
+    }
 }
 
 fn directory_of(file: &Path) -> Option<PathBuf> {

@@ -19,8 +19,8 @@ use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::follow::{
-    ChangeSummary, CommittedChange, Headline, RefreshResult, finish_with_goal, refresh_stack,
-    report_interrupted, report_reached,
+    ChangeSummary, CommittedChange, Headline, RefreshResult, finish_with_goal, is_untouched_since,
+    refresh_stack, report_interrupted, report_reached, warn_about_other_stacks,
 };
 use crate::interrupt::Interrupts;
 use crate::submission::TemplateBundle;
@@ -98,6 +98,7 @@ impl Up {
         submission.base_revision = self.base.base_revision;
         submission.plan_id = self.plan.plan;
         let mut request = PlanRequest::new(submission, options);
+        request.named_after = target.named_after();
         let purpose = match self.preview {
             true => Purpose::ReadObjects,
             false => Purpose::ChangeThenExecute,
@@ -111,8 +112,7 @@ impl Up {
             if self.preview {
                 return preview(ctx, &session, &request).await.map(drop);
             }
-            let guess = (target.is_derived, &self.inputs.limits.limits());
-            confirm_template(ctx, &session, self.confirmation, &mut request, guess).await?;
+            confirm_template(ctx, &session, self.confirmation, &mut request).await?;
             let submitted = session.client.apply(&request.submission, &request.options);
             let reply = session.unless_interrupted(submitted).await?;
             let reply = reply.map_err(|error| with_sources(error, &request.sources()))?;
@@ -136,6 +136,7 @@ async fn refresh_and_wait(
     refresh_enabled: bool,
     wait_mode: WaitMode,
 ) -> Outcome {
+    warn_about_other_stacks(session, stack).await;
     // Start the engine now, because the refresh also runs on it.
     session.start_executing();
     let started = Instant::now();
@@ -157,6 +158,8 @@ async fn refresh_and_wait(
     }
     if !change.changed
         && let Some(converged) = converged_already(&session.client, stack, reply.revision).await?
+        // Rereading a data source can change resources although the template is unchanged.
+        && is_untouched_since(&session.client, stack, reply.index).await
     {
         let headline = match refreshed.is_incomplete {
             true => Headline::NoChangesUnverified,

@@ -5,6 +5,7 @@
 
 mod failures;
 mod notes;
+mod other_stacks;
 mod refresh;
 mod report;
 mod summary;
@@ -14,7 +15,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use anneal_client::{
-    Client, Ended, Error, Follow, From, Goal, Pages, Read, StackName, Step, Watch, WatchItem, v1,
+    Client, Cursor, Ended, Error, Follow, From, Goal, Pages, Read, StackName, Step, Watch,
+    WatchItem, v1,
 };
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
@@ -26,6 +28,7 @@ use crate::interrupt::Interrupts;
 use crate::output::progress::Progress;
 
 pub(crate) use notes::{inspect_stack, note_held_actions};
+pub(crate) use other_stacks::warn_about_other_stacks;
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, report_reached};
@@ -216,6 +219,7 @@ pub(crate) async fn finish_with_goal(
     if wait_mode == WaitMode::UntilCommitted {
         return report::report_committed(ctx, session, &change, goal).await;
     }
+    warn_about_other_stacks(session, change.stack).await;
     session.start_executing();
     let progress = || match ctx.format() {
         OutputFormat::Table => Progress::on_stdout(ctx.progress_interval()),
@@ -426,6 +430,25 @@ async fn catch_up(
         }
     }
     Ok(())
+}
+
+/// Returns `true` if the events after the log entry `index` show that no resource was created,
+/// updated or deleted. Returns `false` if the events are unavailable.
+pub(crate) async fn is_untouched_since(client: &Client, stack: &StackName, index: u64) -> bool {
+    // Start one entry earlier, because a watch reports progress only when its cursor advances.
+    let start = Cursor::through(index.saturating_sub(1));
+    let mut watch = client.watch(stack, From::After(start), false);
+    let replay = async {
+        while let Ok(Some(item)) = watch.next().await {
+            match item {
+                WatchItem::Event(event) if summary::changes_resource(&event) => break,
+                WatchItem::Progress(_) => return true,
+                WatchItem::Event(_) | WatchItem::Stack { .. } => {}
+            }
+        }
+        false
+    };
+    timeout(CATCH_UP_TIMEOUT, replay).await.unwrap_or(false)
 }
 
 /// Prints the remaining events of a deleted stack, using the watch that was opened before the

@@ -315,7 +315,15 @@ async fn report_detached(
             stack.name
         ),
     };
-    Err(Failure::GaveUp(format!("{stack}: {reason}\n  {hint}")))
+    let mut message = format!("{stack}: {reason}\n  {hint}");
+    if goal == Goal::Deleted {
+        let name = text::stack_arguments(stack);
+        message.push_str(&format!(
+            "\n  to keep the remaining resources for now, run: anneal stack pause {name}\n  \
+             to keep them and stop managing them, run: anneal stack abandon {name} --wait"
+        ));
+    }
+    Err(Failure::GaveUp(message))
 }
 
 /// Prints the stack's current state as JSON. Scripts expect this object regardless of the exit

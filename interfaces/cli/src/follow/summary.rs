@@ -72,6 +72,11 @@ impl ResourceEffect {
     }
 }
 
+/// Returns `true` if `event` reports an effect that a summary lists.
+pub(super) fn changes_resource(event: &v1::Event) -> bool {
+    ResourceEffect::from_event(event).is_some()
+}
+
 /// Accumulates the net effect of a change on each resource.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeSummary {

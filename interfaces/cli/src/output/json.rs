@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::coded::{Coded, Reason};
+use super::held::HeldAction;
 use super::{monitoring, text};
 
 /// Placeholder for a masked value.
@@ -392,6 +393,15 @@ pub(crate) struct Check {
     index: u64,
     drifts: Vec<Drift>,
     failures: Vec<CheckFailure>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    held: Vec<HeldAction>,
+}
+
+impl Check {
+    pub(crate) fn with_held(self, actions: Vec<v1::HeldAction>) -> Self {
+        let held = actions.into_iter().map(Into::into).collect();
+        Self { held, ..self }
+    }
 }
 
 /// A resource that differs from its declaration.
@@ -423,6 +433,7 @@ impl From<v1::CheckReply> for Check {
     fn from(reply: v1::CheckReply) -> Self {
         Self {
             read: reply.read,
+            held: Vec::new(),
             index: reply.index,
             drifts: reply.drifts.into_iter().map(Drift::from).collect(),
             failures: reply

@@ -62,9 +62,11 @@ impl Effect {
     }
 }
 
-/// Formats a whole plan. Resources that need no attention are only counted.
+/// Formats a whole plan. Resources that need no attention are only counted. `name_origin` is the
+/// source of the stack name, unless the operator typed the name.
 pub(crate) fn render(
     stack: &StackName,
+    name_origin: Option<&str>,
     summary: &v1::PreviewSummary,
     resources: &[v1::PreviewResource],
 ) -> String {
@@ -76,7 +78,9 @@ pub(crate) fn render(
             0 => "new".to_owned(),
             revision => format!("at revision {revision}"),
         };
-        sections.extend([format!("Stack {stack} ({base}):\n"), listed]);
+        let origin = name_origin.map(|it| format!(", named after {}", text::one_line(it)));
+        let origin = origin.unwrap_or_default();
+        sections.extend([format!("Stack {stack} ({base}{origin}):\n"), listed]);
     }
     sections.push(notes(summary, resources));
     sections.push(destruction_warnings(resources));
@@ -225,6 +229,9 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
         (true, _) => {
             "Plan: only the stack's template, inputs or options change; no object changes."
                 .to_owned()
+        }
+        (false, 0) if !summary.refreshed && !resources.is_empty() => {
+            "No changes, based on the last known state of the objects.".to_owned()
         }
         (false, 0) => "No changes. The stack matches the template.".to_owned(),
         (false, _) => "No changes. The drift is reported, but not repaired.".to_owned(),

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::{Duration, UNIX_EPOCH};
 
-use anneal_client::v1;
+use anneal_client::{StackName, v1};
 
 use super::json::MASK;
 
@@ -168,6 +168,14 @@ pub(crate) fn pluralize(count: u64, word: &str) -> String {
         format!("1 {word}")
     } else {
         format!("{count} {word}s")
+    }
+}
+
+/// Formats the arguments that select `stack` in a suggested command.
+pub(crate) fn stack_arguments(stack: &StackName) -> String {
+    match stack.namespace.as_str() {
+        "default" => stack.name.clone(),
+        namespace => format!("{} --namespace {namespace}", stack.name),
     }
 }
 

@@ -129,6 +129,16 @@ const RULES: &[Rule] = &[
             "anneal-provider",
             "anneal-template",
             "anneal-terraform",
+            "anneal-tfstate",
+        ],
+    ),
+    (
+        "anneal-tfstate",
+        &[
+            "anneal-client",
+            "anneal-provider",
+            "anneal-template",
+            "anneal-terraform",
         ],
     ),
     (

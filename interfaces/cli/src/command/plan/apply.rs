@@ -12,11 +12,13 @@ use super::file::{self, SavedPlan};
 use super::request::{ComputedPlan, PlanRequest, stale_plan};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::{failure, with_sources};
+use crate::command::guess::warn_about_template;
 use crate::command::target;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
+use crate::follow::warn_about_other_stacks;
 use crate::output::Out;
 
 /// Flags that control how a plan is confirmed and awaited.
@@ -134,8 +136,8 @@ async fn recompute(session: &Session, saved: &SavedPlan, path: &Path) -> Outcome
 #[derive(Debug, Args)]
 #[command(
     after_help = "Shows the plan and asks for confirmation. Without a terminal and without --yes, the \
-     command changes nothing. The template only selects the stack, so environments and parameters \
-     have no effect. Invalid arguments exit with code 1."
+     command changes nothing. The template selects the stack, and the command fails if the template \
+     protects an existing resource. Environments and parameters have no effect. Invalid arguments exit with code 1."
 )]
 pub(crate) struct Destroy {
     /// Template file, or name of the stack [default: the stack of anneal.yaml, or the only stack in
@@ -205,6 +207,8 @@ impl Execution {
             false => format!("Apply this plan to stack {stack}?"),
         };
         self.confirmation.show(ctx, &plan.render())?;
+        warn_about_template(ctx, session, &request, plan.summary.delete).await;
+        warn_about_other_stacks(session, stack).await;
         self.confirmation.require(session, &question).await?;
         let plan_id = plan.summary.plan_id;
         request.apply(ctx, session, plan_id, self.wait.mode()).await

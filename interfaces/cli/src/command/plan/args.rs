@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anneal_client::{Submission, SubmitOptions, v1};
 use clap::Args;
 
+use super::protection::ProtectedResources;
 use super::request::PlanRequest;
 use crate::cli::TemplateInputs;
 use crate::command::change::{Imports, StackOptions};
@@ -94,12 +95,8 @@ impl Selection {
     ) -> Outcome<(Session, PlanRequest)> {
         let argument = self.merge_argument(argument)?;
         let session = ctx.open(purpose).await?;
-        match self.stack_to_delete(ctx, &session, argument).await {
-            Ok(name) => {
-                let submission = Submission::delete(ctx.stack(&name));
-                let request = PlanRequest::new(submission, SubmitOptions::default());
-                Ok((session, request))
-            }
+        match self.deletion_request(ctx, &session, argument).await {
+            Ok(request) => Ok((session, request)),
             Err(failure) => {
                 session.close().await;
                 Err(failure)
@@ -107,20 +104,44 @@ impl Selection {
         }
     }
 
+    async fn deletion_request(
+        &self,
+        ctx: &CliContext,
+        session: &Session,
+        argument: Option<String>,
+    ) -> Outcome<PlanRequest> {
+        let (name, named_after) = self.stack_to_delete(ctx, session, argument).await?;
+        let template = named_after.as_ref().or(self.file.as_ref());
+        let read = |file: &PathBuf| ProtectedResources::read(file, &ctx.template_limits());
+        let submission = Submission::delete(ctx.stack(&name));
+        Ok(PlanRequest {
+            protected: template.map(read).transpose()?,
+            named_after,
+            ..PlanRequest::new(submission, SubmitOptions::default())
+        })
+    }
+
+    /// Returns the name of the stack to delete, and the template from which the name was derived.
     async fn stack_to_delete(
         &self,
         ctx: &CliContext,
         session: &Session,
         argument: Option<String>,
-    ) -> Outcome<String> {
+    ) -> Outcome<(String, Option<PathBuf>)> {
         let client = &session.client;
         let default_template = Some(Path::new(DEFAULT_TEMPLATE)).filter(|path| path.exists());
         match (argument, self.file.as_deref().or(default_template)) {
-            (Some(name), _) if self.stack.is_some() => Ok(name),
-            (Some(argument), _) => target::existing_stack_name(ctx, client, argument).await,
-            (None, Some(file)) => target::default_stack_name(file),
+            (Some(name), _) if self.stack.is_some() => Ok((name, None)),
+            (Some(argument), _) => {
+                let name = target::existing_stack_name(ctx, client, argument.clone()).await?;
+                let file = (name != argument).then(|| argument.into());
+                Ok((name, file))
+            }
+            (None, Some(file)) => Ok((target::default_stack_name(file)?, Some(file.into()))),
             // A sole stack in local state belongs to this directory, unlike one in a cluster.
-            (None, None) if session.is_embedded() => target::only_stack_name(ctx, client).await,
+            (None, None) if session.is_embedded() => {
+                Ok((target::only_stack_name(ctx, client).await?, None))
+            }
             (None, None) => Err(Failure::Usage(format!(
                 "no stack specified and no {DEFAULT_TEMPLATE} in this directory; pass a template \
                  or --stack NAME"
@@ -183,11 +204,17 @@ impl ChangeArgs {
     ) -> Outcome<PlanRequest> {
         let argument = self.selection.merge_argument(argument)?;
         let selection = self.selection;
-        let mut submission = match (&selection.stack, selection.file) {
+        let only_name = argument
+            .as_ref()
+            .filter(|it| target::is_stack_without_template(it));
+        let stack = selection.stack.as_ref().or(only_name).cloned();
+        let mut named_after = None;
+        let mut submission = match (&stack, selection.file) {
             (Some(stack), None) => TemplateBundle::without_template(&selection.inputs)?
                 .submission(v1::Verb::Update, ctx.stack(stack)),
             (_, file) => {
                 let target = Target::resolve(ctx, argument, file).await?;
+                named_after = target.named_after();
                 TemplateBundle::read(&target.file, &selection.inputs)?
                     .submission(v1::Verb::Up, target.stack)
             }
@@ -200,6 +227,7 @@ impl ChangeArgs {
         submission.options = self.options.into();
         let mut request = PlanRequest::new(submission, options);
         request.options.replace = self.replace;
+        request.named_after = named_after;
         Ok(request)
     }
 }

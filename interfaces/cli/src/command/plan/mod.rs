@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 mod args;
 mod file;
+mod protection;
 pub(crate) mod request;
 
 use std::path::{Path, PathBuf};
@@ -13,9 +14,11 @@ use self::args::ChangeArgs;
 use self::request::PlanRequest;
 use crate::cli::OutputFormat;
 use crate::client_error::failure;
+use crate::command::guess::warn_about_template;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES};
+use crate::follow::warn_about_other_stacks;
 use crate::output::Out;
 
 /// Arguments of `anneal plan`.
@@ -66,7 +69,7 @@ async fn save_and_print(
     out: Option<&Path>,
 ) -> Outcome<bool> {
     let plan = request.compute(session).await?;
-    let has_changes = plan.has_changes();
+    let (has_changes, deleted) = (plan.has_changes(), plan.summary.delete);
     if let Some(path) = out {
         let cluster_id = cluster_id(session).await?;
         file::write(path, &cluster_id, &plan.summary.plan_id, request)?;
@@ -75,6 +78,8 @@ async fn save_and_print(
         Some(path) if ctx.format() == OutputFormat::Table => print_saved(request, path),
         _ => Ok(()),
     });
+    warn_about_template(ctx, session, request, deleted).await;
+    warn_about_other_stacks(session, request.stack()).await;
     match printed {
         // A reader that closes the pipe early must not turn exit code 2 into 0.
         Err(failure) if failure.code() != 0 => Err(failure),

@@ -1,9 +1,13 @@
 //! Requests a plan from the cluster, shows the plan, and applies exactly that plan.
 
+use std::path::PathBuf;
+
 use anneal_client::{Client, Error, Goal, PlanOptions, Read, StackName, Submission, v1};
 
+use super::protection::ProtectedResources;
 use crate::cli::{OutputFormat, WaitMode};
 use crate::client_error::{failure, with_sources};
+use crate::command::target;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
@@ -15,12 +19,18 @@ use crate::output::{self, Out, plan, plan_json};
 pub(crate) struct PlanRequest {
     pub(crate) submission: Submission,
     pub(crate) options: PlanOptions,
+    /// The template from whose path the stack name was derived, if any.
+    pub(crate) named_after: Option<PathBuf>,
+    /// For a deletion, the resources that the template file protects.
+    pub(super) protected: Option<ProtectedResources>,
 }
 
 /// A plan, as returned by the cluster.
 #[derive(Debug)]
 pub(crate) struct ComputedPlan {
     pub(crate) stack: StackName,
+    /// Describes the origin of a derived stack name.
+    name_origin: Option<String>,
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
 }
@@ -30,6 +40,8 @@ impl PlanRequest {
         Self {
             submission,
             options: options.into(),
+            named_after: None,
+            protected: None,
         }
     }
 
@@ -71,8 +83,12 @@ impl PlanRequest {
     /// Requests the plan, and prints any template errors with source excerpts.
     pub(crate) async fn compute(&self, session: &Session) -> Outcome<ComputedPlan> {
         let plan = session.unless_interrupted(self.fetch(&session.client));
-        plan.await?
-            .map_err(|error| with_sources(error, &self.sources()))
+        let plan = plan.await?;
+        let plan = plan.map_err(|error| with_sources(error, &self.sources()))?;
+        if let Some(protected) = &self.protected {
+            protected.check(&plan.resources)?;
+        }
+        Ok(plan)
     }
 
     /// Requests the plan without printing anything.
@@ -84,6 +100,7 @@ impl PlanRequest {
         }
         Ok(ComputedPlan {
             stack: self.stack().clone(),
+            name_origin: self.named_after.as_deref().map(target::name_origin),
             summary: preview.summary,
             resources,
         })
@@ -152,7 +169,8 @@ impl ComputedPlan {
     }
 
     pub(crate) fn render(&self) -> String {
-        plan::render(&self.stack, &self.summary, &self.resources)
+        let origin = self.name_origin.as_deref();
+        plan::render(&self.stack, origin, &self.summary, &self.resources)
     }
 }
 

@@ -4,12 +4,15 @@ use anneal_client::{Client, Read, RequestId, StackName, v1};
 use clap::Args;
 
 use super::StackArgs;
-use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
+use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
+use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::{CommittedChange, deletion_state, finish_resource_change};
+use crate::follow::{
+    CommittedChange, deletion_state, finish_resource_change, warn_about_other_stacks,
+};
 use crate::output::{self, Out, held, text};
 
 /// Maximum number of actions in one request, as required by the protocol.
@@ -21,7 +24,8 @@ const MAX_ACTIONS_PER_REQUEST: usize = 1000;
     after_help = "Anneal holds the deletion or replacement of a stateful object if no plan or submitted \
      change asked for it, and holds repairs that look wrong. The command shows these actions, \
      asks for confirmation, and approves only the actions that it showed. Without a terminal and \
-     without --yes, the command changes nothing."
+     without --yes, the command changes nothing. With local state, the command always waits for \
+     the approved actions."
 )]
 pub(crate) struct Approve {
     #[command(flatten)]
@@ -47,7 +51,11 @@ pub(crate) struct Approve {
 
 impl Approve {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let session = ctx.open_to_change(&self.wait).await?;
+        let purpose = match self.preview {
+            true => Purpose::RequestOnly,
+            false => Purpose::ChangeThenExecute,
+        };
+        let session = ctx.open(purpose).await?;
         let outcome = self.review(ctx, &session).await;
         session.close().await;
         outcome
@@ -61,11 +69,17 @@ impl Approve {
         }
         self.confirmation
             .show(ctx, &held::render(&stack, &actions))?;
+        warn_about_other_stacks(session, &stack).await;
         let count = text::pluralize(actions.len() as u64, "action");
         let question = format!("Approve {count}?");
         self.confirmation.require(session, &question).await?;
 
-        let deletion = deletion_state(client, &stack, self.wait.mode()).await?;
+        let wait_mode = match self.wait.mode() {
+            // With local state, actions run only while a command is running.
+            WaitMode::UntilCommitted if session.is_embedded() => WaitMode::Unlimited,
+            wait_mode => wait_mode,
+        };
+        let deletion = deletion_state(client, &stack, wait_mode).await?;
         let reply = approve_all(client, &stack, &actions).await?;
         if !reply.changed {
             output::note("note: the actions are no longer held, so nothing was approved");
@@ -73,7 +87,7 @@ impl Approve {
         let mut change = CommittedChange::from_reply(&stack, reply, "approved");
         // A refresh could start repairs that the operator has not seen.
         change.refresh_external = false;
-        finish_resource_change(ctx, session, change, deletion, self.wait.mode()).await
+        finish_resource_change(ctx, session, change, deletion, wait_mode).await
     }
 
     /// Returns the actions of the named resources. Fails if a name selects no action.

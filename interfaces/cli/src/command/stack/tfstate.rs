@@ -13,6 +13,8 @@ use anneal_client::{Client, Error, Submission, SubmitOptions, Text, v1};
 use anneal_node::submit::MAX_IMPORT_STATE_BYTES;
 use anneal_template::TemplateRenderer;
 use anneal_terraform::state_file::StateFile;
+use anneal_tfstate::configuration::Configuration;
+use anneal_tfstate::{GeneratedTemplate, ImportedObject, ProviderPlugins, objects, template};
 use serde_json::{Map, Value as Json, json};
 
 use super::submit::warn;
@@ -26,8 +28,6 @@ use crate::follow::{CommittedChange, finish_change};
 use crate::output::problems::Sources;
 use crate::output::{self, Out, plan, text};
 use crate::submission::{TemplateBundle, read_document};
-use crate::tfstate::configuration::Configuration;
-use crate::tfstate::{GeneratedTemplate, ImportedObject, ProviderPlugins, objects, template};
 
 /// Maximum number of previews used to refine the template. Two are enough in nearly all cases.
 const MAX_PREVIEW_ROUNDS: usize = 8;
@@ -74,7 +74,8 @@ impl TfstateImport<'_> {
         };
         configuration.has_provider_environment =
             self.inputs.environments.iter().any(configures_providers);
-        let found = objects(&state, &configuration, &mut ProviderPlugins::new()).await?;
+        let mut plugins = ProviderPlugins::new(crate::providers::warn);
+        let found = objects(&state, &configuration, &mut plugins).await?;
         let mut imported = found.objects;
         if imported.is_empty() {
             return Err(Failure::new(format!(

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use anneal_client::v1;
 use anneal_terraform::state_file::StateFile;
+use anneal_tfstate::export::{ExportedStack, overwrite_conflict, state};
 use serde_json::Value as Json;
 
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out};
-use crate::tfstate::export::{ExportedStack, overwrite_conflict, state};
 
 /// Converts an exported stack to a Terraform state and writes it to `to`. A partial state is never
 /// written.

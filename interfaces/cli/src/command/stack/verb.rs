@@ -11,8 +11,11 @@ use crate::command::change::BaseRevision;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
-use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
-use crate::output::{self, Out, json, table, text};
+use crate::follow::{
+    CommittedChange, finish_with_goal, note_held_actions, warn_about_other_stacks,
+    watch_before_delete,
+};
+use crate::output::{self, Out, held, json, table, text};
 
 /// Arguments of `anneal stack delete` and `abandon`.
 #[derive(Debug, Args)]
@@ -194,7 +197,7 @@ impl StackOperation<'_> {
     after_help = "Drift is repaired or only reported, depending on the stack's --drift policy. With \
      --wait, the command waits for the repair to complete. Exits with code 1 if a resource \
      could not be read.\n\nWith --report-only, the command records and repairs nothing, whatever \
-     the policy, and exits with code 6 if drift is detected."
+     the policy, and exits with code 6 if drift is detected or an action is held for approval."
 )]
 pub(crate) struct Check {
     #[command(flatten)]
@@ -229,6 +232,9 @@ impl Check {
 
     async fn check_and_wait(&self, ctx: &CliContext, session: &Session) -> Outcome {
         let stack = ctx.stack(&self.target.stack);
+        if !self.report_only {
+            warn_about_other_stacks(session, &stack).await;
+        }
         let checked = async {
             match self.report_only {
                 true => session.client.detect_drift(&stack).await,
@@ -240,12 +246,28 @@ impl Check {
         let mut out = Out::new();
         let index = reply.index;
         let has_read_failures = !reply.failures.is_empty();
-        let has_drift = (self.detailed_exitcode || self.report_only) && !reply.drifts.is_empty();
+        let signals_drift = self.detailed_exitcode || self.report_only;
+        // A check skips the resources with held actions, although they differ from the template.
+        let held = match signals_drift {
+            true => held_actions(&session.client, &stack).await?,
+            false => Vec::new(),
+        };
+        let has_drift = signals_drift && !(reply.drifts.is_empty() && held.is_empty());
+        let has_held_actions = !held.is_empty();
         match ctx.format() {
+            OutputFormat::Table if has_held_actions => out.line(&format!(
+                "{}\n{}, {} held for approval",
+                held::render(&stack, &held),
+                table::check(&reply).trim_end(),
+                held.len()
+            ))?,
             OutputFormat::Table => out.text(&table::check(&reply))?,
-            OutputFormat::Json => out.json(&json::Check::from(reply))?,
+            OutputFormat::Json => out.json(&json::Check::from(reply).with_held(held))?,
         }
         out.finish()?;
+        if has_held_actions {
+            note_held_actions(&stack);
+        }
         if self.report_only {
             note_unread_resources(&session.client, &stack).await;
         }
@@ -273,6 +295,15 @@ impl Check {
             (false, true) => Err(Failure::Silent(DRIFT_DETECTED)),
             (false, false) => Ok(()),
         }
+    }
+}
+
+/// Lists the held actions. Members of earlier releases hold none, and lack the request.
+async fn held_actions(client: &Client, stack: &StackName) -> Outcome<Vec<v1::HeldAction>> {
+    let current = client.show_stack(stack, Read::default()).await;
+    match current.map_err(failure)?.held {
+        0 => Ok(Vec::new()),
+        _ => client.list_held(stack).await.map_err(failure),
     }
 }
 

@@ -113,3 +113,24 @@ fn report_only_check_exits_with_6_and_leaves_the_drift() {
         project.run("stack check shop --report-only --wait", 2);
     }
 }
+
+#[test]
+fn report_only_check_lists_held_actions_and_exits_with_6() {
+    let project = Project::deployed(PORT);
+    lose_port(&project, 3);
+    let result = project.run("stack check shop --report-only", 6);
+    assert_contains(&result.stdout, &["replace  data", ", 2 held for approval"]);
+    assert_contains(&result.stderr, &["anneal stack approve shop"]);
+    let result = project.run("stack check shop --report-only -o json", 6);
+    let check: serde_json::Value = serde_json::from_str(&result.stdout).unwrap();
+    assert_eq!(check["held"][0]["action"], "replace");
+}
+
+#[test]
+fn approve_with_local_state_runs_the_actions_without_wait() {
+    let project = Project::deployed(PORT);
+    lose_port(&project, 3);
+    project.run("stack approve shop --yes", 0);
+    assert!(project.has("data-2") && !project.has("data-1"));
+    project.run("stack check shop --report-only", 0);
+}

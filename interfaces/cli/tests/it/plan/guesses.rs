@@ -94,3 +94,42 @@ fn ordinary_changes_ask_nothing() {
     run("up shop.yaml");
     run("down");
 }
+
+#[test]
+fn plan_and_apply_warn_about_a_template_of_another_project() {
+    let project = Project::deployed(SHOP);
+    std::fs::create_dir(project.path("other")).unwrap();
+    project.write_template("other/shop.yaml", BLOG);
+    for (arguments, code) in [("plan other/shop.yaml", 0), ("apply other/shop.yaml", 1)] {
+        let result = project.run(arguments, code);
+        assert_contains(
+            &result.stdout,
+            &["Stack shop (at revision 1, named after other/shop.yaml):"],
+        );
+        let advice = "anneal apply --stack NAME -f other/shop.yaml";
+        assert_contains(&result.stderr, &["may belong to another project", advice]);
+    }
+    let result = project.run("plan --stack shop -f other/shop.yaml", 0);
+    assert_contains(&result.stdout, &["Stack shop (at revision 1):"]);
+    assert_eq!(result.stderr, "");
+}
+
+#[test]
+fn plan_of_a_stack_name_uses_the_stored_template() {
+    let project = Project::deployed(SHOP);
+    let result = project.run("plan shop -p greeting=hi", 0);
+    assert_contains(&result.stdout, &["hello → hi"]);
+}
+
+#[test]
+fn terraform_habits_get_a_tip() {
+    let project = Project::new(SHOP);
+    for (arguments, code, tip) in [
+        ("plan shop.yaml -target=data", 1, "covers the whole stack"),
+        ("apply shop.yaml -var a=1", 1, "-p NAME=VALUE"),
+        ("plan shop.yaml -var-file=a.tfvars", 1, "-e FILE"),
+        ("init", 2, "anneal plan FILE, then: anneal apply FILE"),
+    ] {
+        assert_contains(&project.run(arguments, code).stderr, &[tip]);
+    }
+}

@@ -4,5 +4,6 @@ mod apply;
 mod approvals;
 mod guesses;
 mod project;
+mod protection;
 mod rendering;
 mod saved;

@@ -117,6 +117,7 @@ fn plan_in_a_cluster_reports_the_age_of_its_observations() {
     project.run("stack check shop", 0);
     let plan = project.run("plan shop.yaml", 0).stdout;
     assert_contains(&plan, &["Unchanged objects were last read ", "--refresh"]);
+    assert_contains(&plan, &["No changes, based on the last known state"]);
     assert!(project.json("plan shop.yaml --json")["observed_at"].is_string());
     let plan = project.run("plan shop.yaml --refresh", 0).stdout;
     assert_eq!(plan, "No changes. The stack matches the template.\n");

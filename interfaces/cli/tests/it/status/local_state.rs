@@ -116,3 +116,56 @@ fn up_stops_waiting_when_the_ui_is_stopped() {
     assert_says(&up.log(), &["`anneal ui` stopped", "stack resume app"], &[]);
     fs::write(project.path("go"), "").expect("a file");
 }
+
+#[test]
+fn commands_name_the_unfinished_work_of_other_stacks() {
+    let project = Project::local(FILE);
+    fs::rename(project.path("app.yaml"), project.path("other.yaml")).expect("a template");
+    let chain = CHAIN.replace(
+        "create: 'touch HOME/begun",
+        "create: 'true'\n      delete: 'touch HOME/begun",
+    );
+    let kept = "  kept: { type: Anneal::Directory, properties: { path: HOME/kept } }\n";
+    project.write_template(&(chain.replace("  a:\n", "  a:\n    depends_on: kept\n") + kept));
+    project.run("up app.yaml", 0);
+    let mut destroy = project.spawn("destroy app.yaml --yes", "destroy.log");
+    interrupt_during_first_action(&project, &mut destroy);
+    let pause = "anneal stack pause app";
+    assert_says(
+        &destroy.log(),
+        &[pause, "anneal stack abandon app --wait"],
+        &[],
+    );
+
+    let warning = [
+        "stack app has an unfinished deletion (1 resource left)",
+        pause,
+    ];
+    assert_says(&project.run("plan other.yaml", 0), &warning, &[]);
+    // Without a terminal, the command fails at the question.
+    assert_says(&project.run("apply other.yaml", 1), &warning, &[]);
+    assert_says(&project.run("destroy app.yaml", 1), &[], &["warning"]);
+
+    project.run("stack pause app", 0);
+    assert_says(&project.run("apply other.yaml --yes", 0), &[], &["warning"]);
+    assert!(project.path("kept").exists());
+    project.run("stack abandon app --wait", 0);
+    assert!(project.path("kept").exists());
+    project.run("stack show app", 1);
+
+    // Without `--wait`, a change to local state stays unfinished.
+    project.run("stack delete other", 0);
+    project.write_template("  none: { type: OS::Heat::None }\n");
+    let output = project.run("up app.yaml", 0);
+    assert_eq!(
+        output.matches("stack other has an unfinished").count(),
+        1,
+        "{output}"
+    );
+    project.run("stack create third -f other.yaml --namespace team", 0);
+    let warning = [
+        "has an unfinished change",
+        "stack pause third --namespace team",
+    ];
+    assert_says(&project.run("down app", 0), &warning, &[]);
+}

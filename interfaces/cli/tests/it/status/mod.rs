@@ -1,5 +1,6 @@
 //! Tests that the status of stacks, resources and engines is true, and that its advice helps.
 
+mod data_source;
 mod holds;
 mod local_state;
 mod progress;

@@ -6,12 +6,12 @@ use std::mem::discriminant;
 
 use anneal_terraform::state_file::{AddressParts, Provider, address};
 
-use super::ADDRESS_KEY;
-use crate::exit::{Failure, Outcome};
+use crate::ADDRESS_KEY;
+use crate::error::Error;
 
 /// Returns the address declared in the resource's metadata if its type matches `type_name`.
 /// Otherwise derives an address from the resource's name.
-pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> AddressParts {
+pub(crate) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> AddressParts {
     let declared = declared.and_then(AddressParts::parse);
     declared
         .filter(|it| it.kind == type_name)
@@ -38,7 +38,7 @@ pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) ->
 }
 
 /// Returns the address of the `resource` block that an instance belongs to.
-pub(super) fn block_of(parts: &AddressParts) -> String {
+pub(crate) fn block_of(parts: &AddressParts) -> String {
     address(parts.module.as_deref(), &parts.kind, &parts.name, None)
 }
 
@@ -48,9 +48,9 @@ pub(super) fn block_of(parts: &AddressParts) -> String {
 /// # Errors
 ///
 /// Returns an error that lists every pair of conflicting resources.
-pub(super) fn check<'a>(
+pub(crate) fn check<'a>(
     all: impl Iterator<Item = (&'a str, &'a AddressParts, &'a Provider)>,
-) -> Outcome {
+) -> Result<(), Error> {
     let (mut instances, mut blocks) = (BTreeMap::new(), BTreeMap::new());
     let mut conflicts = Vec::new();
     for (name, parts, provider) in all {
@@ -76,7 +76,7 @@ pub(super) fn check<'a>(
     if conflicts.is_empty() {
         return Ok(());
     }
-    Err(Failure::with_hint(
+    Err(Error::with_hint(
         format!(
             "cannot export the stack as a Terraform state: {}",
             conflicts.join("; ")

@@ -5,10 +5,10 @@ use anneal_terraform::schema::Block;
 use anneal_terraform::state_file::Provider;
 use serde_json::{Map, Value as Json, json};
 
-use super::configuration::{Configuration, ProviderBlock};
-use super::properties::{SecretParameter, extract_secret, parameter};
-use super::template::GeneratedTemplate;
-use crate::exit::{Failure, Outcome};
+use crate::configuration::{Configuration, ProviderBlock};
+use crate::error::Error;
+use crate::properties::{SecretParameter, extract_secret, parameter};
+use crate::template::GeneratedTemplate;
 
 const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
 /// Substrings that identify a provider argument as secret.
@@ -24,7 +24,7 @@ const SECRET_WORDS: [&str; 8] = [
 ];
 
 /// Returns a provider's name as written in a Terraform configuration, such as `aws.west`.
-pub(super) fn terraform_name(provider: &Provider) -> String {
+pub(crate) fn terraform_name(provider: &Provider) -> String {
     let kind = provider.source.rsplit('/').next().unwrap_or_default();
     match &provider.alias {
         Some(alias) => format!("{kind}.{alias}"),
@@ -38,14 +38,14 @@ pub(super) fn terraform_name(provider: &Provider) -> String {
 ///
 /// Returns an error if a nested argument is computed, because the provider might then target a
 /// different account than in Terraform.
-pub(super) fn provider_entry(
+pub(crate) fn provider_entry(
     provider: &Provider,
     name: &str,
     schema: Option<&Block>,
     configuration: &Configuration,
     generated: &mut GeneratedTemplate,
     parameters: &mut Map<String, Json>,
-) -> Outcome<Json> {
+) -> Result<Json, Error> {
     let source = &provider.source;
     let source = source.strip_prefix(DEFAULT_REGISTRY).unwrap_or(source);
     let mut entry = Map::new();
@@ -82,7 +82,7 @@ pub(super) fn provider_entry(
             if configuration.has_provider_environment {
                 continue;
             }
-            return Err(Failure::with_hint(
+            return Err(Error::with_hint(
                 format!(
                     "{key} of provider {name} is computed (`{expression}`); without this \
                      value the provider may use a different account"

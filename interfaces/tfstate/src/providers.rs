@@ -9,24 +9,29 @@ use anneal_terraform::schema::Schema;
 use anneal_terraform::{PortableState, TerraformProviders};
 use serde_json::{Map, Value as Json};
 
-use crate::exit::{Failure, Outcome};
+use crate::error::Error;
 
 /// Cache of the resolved provider plugins, keyed by source address.
-pub(crate) struct ProviderPlugins {
+pub struct ProviderPlugins {
     providers: TerraformProviders,
     resolved: BTreeMap<String, Json>,
 }
 
 impl ProviderPlugins {
-    pub(crate) fn new() -> Self {
+    /// Creates an empty cache. `warn` receives problems with Terraform's settings.
+    pub fn new(warn: fn(&str)) -> Self {
         Self {
-            providers: TerraformProviders::new(&Companion::this_program(), crate::providers::warn),
+            providers: TerraformProviders::new(&Companion::this_program(), warn),
             resolved: BTreeMap::new(),
         }
     }
 
     /// Resolves a provider's plugin, downloading the plugin if necessary.
-    pub(super) async fn plugin(&mut self, source: &str, version: Option<&str>) -> Outcome<Json> {
+    pub(crate) async fn plugin(
+        &mut self,
+        source: &str,
+        version: Option<&str>,
+    ) -> Result<Json, Error> {
         if let Some(plugin) = self.resolved.get(source) {
             return Ok(plugin.clone());
         }
@@ -34,7 +39,7 @@ impl ProviderPlugins {
             .providers
             .choose(source, version.unwrap_or_default(), None);
         let plugin = plugin.await.map_err(|reason| {
-            Failure::with_hint(
+            Error::with_hint(
                 format!("provider {source} is not available on this machine: {reason}"),
                 format!("install the provider with `anneal provider install {source}`"),
             )
@@ -44,12 +49,12 @@ impl ProviderPlugins {
     }
 
     /// Returns the schema of a provider's configuration.
-    pub(super) async fn config_schema(&self, plugin: &Json) -> Result<Arc<Schema>, String> {
+    pub(crate) async fn config_schema(&self, plugin: &Json) -> Result<Arc<Schema>, String> {
         self.providers.config_schema(plugin).await
     }
 
     /// Returns a type's schema, and the object's state upgraded to that schema.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         &self,
         plugin: &Json,
         type_name: &str,

@@ -7,14 +7,14 @@ use anneal_template::render_template;
 use anneal_terraform::state_file::{Provider, StateFile};
 use serde_json::{Map, Value as Json, json};
 
-use super::ADDRESS_KEY;
-use super::configuration::Configuration;
-use super::object::ImportedObject;
-use super::origins::Step;
-use super::properties::{PropertyWriter, SecretParameter};
-use super::provider_config::{provider_entry, terraform_name};
-use super::references::References;
-use crate::exit::{Failure, Outcome};
+use crate::ADDRESS_KEY;
+use crate::configuration::Configuration;
+use crate::error::Error;
+use crate::object::ImportedObject;
+use crate::origins::Step;
+use crate::properties::{PropertyWriter, SecretParameter};
+use crate::provider_config::{provider_entry, terraform_name};
+use crate::references::References;
 
 /// Marker key that is replaced with a YAML comment after the template has been rendered.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
@@ -23,18 +23,18 @@ const DEFAULTS_COMMENT: &str =
 
 /// A generated template with its secrets and notes.
 #[derive(Debug, Default)]
-pub(crate) struct GeneratedTemplate {
+pub struct GeneratedTemplate {
     /// The template as YAML.
-    pub(crate) text: String,
+    pub text: String,
     /// Values of the template's hidden parameters.
-    pub(crate) secrets: Vec<SecretParameter>,
+    pub secrets: Vec<SecretParameter>,
     /// Notes for the user about omitted items and values that must be supplied.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 impl GeneratedTemplate {
     /// Returns an environment that sets the hidden parameters.
-    pub(crate) fn environment(&self) -> Json {
+    pub fn environment(&self) -> Json {
         let secrets = self.secrets.iter();
         let secrets = secrets.map(|it| (it.parameter.clone(), it.value.clone()));
         json!({ "parameters": secrets.collect::<Map<_, _>>() })
@@ -46,11 +46,11 @@ impl GeneratedTemplate {
 /// # Errors
 ///
 /// Returns an error if a provider's configuration is incomplete or the template cannot be rendered.
-pub(crate) fn template(
+pub fn template(
     objects: &[ImportedObject],
     state: &StateFile,
     configuration: &Configuration,
-) -> Outcome<GeneratedTemplate> {
+) -> Result<GeneratedTemplate, Error> {
     let mut generated = GeneratedTemplate::default();
     let mut parameters = Map::new();
     let names = provider_names(objects);
@@ -134,8 +134,7 @@ pub(crate) fn template(
         .filter(|(_, section)| !section.is_empty());
     head.extend(sections.map(|(name, section)| (name.to_owned(), Json::Object(section))));
     let text = render_template(&Json::Object(head).to_string(), fragments);
-    let text =
-        text.map_err(|error| Failure::new(format!("cannot render the template: {error}")))?;
+    let text = text.map_err(|error| Error::new(format!("cannot render the template: {error}")))?;
     let lines = text
         .split_inclusive('\n')
         .map(|line| match line.contains(DEFAULTS_MARKER) {

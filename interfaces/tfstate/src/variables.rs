@@ -8,23 +8,23 @@ use std::path::Path;
 use anneal_terraform::language::{self, Body, literal};
 use serde_json::{Map, Value as Json};
 
-use super::configuration::{read_text, skipped_file_note};
+use crate::configuration::{read_text, skipped_file_note};
 
 /// Known values, keyed by expression, such as `var.region` or `local.name`.
-pub(super) type Values = BTreeMap<String, VariableValue>;
+pub(crate) type Values = BTreeMap<String, VariableValue>;
 
 /// The value of a variable or a local.
 #[derive(Debug, Clone)]
-pub(super) struct VariableValue {
-    pub(super) value: Json,
+pub(crate) struct VariableValue {
+    pub(crate) value: Json,
     /// Whether the variable is declared `sensitive`.
-    pub(super) is_secret: bool,
+    pub(crate) is_secret: bool,
     /// Whether the value is the variable's default, with no override.
-    pub(super) is_default: bool,
+    pub(crate) is_default: bool,
 }
 
 /// Collects the literal values of variables and locals.
-pub(super) fn resolve_values(dir: &Path, bodies: &[Body], notes: &mut Vec<String>) -> Values {
+pub(crate) fn resolve_values(dir: &Path, bodies: &[Body], notes: &mut Vec<String>) -> Values {
     let mut values = Values::new();
     let given = given(dir, notes);
     for block in bodies.iter().flat_map(|body| &body.blocks) {

@@ -5,7 +5,7 @@ use anneal_terraform::schema::{Attribute, AttributeKind, Block, NestedBlock, Nes
 use anneal_terraform::value::Type;
 use serde_json::{Map, Value as Json, json};
 
-use super::origins::Step;
+use crate::origins::Step;
 
 /// How much of a property's value is written to the template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,31 +18,31 @@ pub(crate) enum Extent {
 
 /// A secret value, which is passed as a hidden parameter instead of appearing in the template.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct SecretParameter {
+pub struct SecretParameter {
     /// Name of the parameter.
-    pub(crate) parameter: String,
-    pub(crate) value: Json,
+    pub parameter: String,
+    pub value: Json,
 }
 
 /// Callback that converts the attributes of a nested object, given the object's path.
 type ConvertNested<'f, S> = dyn Fn(&mut S, &str, &Map<String, Json>) -> Map<String, Json> + 'f;
 
 /// Converts the state of an object into template properties.
-pub(super) struct PropertyWriter<'a> {
+pub(crate) struct PropertyWriter<'a> {
     /// The resource's name, used as the prefix of parameter names.
-    pub(super) name: &'a str,
+    pub(crate) name: &'a str,
     /// Looks up the reference, if any, that the Terraform source uses for the string at a given
     /// path.
-    pub(super) find_reference: &'a dyn Fn(&[Step], &str) -> Option<Json>,
+    pub(crate) find_reference: &'a dyn Fn(&[Step], &str) -> Option<Json>,
     /// The path from the resource to the value being written.
-    pub(super) steps: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
     /// Secrets of all objects converted so far, shared so that parameter names are unique.
-    pub(super) secrets: Vec<SecretParameter>,
+    pub(crate) secrets: Vec<SecretParameter>,
 }
 
 impl PropertyWriter<'_> {
     /// Converts a top-level property. Returns `None` if the property should be omitted.
-    pub(super) fn property(
+    pub(crate) fn property(
         &mut self,
         block: &Block,
         name: &str,
@@ -245,7 +245,7 @@ impl PropertyWriter<'_> {
 }
 
 /// Returns the parameter name for the value at `path` of the resource or provider `name`.
-pub(super) fn parameter(name: &str, path: &str) -> String {
+pub(crate) fn parameter(name: &str, path: &str) -> String {
     let sanitize = |character: char| {
         if character.is_alphanumeric() {
             character
@@ -258,7 +258,7 @@ pub(super) fn parameter(name: &str, path: &str) -> String {
 
 /// Records a secret under `name`, adding a numeric suffix if the name is taken. Returns the
 /// `get_param` call that replaces the value.
-pub(super) fn extract_secret(
+pub(crate) fn extract_secret(
     secrets: &mut Vec<SecretParameter>,
     name: String,
     value: Json,
@@ -275,7 +275,7 @@ pub(super) fn extract_secret(
 }
 
 /// Returns `true` for zero values, which a provider cannot distinguish from an unset argument.
-pub(super) fn is_zero_value(value: &Json) -> bool {
+pub(crate) fn is_zero_value(value: &Json) -> bool {
     match value {
         Json::Null | Json::Bool(false) => true,
         Json::Bool(true) => false,

@@ -11,11 +11,11 @@ const MAX_NAME_CHARS: usize = 120;
 
 /// The components of an object's Terraform address.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct ObjectAddress<'a> {
-    pub(super) module: Option<&'a str>,
-    pub(super) kind: &'a str,
-    pub(super) name: &'a str,
-    pub(super) key: Option<&'a Json>,
+pub(crate) struct ObjectAddress<'a> {
+    pub(crate) module: Option<&'a str>,
+    pub(crate) kind: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) key: Option<&'a Json>,
 }
 
 impl ObjectAddress<'_> {
@@ -57,7 +57,7 @@ fn sanitize(part: &str) -> String {
 
 /// Returns a unique name for each object, in input order. A name depends on other objects only if
 /// their names collide.
-pub(super) fn names(all: &[ObjectAddress<'_>]) -> Vec<String> {
+pub(crate) fn names(all: &[ObjectAddress<'_>]) -> Vec<String> {
     let short: Vec<String> = all.iter().map(|address| address.name(false)).collect();
     let mut count: BTreeMap<&str, usize> = BTreeMap::new();
     for name in &short {

@@ -8,11 +8,11 @@ use std::collections::{BTreeSet, HashMap};
 
 use serde_json::{Value as Json, json};
 
-use super::object::ImportedObject;
-use super::origins::{Sources, Step, Target};
+use crate::object::ImportedObject;
+use crate::origins::{Sources, Step, Target};
 
 /// The imported objects, indexed for resolving references.
-pub(super) struct References<'a> {
+pub(crate) struct References<'a> {
     objects: &'a [ImportedObject],
     /// Indexes into `objects`, keyed by the address of the `resource` block.
     by_resource: HashMap<&'a str, Vec<usize>>,
@@ -20,7 +20,7 @@ pub(super) struct References<'a> {
 }
 
 impl<'a> References<'a> {
-    pub(super) fn of(objects: &'a [ImportedObject], sources: &'a Sources) -> Self {
+    pub(crate) fn of(objects: &'a [ImportedObject], sources: &'a Sources) -> Self {
         let mut by_resource: HashMap<&str, Vec<usize>> = HashMap::new();
         for (at, object) in objects.iter().enumerate() {
             by_resource.entry(&object.resource).or_default().push(at);
@@ -42,7 +42,7 @@ impl<'a> References<'a> {
 
     /// Resolves the string `text`, located at `path` in object `at`, to a reference. Returns the
     /// index of the referenced object and the reference in template syntax.
-    pub(super) fn of_argument(
+    pub(crate) fn of_argument(
         &self,
         at: usize,
         path: &[Step],
@@ -68,7 +68,7 @@ impl<'a> References<'a> {
 
     /// Resolves the string `text`, located at `path` in the output `name`, to a reference in
     /// template syntax.
-    pub(super) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Option<Json> {
+    pub(crate) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Option<Json> {
         let targets = self.sources.of_output(name, path, text);
         Some(self.resolve(&targets, None, text)?.1)
     }
@@ -113,7 +113,7 @@ impl<'a> References<'a> {
 
     /// Returns the minimal `depends_on` list for each object: the dependencies that its references
     /// do not already imply. `referred` holds the objects that each object refers to.
-    pub(super) fn explicit_dependencies(&self, referred: &[BTreeSet<usize>]) -> Vec<Vec<&'a str>> {
+    pub(crate) fn explicit_dependencies(&self, referred: &[BTreeSet<usize>]) -> Vec<Vec<&'a str>> {
         let mut direct = referred.to_vec();
         let mut depends_on = Vec::new();
         // Dependency lists are transitive, so sorting by length yields a topological order.

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anneal_client::Text;
 use anneal_terraform::language::{self, Block, Body, literal};
 use serde_json::{Map, Value as Json};
 
-use super::origins::Sources;
-use super::overrides;
-use super::variables::{Values, resolve_values};
-use crate::submission::as_utf8;
+use crate::origins::Sources;
+use crate::overrides;
+use crate::variables::{Values, resolve_values};
 
 /// Lock file that records the selected provider versions.
 const LOCK_FILE: &str = ".terraform.lock.hcl";
@@ -24,7 +24,7 @@ const DEPTH_MAX: usize = 16;
 
 /// A parsed Terraform configuration. Any part may be missing.
 #[derive(Debug, Default)]
-pub(crate) struct Configuration {
+pub struct Configuration {
     /// Resource blocks, keyed by address without instance keys.
     resources: BTreeMap<String, ResourceBlock>,
     /// Provider blocks, keyed by name and alias (`aws.west`).
@@ -32,45 +32,45 @@ pub(crate) struct Configuration {
     /// Locked provider versions, keyed by source address.
     versions: BTreeMap<String, String>,
     /// Output expressions, keyed by output name.
-    pub(super) outputs: BTreeMap<String, String>,
+    pub(crate) outputs: BTreeMap<String, String>,
     /// The source expressions, used to trace values back to the resources that they refer to.
-    pub(super) sources: Sources,
+    pub(crate) sources: Sources,
     /// Whether an environment file may configure the providers.
-    pub(crate) has_provider_environment: bool,
+    pub has_provider_environment: bool,
     /// Number of files that were parsed.
-    pub(crate) files: usize,
+    pub files: usize,
     /// Notes about the files that were skipped.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// The relevant contents of a `resource` block.
 #[derive(Debug, Default)]
-pub(super) struct ResourceBlock {
+pub(crate) struct ResourceBlock {
     /// Names of the arguments and nested blocks.
-    pub(super) arguments: BTreeSet<String>,
+    pub(crate) arguments: BTreeSet<String>,
     /// Value of `prevent_destroy`.
-    pub(super) protect: bool,
+    pub(crate) protect: bool,
     /// Argument names listed in `ignore_changes`, or `all`.
-    pub(super) ignored: BTreeSet<String>,
+    pub(crate) ignored: BTreeSet<String>,
 }
 
 /// The contents of a `provider` block.
 #[derive(Debug, Default, Clone)]
-pub(super) struct ProviderBlock {
+pub(crate) struct ProviderBlock {
     /// Arguments whose values are known.
-    pub(super) config: Map<String, Json>,
+    pub(crate) config: Map<String, Json>,
     /// Computed arguments with their expressions. Arguments of nested blocks use dotted paths, such
     /// as `assume_role.role_arn`.
-    pub(super) computed: BTreeMap<String, String>,
+    pub(crate) computed: BTreeMap<String, String>,
     /// Dotted paths of the arguments that hold secrets.
-    pub(super) secret: BTreeSet<String>,
+    pub(crate) secret: BTreeSet<String>,
     /// Arguments that use a variable's default, which may have been overridden when Terraform ran.
-    pub(super) defaulted: BTreeMap<String, String>,
+    pub(crate) defaulted: BTreeMap<String, String>,
 }
 
 impl Configuration {
     /// Reads the configuration in `dir`, including the modules that the configuration calls.
-    pub(crate) fn read(dir: &Path) -> Self {
+    pub fn read(dir: &Path) -> Self {
         let mut read = Self::default();
         if let Ok(lock) = fs::read_to_string(dir.join(LOCK_FILE)) {
             read.read_lock_file(&lock);
@@ -81,17 +81,17 @@ impl Configuration {
     }
 
     /// Returns the `resource` block with the given address.
-    pub(super) fn resource(&self, address: &str) -> Option<&ResourceBlock> {
+    pub(crate) fn resource(&self, address: &str) -> Option<&ResourceBlock> {
         self.resources.get(address)
     }
 
     /// Returns the locked version of a provider.
-    pub(super) fn version(&self, source: &str) -> Option<&str> {
+    pub(crate) fn version(&self, source: &str) -> Option<&str> {
         self.versions.get(source).map(String::as_str)
     }
 
     /// Returns the `provider` block with the given name and alias.
-    pub(super) fn provider(&self, name: &str) -> Option<&ProviderBlock> {
+    pub(crate) fn provider(&self, name: &str) -> Option<&ProviderBlock> {
         self.providers.get(name)
     }
 
@@ -198,13 +198,14 @@ impl Configuration {
 
 /// Reads a text file, accepting the UTF-16 encoding and byte order marks that are common on
 /// Windows.
-pub(super) fn read_text(path: &Path) -> Result<String, String> {
-    let bytes = as_utf8(fs::read(path).map_err(|error| error.to_string())?.into());
+pub(crate) fn read_text(path: &Path) -> Result<String, String> {
+    let bytes = fs::read(path).map_err(|error| error.to_string())?;
+    let bytes = Text::decoded(path.to_string_lossy(), bytes).data;
     let text = str::from_utf8(&bytes).map_err(|error| error.to_string())?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-pub(super) fn skipped_file_note(path: &Path, reason: &str) -> String {
+pub(crate) fn skipped_file_note(path: &Path, reason: &str) -> String {
     format!(
         "skipped {} because it cannot be read: {reason}",
         path.display()

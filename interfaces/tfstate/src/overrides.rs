@@ -4,12 +4,12 @@ use std::path::Path;
 
 use anneal_terraform::language::{Block, Body};
 
-pub(super) fn is_override(path: &Path) -> bool {
+pub(crate) fn is_override(path: &Path) -> bool {
     let stem = path.file_stem().and_then(|stem| stem.to_str());
     stem.is_some_and(|stem| stem == "override" || stem.ends_with("_override"))
 }
 
-pub(super) fn merge(bodies: &mut Vec<Body>, overriding: Body) {
+pub(crate) fn merge(bodies: &mut Vec<Body>, overriding: Body) {
     let mut rest = Body::default();
     for block in overriding.blocks {
         let mut all = bodies.iter_mut().flat_map(|body| &mut body.blocks);

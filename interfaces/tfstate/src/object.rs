@@ -9,57 +9,57 @@ use anneal_terraform::schema::Schema;
 use anneal_terraform::state_file::{Instance, Provider, Resource, StateFile};
 use serde_json::{Map, Value as Json, json};
 
-use super::configuration::Configuration;
-use super::names::{self, names};
-use super::properties::{Extent, is_zero_value};
-use super::providers::ProviderPlugins;
-use crate::exit::{Failure, Outcome};
+use crate::configuration::Configuration;
+use crate::error::Error;
+use crate::names::{self, names};
+use crate::properties::{Extent, is_zero_value};
+use crate::providers::ProviderPlugins;
 
 /// An object to import as a resource.
 #[derive(Debug)]
-pub(crate) struct ImportedObject {
+pub struct ImportedObject {
     /// The resource's name in the template.
-    pub(crate) name: String,
+    pub name: String,
     /// The object's Terraform address.
-    pub(crate) address: String,
+    pub address: String,
     /// Address of the object's `resource` block, without instance keys.
-    pub(super) resource: String,
+    pub(crate) resource: String,
     /// The module instance that contains the object; `None` for the root module.
-    pub(super) module: Option<String>,
+    pub(crate) module: Option<String>,
     /// The `count` index or `for_each` key.
-    pub(super) key: Option<Json>,
-    pub(crate) type_name: String,
-    pub(super) provider: Provider,
-    pub(super) schema: Arc<Schema>,
+    pub(crate) key: Option<Json>,
+    pub type_name: String,
+    pub(crate) provider: Provider,
+    pub(crate) schema: Arc<Schema>,
     /// Schema of the provider's configuration.
-    pub(super) config_schema: Arc<Schema>,
+    pub(crate) config_schema: Arc<Schema>,
     /// Attribute values, upgraded to the current schema version.
-    pub(super) values: Map<String, Json>,
+    pub(crate) values: Map<String, Json>,
     /// The stored state that is passed to the provider.
-    pub(super) stored_state: PortableState,
-    pub(super) dependencies: Vec<String>,
-    pub(super) create_first: bool,
+    pub(crate) stored_state: PortableState,
+    pub(crate) dependencies: Vec<String>,
+    pub(crate) create_first: bool,
     /// Whether the configuration sets `prevent_destroy`.
-    pub(super) protect: bool,
+    pub(crate) protect: bool,
     /// Argument names listed in `ignore_changes`, or `all`.
-    pub(super) ignored: BTreeSet<String>,
+    pub(crate) ignored: BTreeSet<String>,
     /// Attributes marked as sensitive in the state, in addition to the schema's sensitive
     /// attributes.
-    pub(super) sensitive: BTreeSet<String>,
+    pub(crate) sensitive: BTreeSet<String>,
     /// The properties to write to the template.
-    pub(super) included: BTreeMap<String, Extent>,
+    pub(crate) included: BTreeMap<String, Extent>,
     /// The included properties whose values may be provider defaults.
-    pub(super) possible_defaults: BTreeSet<String>,
+    pub(crate) possible_defaults: BTreeSet<String>,
     /// Configured write-only arguments, which are never stored in a state.
-    pub(super) write_only: Vec<String>,
+    pub(crate) write_only: Vec<String>,
 }
 
 /// The importable contents of a state file.
 #[derive(Debug, Default)]
-pub(crate) struct StateContents {
-    pub(crate) objects: Vec<ImportedObject>,
+pub struct StateContents {
+    pub objects: Vec<ImportedObject>,
     /// Notes for the user about skipped objects and other caveats.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// Loads all importable objects of a state.
@@ -67,18 +67,18 @@ pub(crate) struct StateContents {
 /// # Errors
 ///
 /// Returns an error if a provider is unavailable or cannot read an object's state.
-pub(crate) async fn objects(
+pub async fn objects(
     state: &StateFile,
     configuration: &Configuration,
     plugins: &mut ProviderPlugins,
-) -> Outcome<StateContents> {
+) -> Result<StateContents, Error> {
     let mut found = StateContents::default();
     let managed = state.resources.iter().filter(|it| !it.is_data_source());
     let mut in_module = managed
         .clone()
         .filter(|it| it.provider.starts_with("module."));
     if let Some(resource) = in_module.next() {
-        return Err(Failure::with_hint(
+        return Err(Error::with_hint(
             format!(
                 "{}: providers configured inside a module are not supported",
                 resource.address()
@@ -141,9 +141,9 @@ async fn object(
     instance: &Instance,
     configuration: &Configuration,
     plugins: &mut ProviderPlugins,
-) -> Outcome<ImportedObject> {
+) -> Result<ImportedObject, Error> {
     let address = resource.address_of(instance);
-    let object_error = |reason: String| Failure::new(format!("{address}: {reason}"));
+    let object_error = |reason: String| Error::new(format!("{address}: {reason}"));
     let provider = Provider::read(&resource.provider).ok_or_else(|| {
         object_error(format!(
             "`{}` is not a valid provider address",
@@ -273,7 +273,7 @@ fn is_aggregate(schema: &Schema, name: &str) -> bool {
 
 impl ImportedObject {
     /// Returns the resource's name and its entry in the stack export format.
-    pub(crate) fn exported(&self) -> (String, Json) {
+    pub fn exported(&self) -> (String, Json) {
         let id = self.values.get("id").and_then(Json::as_str);
         let id = id.filter(|id| !id.is_empty()).unwrap_or(&self.address);
         let exported = json!({
@@ -288,7 +288,7 @@ impl ImportedObject {
     }
 
     /// Returns the included properties that are also listed in `ignore_changes`.
-    pub(super) fn included_but_ignored(&self) -> Vec<&str> {
+    pub(crate) fn included_but_ignored(&self) -> Vec<&str> {
         let is_ignored =
             |name: &&String| self.ignored.contains(*name) || self.ignored.contains("all");
         let included = self.included.keys().filter(is_ignored);
@@ -297,7 +297,7 @@ impl ImportedObject {
 
     /// Adds `properties` to the template, because the provider would change them if they were
     /// omitted. Returns `true` if any value was added.
-    pub(crate) fn include(&mut self, properties: &[String]) -> bool {
+    pub fn include(&mut self, properties: &[String]) -> bool {
         let mut changed = false;
         for name in properties {
             let block = &self.schema.block;
@@ -322,7 +322,7 @@ impl ImportedObject {
 
     /// Adds all non-empty properties to the template, as a fallback when the provider rejects a
     /// smaller set. Returns `true` if any property was added.
-    pub(crate) fn include_all(&mut self) -> bool {
+    pub fn include_all(&mut self) -> bool {
         let block = &self.schema.block;
         let names = block.attributes.keys().chain(block.blocks.keys());
         let names = names.filter(|name| *name != "id" && !self.included.contains_key(*name));
@@ -334,7 +334,7 @@ impl ImportedObject {
 
     /// Omits a conflicting property if its value may be a provider default. Returns `true` if the
     /// property was omitted.
-    pub(crate) fn omit(&mut self, property: &str) -> bool {
+    pub fn omit(&mut self, property: &str) -> bool {
         self.possible_defaults.remove(property) && self.included.remove(property).is_some()
     }
 }

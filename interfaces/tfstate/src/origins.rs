@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use anneal_terraform::language::{Access, Body, Expression};
 use serde_json::Value as Json;
 
-use super::variables::Values;
+use crate::variables::Values;
 
 /// Maximum nesting depth of a trace. Stops cycles among locals without exhausting the stack.
 const DEPTH_MAX: usize = 128;
@@ -21,7 +21,7 @@ const FLATTEN_LEVELS: usize = 3;
 
 /// A step in the path from a value to a nested value.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     /// An attribute of an object.
     Name(String),
     /// An element of a collection, with its index or key if that is known.
@@ -30,19 +30,19 @@ pub(super) enum Step {
 
 /// An attribute of a resource block that the source refers to.
 #[derive(Debug, PartialEq)]
-pub(super) struct Target {
+pub(crate) struct Target {
     /// The block's address, without instance keys.
-    pub(super) resource: String,
+    pub(crate) resource: String,
     /// The instance key, if the source selects a known instance.
-    pub(super) key: Option<Json>,
-    pub(super) attribute: String,
+    pub(crate) key: Option<Json>,
+    pub(crate) attribute: String,
     /// Whether the string could also come from an expression whose value is unknown.
-    pub(super) has_unknown_alternative: bool,
+    pub(crate) has_unknown_alternative: bool,
 }
 
 /// The expressions of all modules, by module path (`net.inner`; empty for the root module).
 #[derive(Debug, Default)]
-pub(super) struct Sources(BTreeMap<String, Module>);
+pub(crate) struct Sources(BTreeMap<String, Module>);
 
 /// The expressions of a module. Each block's body is stored as an object expression.
 #[derive(Debug, Default)]
@@ -58,7 +58,7 @@ struct Module {
 
 impl Sources {
     /// Adds the files of the module at `path`. `values` are the known values of its variables.
-    pub(super) fn add(&mut self, path: &str, files: &[Body], values: &Values) {
+    pub(crate) fn add(&mut self, path: &str, files: &[Body], values: &Values) {
         let module = self.0.entry(path.to_owned()).or_default();
         for block in files.iter().flat_map(|file| &file.blocks) {
             let arguments = &block.body.arguments;
@@ -94,7 +94,7 @@ impl Sources {
     /// Finds the attributes that a string in a resource's arguments may refer to. `text` is the
     /// string and `path` is its location. `resource` is the block's address, and `key` is the
     /// instance's `count` index or `for_each` key.
-    pub(super) fn of_argument(
+    pub(crate) fn of_argument(
         &self,
         resource: &str,
         key: Option<&Json>,
@@ -122,7 +122,7 @@ impl Sources {
 
     /// Finds the attributes that a string in the root output `name` may refer to. `text` is the
     /// string and `path` is its location.
-    pub(super) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Vec<Target> {
+    pub(crate) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Vec<Target> {
         let output = self.0.get("").and_then(|root| root.outputs.get(name));
         self.trace(output, Scope::of(""), path, text)
     }

@@ -11,8 +11,8 @@ use anneal_terraform::state_file::{
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use super::addresses;
-use crate::exit::{Failure, Outcome};
+use crate::addresses;
+use crate::error::Error;
 
 /// Terraform version recorded in new state files. It is deliberately old, so that no Terraform
 /// release treats the state as coming from a newer version.
@@ -26,11 +26,11 @@ const BUILT_IN_TYPE: &str = "terraform_data";
 /// # Errors
 ///
 /// Returns an error if an object's stored state is not valid JSON.
-pub(crate) fn state(
+pub fn state(
     stack: &ExportedStack,
     outputs: Vec<v1::Output>,
     before: Option<StateFile>,
-) -> Outcome<StateFile> {
+) -> Result<StateFile, Error> {
     let mut previous = PreviousState::of(before);
     let mut resources: BTreeMap<String, Resource> = BTreeMap::new();
     for (name, object) in &stack.managed {
@@ -79,7 +79,7 @@ pub(crate) fn state(
 
 /// Checks whether overwriting the state `before` with the exported stack would make Terraform lose
 /// track of objects. If so, returns the reason.
-pub(crate) fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<String> {
+pub fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<String> {
     let stack_ids = stack.managed.values();
     let stack_ids = stack_ids.map(|it| (it.parts.address(), it.values()["id"].clone()));
     let stack_ids: BTreeMap<String, Json> = stack_ids.collect();
@@ -155,12 +155,12 @@ impl ManagedObject {
 /// An exported stack. The maps are keyed by resource name, which is a path for resources in nested
 /// templates.
 #[derive(Default)]
-pub(crate) struct ExportedStack {
+pub struct ExportedStack {
     id: String,
     resource_info: BTreeMap<String, ResourceInfo>,
     managed: BTreeMap<String, ManagedObject>,
     /// Resources that have no object managed by a Terraform provider.
-    pub(crate) skipped: Vec<String>,
+    pub skipped: Vec<String>,
 }
 
 impl ExportedStack {
@@ -169,7 +169,7 @@ impl ExportedStack {
     /// # Errors
     ///
     /// Returns an error if the export lacks an object's provider, or if two addresses conflict.
-    pub(crate) fn read(exported: &Json) -> Outcome<Self> {
+    pub fn read(exported: &Json) -> Result<Self, Error> {
         let mut stack = Self {
             id: exported["id"].as_str().unwrap_or_default().to_owned(),
             ..Self::default()
@@ -187,7 +187,7 @@ impl ExportedStack {
         Ok(stack)
     }
 
-    fn add(&mut self, name: &str, type_name: &str, data: &Json) -> Outcome {
+    fn add(&mut self, name: &str, type_name: &str, data: &Json) -> Result<(), Error> {
         let info = self.resource_info.get(name);
         // Skip objects that the stack only reads. Terraform would otherwise own them, and
         // eventually delete them.
@@ -201,7 +201,7 @@ impl ExportedStack {
         };
         let found = info.and_then(|it| Some((it, it.provider.as_ref()?, it.source.as_ref()?)));
         let Some((info, provider, source)) = found else {
-            return Err(Failure::with_hint(
+            return Err(Error::with_hint(
                 format!("cannot export {name}: the member did not report its provider"),
                 "upgrade the members to the release of this command, and export again",
             ));
@@ -241,10 +241,10 @@ impl ExportedStack {
         name: &str,
         object: &ManagedObject,
         before: &mut PreviousState,
-    ) -> Outcome<Instance> {
+    ) -> Result<Instance, Error> {
         let ManagedObject { known, parts, .. } = object;
         let attributes = raw(known.attributes.clone())
-            .map_err(|error| Failure::new(format!("cannot parse the state of {name}: {error}")))?;
+            .map_err(|error| Error::new(format!("cannot parse the state of {name}: {error}")))?;
         let info = self.resource_info.get(name);
         let values = object.values();
         let pointers = info.into_iter().flat_map(|it| &it.sensitive);

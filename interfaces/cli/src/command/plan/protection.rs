@@ -1,0 +1,53 @@
+//! Honours `protect: true` in the template file of a deletion, as Terraform honours
+//! `prevent_destroy`. The cluster knows only the protection that has been applied.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anneal_client::v1;
+use anneal_template::Limits;
+
+use crate::exit::{Failure, Outcome};
+use crate::output::text;
+use crate::submission::read_document;
+
+/// The top-level resources that a template file protects.
+#[derive(Debug)]
+pub(super) struct ProtectedResources {
+    file: String,
+    names: BTreeSet<String>,
+}
+
+impl ProtectedResources {
+    /// Reads `path`. Fails if the file cannot be parsed, because the file may protect a resource.
+    pub(super) fn read(path: &Path, limits: &Limits) -> Outcome<Self> {
+        let file = path.display().to_string();
+        let document = read_document(path, limits)?;
+        let template = str::from_utf8(&document.data)
+            .map_err(|error| error.to_string())
+            .and_then(|source| anneal_template::to_hot_json(source, limits))
+            .map_err(|reason| {
+                Failure::with_hint(
+                    format!("cannot check {file} for protected resources: {reason}"),
+                    "fix the template, or select the stack with only --stack NAME",
+                )
+            })?;
+        let resources = template["resources"].as_object().into_iter().flatten();
+        let protected = resources.filter(|(_, resource)| resource["protect"] == true);
+        let names = protected.map(|(name, _)| name.clone()).collect();
+        Ok(Self { file, names })
+    }
+
+    /// Fails if the plan of a deletion lists a protected resource, or a resource nested in one.
+    pub(super) fn check(&self, planned: &[v1::PreviewResource]) -> Outcome {
+        let mut top_level = planned.iter().filter_map(|it| it.name.split('/').next());
+        let Some(name) = top_level.find(|name| self.names.contains(*name)) else {
+            return Ok(());
+        };
+        let (name, file) = (text::one_line(name), &self.file);
+        Err(Failure::with_hint(
+            format!("resource {name} has `protect: true` in {file}; nothing was changed"),
+            format!("to destroy the stack, first remove `protect: true` from {file}"),
+        ))
+    }
+}

@@ -1,0 +1,55 @@
+//! Warns about the unfinished work of other stacks in the local state.
+//!
+//! The embedded member executes the actions of every stack, so a command that changes one stack
+//! also continues the others.
+
+use anneal_client::{StackName, v1};
+
+use crate::context::Session;
+use crate::output::{self, text};
+
+/// Names each stack other than `stack` whose actions run as soon as the embedded member executes
+/// actions. Prints at most one warning per session.
+pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName) {
+    if !session.owns_member() || session.other_stacks_checked.set(()).is_err() {
+        return;
+    }
+    // If the member is unavailable, the command's own requests report the error.
+    let stacks = session.client.list_stacks(None, true).all().await;
+    for other in stacks.unwrap_or_default() {
+        let name = StackName::within(&other.namespace, &other.name);
+        if let Some(work) = pending_work(&other).filter(|_| name != *stack) {
+            output::note(&format!(
+                "warning: stack {name} {work}\n  \
+                 with local state, that work continues while {stack} is changed\n  \
+                 to prevent this, first run: anneal stack pause {}",
+                text::stack_arguments(&name)
+            ));
+        }
+    }
+}
+
+/// Describes the work that `stack` would start, or returns `None` if the stack is idle.
+fn pending_work(stack: &v1::Stack) -> Option<String> {
+    let counts = stack.counts.unwrap_or_default();
+    let resources = |count| text::pluralize(count, "resource");
+    let unsettled = counts.total.saturating_sub(counts.settled);
+    match stack.status.as_str() {
+        _ if stack.paused => None,
+        "deleting" => Some(format!(
+            "has an unfinished deletion ({} left)",
+            resources(counts.total)
+        )),
+        "converging" => Some(format!(
+            "has an unfinished change ({} pending, {} to delete)",
+            resources(unsettled),
+            counts.unwanted
+        )),
+        // Held actions do not start on their own.
+        "failed" if counts.failed > 0 || counts.unwanted > stack.held => Some(format!(
+            "has failed actions to retry ({} pending)",
+            resources(unsettled)
+        )),
+        _ => None,
+    }
+}

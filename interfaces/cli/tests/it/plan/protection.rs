@@ -1,0 +1,46 @@
+//! Tests that `destroy` honours protection, and that its advice works.
+
+use super::project::{Project, SHOP, assert_contains};
+
+#[test]
+fn destroy_honours_protection_that_is_not_applied_yet() {
+    let project = Project::deployed(SHOP);
+    project.write_template(
+        "shop.yaml",
+        &SHOP.replace("  data:\n", "  data:\n    protect: true\n"),
+    );
+    for arguments in [
+        "destroy shop.yaml --yes",
+        "destroy --stack shop -f shop.yaml --yes",
+        "plan shop.yaml --destroy",
+    ] {
+        let expected = [
+            "resource data has `protect: true` in shop.yaml",
+            "first remove",
+        ];
+        assert_contains(&project.run(arguments, 1).stderr, &expected);
+    }
+    project.write("shop.yaml", "resources: [");
+    let result = project.run("destroy shop.yaml --yes", 1);
+    assert_contains(&result.stderr, &["cannot check shop.yaml", "--stack NAME"]);
+    assert!(project.has("data"));
+
+    // A resource that was never created has no object to protect.
+    let unborn = "  later: { type: OS::Heat::None, protect: true }\n";
+    project.write_template("shop.yaml", &format!("{SHOP}{unborn}"));
+    project.run("destroy shop.yaml --yes", 0);
+    assert!(!project.has("data"));
+}
+
+#[test]
+fn advice_for_a_protected_stack_lifts_the_protection() {
+    let project = Project::new(SHOP);
+    project.run("up shop.yaml --protect", 0);
+    let result = project.run("destroy shop.yaml --yes", 1);
+    assert_contains(
+        &result.stderr,
+        &["`anneal apply --stack NAME --protect=false`"],
+    );
+    project.run("apply --stack shop --protect=false --yes", 0);
+    project.run("destroy shop.yaml --yes", 0);
+}
