@@ -510,9 +510,14 @@ async fn change_without_update_request_requires_replacement() {
     let made = expect_done(update(&provider, &call, HTTP, &made, &remapped).await);
     assert_eq!(made.attributes["called"], json!("web"));
     let calls = api.lock().unwrap().calls.clone();
+    // Each update reads the object once.
     assert_eq!(
         calls,
-        ["POST /things cluster-1-create-1 1", "GET /things/1 - 1"]
+        [
+            "POST /things cluster-1-create-1 1",
+            "GET /things/1 - 1",
+            "GET /things/1 - 1"
+        ]
     );
 }
 
