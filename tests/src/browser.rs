@@ -15,6 +15,8 @@ use tempfile::TempDir;
 
 use crate::{TEST_TIMEOUT, eventually_async, poll};
 
+use crate::host_interfaces::{InterfacesGuard, Purpose};
+
 /// WebDriver binary. Requires the Debian packages `chromium` and `chromium-driver`, which `make
 /// test` installs.
 const DRIVER: &str = "chromedriver";
@@ -51,6 +53,7 @@ pub struct Browser {
     url: String,
     driver: Child,
     home: TempDir,
+    _interfaces: InterfacesGuard,
 }
 
 impl Drop for Browser {
@@ -92,6 +95,7 @@ impl Browser {
     /// Opens a browser with the given window size in pixels. Narrow sizes emulate a phone. The
     /// browser is killed when the calling thread exits.
     pub async fn open(width: u32, height: u32) -> Self {
+        let interfaces = InterfacesGuard::acquire(Purpose::Browser);
         let home =
             TempDir::with_prefix("anneal-test-").expect("failed to create a temporary directory");
         let mut driver = Command::new("setpriv")
@@ -117,6 +121,7 @@ impl Browser {
             url: format!("http://127.0.0.1:{port}"),
             driver,
             home,
+            _interfaces: interfaces,
         };
         let session = browser.request(Method::POST, "/session", wanted).await;
         let session = session.expect("failed to start a browser session");

@@ -11,6 +11,7 @@ pub mod checker;
 pub mod cloud;
 mod cluster;
 mod credentials;
+mod host_interfaces;
 mod interrupt;
 pub mod mutants;
 mod network;

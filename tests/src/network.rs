@@ -8,6 +8,8 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
+use crate::host_interfaces::{InterfacesGuard, Purpose};
+
 /// Maximum number of concurrent networks per process. Each network is identified by a letter in its
 /// interface names.
 const NETWORKS_PER_PROCESS: u32 = 26;
@@ -23,6 +25,7 @@ pub struct Network {
     /// First three octets of the network's IPv4 addresses.
     prefix: String,
     size: usize,
+    _interfaces: InterfacesGuard,
 }
 
 fn ip(args: &str) -> Result<(), String> {
@@ -70,6 +73,7 @@ impl Network {
     /// Returns an error if an `ip` command fails, for example without root.
     pub fn create(size: usize) -> Result<Self, String> {
         static CREATED: AtomicU32 = AtomicU32::new(0);
+        let interfaces = InterfacesGuard::acquire(Purpose::Network);
         remove_stale_networks();
         let serial = CREATED.fetch_add(1, Ordering::Relaxed) % NETWORKS_PER_PROCESS;
         let letter = char::from_digit(10 + serial, 36).expect("the serial is below 26");
@@ -81,6 +85,7 @@ impl Network {
             name: format!("anl{pid}-{letter}"),
             prefix: format!("10.{}.{}", 128 + subnet / 256, subnet % 256),
             size,
+            _interfaces: interfaces,
         };
         let Self { name, prefix, .. } = &network;
         ip(&format!("link add {name} type bridge"))?;
