@@ -7,6 +7,8 @@ mod addresses;
 pub mod configuration;
 mod error;
 pub mod export;
+mod files;
+mod generated;
 mod names;
 mod object;
 mod origins;
@@ -19,10 +21,11 @@ mod template;
 mod variables;
 
 pub use error::Error;
+pub use generated::GeneratedTemplate;
 pub use object::{ImportedObject, StateContents, objects};
 pub use properties::SecretParameter;
 pub use providers::ProviderPlugins;
-pub use template::{GeneratedTemplate, template};
+pub use template::template;
 
 /// Resource metadata key that holds the object's Terraform address.
 const ADDRESS_KEY: &str = "terraform";

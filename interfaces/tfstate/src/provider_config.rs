@@ -7,8 +7,8 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::configuration::{Configuration, ProviderBlock};
 use crate::error::Error;
+use crate::generated::GeneratedTemplate;
 use crate::properties::{SecretParameter, extract_secret, parameter};
-use crate::template::GeneratedTemplate;
 
 const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
 /// Substrings that identify a provider argument as secret.

@@ -10,9 +10,10 @@ use serde_json::{Map, Value as Json, json};
 use crate::ADDRESS_KEY;
 use crate::configuration::Configuration;
 use crate::error::Error;
+use crate::generated::GeneratedTemplate;
 use crate::object::ImportedObject;
 use crate::origins::Step;
-use crate::properties::{PropertyWriter, SecretParameter};
+use crate::properties::PropertyWriter;
 use crate::provider_config::{provider_entry, terraform_name};
 use crate::references::References;
 
@@ -20,26 +21,6 @@ use crate::references::References;
 const DEFAULTS_MARKER: &str = "anneal:doubt";
 const DEFAULTS_COMMENT: &str =
     "# Possibly a provider default: removing it changes nothing at present.";
-
-/// A generated template with its secrets and notes.
-#[derive(Debug, Default)]
-pub struct GeneratedTemplate {
-    /// The template as YAML.
-    pub text: String,
-    /// Values of the template's hidden parameters.
-    pub secrets: Vec<SecretParameter>,
-    /// Notes for the user about omitted items and values that must be supplied.
-    pub notes: Vec<String>,
-}
-
-impl GeneratedTemplate {
-    /// Returns an environment that sets the hidden parameters.
-    pub fn environment(&self) -> Json {
-        let secrets = self.secrets.iter();
-        let secrets = secrets.map(|it| (it.parameter.clone(), it.value.clone()));
-        json!({ "parameters": secrets.collect::<Map<_, _>>() })
-    }
-}
 
 /// Generates the template for `objects`.
 ///

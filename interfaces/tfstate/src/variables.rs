@@ -8,7 +8,7 @@ use std::path::Path;
 use anneal_terraform::language::{self, Body, literal};
 use serde_json::{Map, Value as Json};
 
-use crate::configuration::{read_text, skipped_file_note};
+use crate::files::{read_text, skipped_file_note};
 
 /// Known values, keyed by expression, such as `var.region` or `local.name`.
 pub(crate) type Values = BTreeMap<String, VariableValue>;
