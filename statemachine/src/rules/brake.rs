@@ -2,7 +2,7 @@
 //! once, or the drift returns after every repair.
 //!
 //! All replicas must agree on the limits below, so changing a limit requires a new
-//! [`Feature`](crate::level::Feature).
+//! [`Feature`].
 
 use crate::command::{DriftObservation, DriftPolicy, ObserveItem};
 use crate::context::ApplyContext;
