@@ -118,6 +118,15 @@ fn call_records_are_removed_once_results_are_committed() {
     );
 }
 
+/// Checks that a refresh holds the replacement of the stack's only object, and approves it.
+fn approve_move_to_new_region(fixture: &MultiHostFixture) {
+    let anneal = fixture.anneal();
+    let checked = anneal.run(&["stack", "check", "stack", "--wait"]);
+    assert!(checked.err.contains("needs approval"), "{}", checked.err);
+    assert_eq!((fixture.created().len(), fixture.deleted().len()), (1, 0));
+    anneal.ok(&["stack", "approve", "stack", "--yes"]);
+}
+
 #[test]
 fn lost_create_is_attributed_to_its_original_region() {
     let mut fixture = MultiHostFixture::new(1, &[]);
@@ -142,7 +151,7 @@ fn lost_create_is_attributed_to_its_original_region() {
     fs::remove_file(&wait).expect("failed to remove the wait file");
     // The hidden region parameter has changed. The next refresh detects the change.
     fixture.wait_for_convergence("stack");
-    anneal.ok(&["stack", "check", "stack", "--wait"]);
+    approve_move_to_new_region(&fixture);
     eventually(
         "the object is replaced in the new region",
         TEST_TIMEOUT,
@@ -157,7 +166,7 @@ fn lost_create_is_attributed_to_its_original_region() {
 }
 
 #[test]
-fn changing_hidden_region_moves_objects_on_next_refresh() {
+fn changing_hidden_region_moves_objects_after_approval() {
     let fixture = MultiHostFixture::new(1, &[]);
     fixture.declare_in_region(
         "stack",
@@ -171,7 +180,7 @@ fn changing_hidden_region_moves_objects_on_next_refresh() {
     anneal.ok(&["stack", "check", "stack", "--wait"]);
     assert_eq!(fixture.created().len(), 1);
     anneal.ok(&[&update[..], &["-p", "where=east"]].concat());
-    anneal.ok(&["stack", "check", "stack", "--wait"]);
+    approve_move_to_new_region(&fixture);
     eventually(
         "the object is created in the new region",
         TEST_TIMEOUT,
