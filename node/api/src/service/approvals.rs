@@ -10,7 +10,7 @@ use anneal_statemachine::{
     outcome::HoldReason,
 };
 use anneal_telemetry::alarms::APPROVAL_REQUIRED;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::{
     Api, coded::coded, mask::MASK, page_token, resource::is_secret_id, stacks::parse_target,
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     access::{disclosure::Disclosure, permit::Permit},
-    status::{status, storage_error_status, to_status},
+    status::{storage_error_status, to_status},
 };
 
 impl Api {
@@ -30,12 +30,7 @@ impl Api {
     ) -> Result<v1::ListHeldReply, Status> {
         let stack = self.find_stack(message.stack.as_ref()).await?;
         let limit = page_token::page_items(message.page_size);
-        let after = match page_token::decode::<1>(&message.page_token)? {
-            None => 0,
-            Some([after]) => after
-                .parse()
-                .map_err(|_| status(Code::InvalidArgument, "page_token", "invalid page token"))?,
-        };
+        let after = page_token::decode_number(&message.page_token)?;
         let actions = self.replica.read_then(
             |state| {
                 let held = state.held_after(stack, InstanceId(after)).take(limit + 1);

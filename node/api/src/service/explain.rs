@@ -67,7 +67,7 @@ struct PartialExplanation {
     blockers: Vec<String>,
 }
 
-/// One reason of an explanation.
+/// A single reason in an explanation.
 struct Entry {
     reason: v1::Reason,
     /// The failed attempt whose error message completes the reason.

@@ -7,10 +7,9 @@ use anneal_statemachine::{
     row::StackRow,
     view::RevisionView,
 };
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::page_token;
-use crate::status::status;
 
 /// Returns a page of revisions, oldest first, and the token for the next page.
 pub(crate) fn page(
@@ -19,13 +18,7 @@ pub(crate) fn page(
     message: &v1::HistoryRequest,
 ) -> Result<v1::HistoryReply, Status> {
     let limit = page_token::page_items(message.page_size);
-    let after = match page_token::decode::<1>(&message.page_token)? {
-        None => 0,
-        Some([after]) => after.parse().map_err(|_| {
-            let text = "invalid page token";
-            status(Code::InvalidArgument, "page_token", text)
-        })?,
-    };
+    let after = page_token::decode_number(&message.page_token)?;
     let Some(view) = state.stack(stack) else {
         return Ok(v1::HistoryReply::default());
     };

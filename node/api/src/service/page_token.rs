@@ -35,7 +35,6 @@ pub(crate) fn decode<const N: usize>(token: &str) -> Result<Option<[String; N]>,
     if token.is_empty() {
         return Ok(None);
     }
-    let invalid = || status(Code::InvalidArgument, "page_token", "invalid page token");
     if !token.len().is_multiple_of(2) || !token.is_ascii() {
         return Err(invalid());
     }
@@ -46,6 +45,19 @@ pub(crate) fn decode<const N: usize>(token: &str) -> Result<Option<[String; N]>,
     let text = String::from_utf8(bytes.ok_or_else(invalid)?).map_err(|_| invalid())?;
     let parts: Vec<String> = text.split('\0').map(str::to_owned).collect();
     parts.try_into().map(Some).map_err(|_| invalid())
+}
+
+/// Decodes a token that holds the number of the last listed item. Returns 0 for the first page.
+///
+/// # Errors
+///
+/// Returns `InvalidArgument` if the token is malformed.
+pub(crate) fn decode_number(token: &str) -> Result<u64, Status> {
+    decode(token)?.map_or(Ok(0), |[last]| last.parse().map_err(|_| invalid()))
+}
+
+fn invalid() -> Status {
+    status(Code::InvalidArgument, "page_token", "invalid page token")
 }
 
 /// Builder for a page of resources, limited by count and by size.
@@ -93,6 +105,13 @@ mod tests {
         for invalid in ["x", "zz", "ff", "é1", "6a"] {
             assert!(decode::<2>(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn numeric_token_must_hold_a_number() {
+        assert_eq!(decode_number("").unwrap(), 0);
+        assert_eq!(decode_number(&encode(&["42"])).unwrap(), 42);
+        assert!(decode_number(&encode(&["web"])).is_err());
     }
 
     #[test]
