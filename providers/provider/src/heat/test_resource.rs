@@ -19,8 +19,6 @@ use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, Typ
 use crate::wait::wait_seconds;
 
 const DEFAULT_VALUE: &str = "test_string";
-const CLIENT_UNSUPPORTED: &str =
-    "polling an OpenStack client is not supported; use `wait_secs` or `action_wait_secs` instead";
 
 /// The provider of `OS::Heat::TestResource`.
 pub struct TestResourceProvider {
@@ -94,13 +92,13 @@ fn schema() -> TypeSchema {
         PropertySchema::new(
             "client_name",
             &[Kind::String],
-            "The OpenStack client to poll. Not supported.",
+            "Has no effect. Heat polls this client during a wait, and discards the result.",
         )
         .default(""),
         PropertySchema::new(
             "entity_name",
             &[Kind::String],
-            "The client entity to poll. Not supported.",
+            "Has no effect. Heat polls this entity of `client_name` during a wait.",
         )
         .default(""),
     ];
@@ -144,13 +142,6 @@ impl TestResourceSpec {
             .and_then(Value::as_object)
             .unwrap_or(&empty);
         let wait_seconds = number(properties, "wait_secs", 0.0)?;
-        for name in ["client_name", "entity_name"] {
-            if optional_text(properties, name)?.is_some_and(|given| !given.is_empty()) {
-                return Err(Failure::refused(format!(
-                    "property `{name}`: {CLIENT_UNSUPPORTED}"
-                )));
-            }
-        }
         Ok(Self {
             value: optional_text(properties, "value")?.unwrap_or_else(|| DEFAULT_VALUE.to_owned()),
             update_replace: boolean(properties, "update_replace", false)?,
@@ -247,25 +238,6 @@ async fn update(
 impl Provider for TestResourceProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
-    }
-
-    async fn validate(
-        &self,
-        _type_name: &str,
-        properties: &Values,
-        unknown: &[PropertyPath],
-    ) -> Vec<crate::request::Diagnostic> {
-        let mut diagnostics = self.schemas[0].check(properties, unknown);
-        for name in ["client_name", "entity_name"] {
-            if given(properties, name).is_some_and(|value| value != "") {
-                let path = PropertyPath::property(name);
-                diagnostics.push(crate::request::Diagnostic {
-                    path,
-                    message: CLIENT_UNSUPPORTED.to_owned(),
-                });
-            }
-        }
-        diagnostics
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {

@@ -204,7 +204,10 @@ async fn test_resource_stores_fails_and_replaces_as_configured() {
             &[],
         )
         .await;
-    assert_eq!(wrong.len(), 2, "{wrong:?}");
+    assert_eq!(wrong.len(), 1, "{wrong:?}");
+    let polling = values(json!({"client_name": "nova", "entity_name": "servers"}));
+    assert!(provider.validate(TEST, &polling, &[]).await.is_empty());
+    expect_done(create(&provider, &call, TEST, &polling).await);
 }
 
 #[tokio::test]
