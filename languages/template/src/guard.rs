@@ -1,6 +1,5 @@
 //! Parses hooks and restricted actions from the `resource_registry` of an environment. They apply
-//! to resources by name pattern, in which `*` matches any string. Enforcement happens outside this
-//! crate.
+//! to resources by name pattern. Enforcement happens outside this crate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,14 +61,18 @@ impl Guards {
         true
     }
 
-    /// Adds the hooks and restricted actions of all matching patterns to `meta`.
+    /// Adds the hooks and restricted actions of all matching patterns to `meta`. A hook applies
+    /// only at the nesting level of its pattern. A restriction also applies to deeper levels that
+    /// a `*` matches.
     pub(crate) fn apply_to(&self, resource: &str, meta: &mut Meta) {
         if budget::spend(self.by_pattern.len()).is_err() {
             return;
         }
         for (pattern, guard) in &self.by_pattern {
             if matches_pattern(pattern, resource) {
-                meta.hooks.extend(guard.hooks.iter().flatten().cloned());
+                if pattern.matches('/').count() == resource.matches('/').count() {
+                    meta.hooks.extend(guard.hooks.iter().flatten().cloned());
+                }
                 let restricted = guard.restricted.iter().flatten().cloned();
                 meta.restricted_actions.extend(restricted);
             }

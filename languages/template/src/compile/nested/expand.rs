@@ -173,6 +173,9 @@ impl<'a> ResourceCompiler<'a, '_> {
         };
         self.check_inherited_paths(composite, &expanded.resources[begin..]);
         let before = composite.bind(&mut expanded.resources[begin..], &given);
+        if let Some(gate) = composite.gate(&mut expanded.resources[begin..], &given) {
+            expanded.push(gate, composite.position);
+        }
         let rejected = format!("{REJECTED_PREFIX}{}", composite.name);
         let rejected = self
             .context
@@ -188,6 +191,7 @@ impl<'a> ResourceCompiler<'a, '_> {
             depends_on: before,
             used,
             rejection: rejected.map(str::to_owned),
+            hooks: composite.own_hooks(),
         };
         if let (Some(target), CompositeKind::Group(_)) = (self.context.inspection, nest) {
             target.capture_attributes(&composite.name, &joint);
@@ -504,10 +508,13 @@ impl<'a> ResourceCompiler<'a, '_> {
         let (entry, position) = (group.entry, group.position);
         let name = format!("{}/{}", group.name, member.name);
         let depends_on = after.into_iter().collect();
-        let meta = Arc::new(Meta {
+        let mut meta = Meta {
             metadata: member.metadata,
             ..Meta::default()
-        });
+        };
+        let guards = &self.context.environment.registry.guards;
+        guards.apply_to(&name, &mut meta);
+        let meta = Arc::new(meta);
         let definition = match self.resolve_type(&name, &member.type_name, entry.value, scope) {
             ResourceKind::Composite(nest) => {
                 let errors_before = self.collector.errors();

@@ -137,6 +137,11 @@ fn inherit(definition: &mut Definition, outer: &Meta, is_helper: bool) {
         meta.stateful = meta.stateful.or(outer.stateful);
         meta.ignore_changes
             .extend(outer.ignore_changes.iter().cloned());
+        // Replacing a nested resource is also an update of the composite.
+        if outer.restricted_actions.contains("update") {
+            let both = ["update", "replace"].map(str::to_owned);
+            meta.restricted_actions.extend(both);
+        }
     }
     if meta != *definition.meta {
         definition.meta = Arc::new(meta);

@@ -42,6 +42,8 @@ pub(crate) struct ExpandedComposite {
     pub(super) used: Option<Json>,
     /// The reason why the latest resolved values were rejected.
     pub(super) rejection: Option<String>,
+    /// The hooks of the composite's own definition.
+    pub(super) hooks: Option<Arc<Meta>>,
 }
 
 /// The contents of a composite.
@@ -321,10 +323,10 @@ fn referenced_attributes<'x>(
         }
     }
     // A composite with deferred properties always gets a definition, so that the stack cannot
-    // converge until it is fully expanded.
+    // converge until it is fully expanded. Hooks need a definition too.
     let following = composites
         .iter()
-        .filter(|(_, composite)| composite.used.is_some());
+        .filter(|(_, composite)| composite.used.is_some() || composite.hooks.is_some());
     following.for_each(|(path, _)| request(path, None, &mut open));
     for reference in outputs.iter().flat_map(|output| &output.references) {
         request(&reference.resource, reference.attribute.as_ref(), &mut open);
@@ -416,11 +418,12 @@ fn definition(
         // definition.
         depends_on.extend(composite.depends_on.iter().cloned());
     }
-    helper_definition(
-        attributes.collect(),
-        extra,
-        depends_on.into_iter().collect(),
-    )
+    let depends_on = depends_on.into_iter().collect();
+    let mut definition = helper_definition(attributes.collect(), extra, depends_on);
+    if let Some(hooks) = &composite.hooks {
+        definition.meta = Arc::clone(hooks);
+    }
+    definition
 }
 
 /// Adds a rejection reason to the body of a composite. The resource then fails with that reason for

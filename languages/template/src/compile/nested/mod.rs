@@ -10,6 +10,7 @@ mod cost;
 mod cycle;
 mod expand;
 mod group;
+mod hooks;
 mod inherit;
 mod inspect;
 mod join;
