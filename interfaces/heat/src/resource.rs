@@ -28,6 +28,8 @@ const FILTERS: [&str; 6] = [
 ];
 /// The other query parameters that a resource list accepts.
 const OTHER_PARAMS: [&str; 4] = ["nested_depth", "with_detail", "limit", "marker"];
+/// Number of hexadecimal digits that make the name of a scaling group's member unique.
+const MEMBER_SUFFIX_LENGTH: usize = 8;
 /// Maximum `nested_depth`, also used when the client requests all levels.
 pub(crate) const MAX_NESTED_DEPTH: usize = 32;
 
@@ -228,7 +230,8 @@ async fn fetch_resource(
     })
 }
 
-/// Returns the full path of the resource that the request identifies by name or by physical id.
+/// Returns the full path of the resource that the request identifies by name or by physical id. A
+/// member of a scaling group can also be identified by the number in its name.
 async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String, ApiError> {
     let missing = match requested_resource(call, stack).await {
         Err(missing) if missing.status == StatusCode::NOT_FOUND => missing,
@@ -236,10 +239,23 @@ async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String,
     };
     let id = call.path_param("resource");
     let children = call.list_children(stack, true).await?;
-    let found = children.into_iter().find(|resource| match resource.nests {
+    let has_id = |resource: &v1::Resource| match resource.nests {
         true => stack.child(call.uids, resource).uid == id,
         false => resource.physical_id == id,
-    });
+    };
+    let has_number = |resource: &v1::Resource| {
+        let parts = stack
+            .relative_name(&resource.name)
+            .and_then(|it| it.split_once('-'));
+        parts.is_some_and(|(number, suffix)| {
+            stack.is_nested()
+                && number == id
+                && number.parse::<u64>().is_ok()
+                && suffix.len() == MEMBER_SUFFIX_LENGTH
+                && suffix.bytes().all(|digit| digit.is_ascii_hexdigit())
+        })
+    };
+    let found = children.into_iter().find(|it| has_id(it) || has_number(it));
     found.map(|resource| resource.name).ok_or(missing)
 }
 

@@ -332,18 +332,16 @@ async fn removed_members_stay_removed_when_the_count_is_deferred_or_the_group_is
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn group_cooldown_applies_to_policies_without_cooldown() {
-    let stack = Fixture::with(&scaling_group(1)).await;
+async fn group_cooldown_starts_with_an_update() {
+    let stack = Fixture::with(&scaling_group(2)).await;
     stack.apply(&patch(&json!({ "cooldown": 3600 }))).await;
-    stack.signal("more").await;
-    stack.wait_for(3, "converged").await;
     stack.signal("more").await;
     stack.signal("less").await;
     stack.flush_signals().await;
     // Lowering the cooldown must not revive the ignored signals.
     stack.apply(&patch(&json!({ "cooldown": 0 }))).await;
     stack.flush_signals().await;
-    stack.wait_for(4, "converged").await;
+    stack.wait_for(3, "converged").await;
     assert_eq!(stack.members(), "g-0 g-1");
 }
 
@@ -393,13 +391,15 @@ async fn signals_during_scaling_are_ignored() {
 async fn cooldown_starts_when_scaling_ends() {
     let stack = Fixture::with(&scaling_group(1)).await;
     stack
-        .apply(&patch(&json!({ "delay": 5, "cooldown": 5 })))
+        .apply(&patch(&json!({ "delay": 4, "cooldown": 3 })))
         .await;
+    // Wait out the cooldown of the update.
+    tokio::time::sleep(Duration::from_secs(3)).await;
     stack.signal("more").await;
     stack.wait_for(3, "converged").await;
     // The first signal is older than the cooldown by now.
     stack.signal("more").await;
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
     stack.wait_for(3, "converged").await;
     stack.signal("more").await;
     stack.wait_for(4, "converged").await;

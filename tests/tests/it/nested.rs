@@ -292,11 +292,10 @@ resources:
       min_size: 1
       max_size: 9
       desired_capacity: { get_param: size }
-      cooldown: 3600
       resource: { type: member.yaml }
   less:
     type: OS::Heat::ScalingPolicy
-    properties: { auto_scaling_group_id: { get_resource: pool }, adjustment_type: change_in_capacity, scaling_adjustment: -1 }
+    properties: { auto_scaling_group_id: { get_resource: pool }, adjustment_type: change_in_capacity, scaling_adjustment: -1, cooldown: 3600 }
 outputs:
   members: { value: { get_attr: [pool, refs_map] } }
 ";

@@ -6,7 +6,11 @@ use anneal_proto::v1;
 use axum::http::{HeaderValue, StatusCode, header};
 use serde_json::json;
 
-use super::submission::{Submission, SubmitMode};
+use super::{
+    snapshot::fetch_snapshots,
+    snapshot_data,
+    submission::{Submission, SubmitMode},
+};
 use crate::{
     address::{link, stack_url},
     call::{ApiResult, Call, empty_response, json_response},
@@ -54,8 +58,11 @@ pub(crate) async fn patch(call: Call) -> ApiResult {
 }
 
 async fn update(call: Call, mode: SubmitMode) -> ApiResult {
-    let stack = call.root_stack().await?;
+    let stack = call.live_stack().await?;
     ensure_updatable(&stack)?;
+    if stack.is_nested() {
+        return super::nested_update::update(&call, stack, mode).await;
+    }
     let body = call.body()?;
     let submission = Submission::from_body(&call, body, &stack.name, mode)?;
     let updated = call.member.stacks().submit(submission.chunks()).await;
@@ -74,9 +81,11 @@ fn ensure_updatable(stack: &HeatStack) -> Result<(), ApiError> {
     Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
 }
 
-/// Handles `DELETE /stacks/{stack}/{id}`.
+/// Handles `DELETE /stacks/{stack}/{id}`. As in Heat, the data of the stack's snapshots is deleted
+/// too.
 pub(crate) async fn delete(call: Call) -> ApiResult {
     let stack = call.root_stack().await?;
+    let snapshots = fetch_snapshots(&call, &stack).await?;
     let request = v1::DeleteRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
@@ -85,5 +94,8 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
     };
     let deleted = call.member.stacks().delete(request).await;
     deleted.map_err(ApiError::for_stack(&stack.name))?;
+    for snapshot in snapshots {
+        snapshot_data::delete(&call, &snapshot.id).await?;
+    }
     empty_response(StatusCode::NO_CONTENT)
 }

@@ -171,7 +171,7 @@ pub(crate) fn take_environments(
 }
 
 /// Reads an optional list of strings from the body.
-fn string_list(body: &JsonObject, key: &str) -> Result<Vec<String>, ApiError> {
+pub(super) fn string_list(body: &JsonObject, key: &str) -> Result<Vec<String>, ApiError> {
     let invalid = || ApiError::bad_request(format!("{key}: expected a list of names"));
     match body.get(key) {
         None | Some(Value::Null) => Ok(Vec::new()),

@@ -41,6 +41,17 @@ pub trait DeployedGroups {
     /// Returns whether all members of the cluster support scaling groups with gaps in their
     /// numbering.
     fn allows_gaps(&self) -> bool;
+
+    /// Returns whether all members of the cluster support group members that are not named by a
+    /// number: those of deployment groups, and those of scaling groups with unique names.
+    fn allows_names(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the deployment group at `path` is deployed as a single resource.
+    fn is_single_resource(&self, _path: &str) -> bool {
+        false
+    }
 }
 
 /// Converts a `removal_policies` entry or a member identifier to a string for comparison. Returns

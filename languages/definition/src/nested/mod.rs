@@ -7,6 +7,7 @@
 mod bookkeeping;
 mod deployed;
 mod inside;
+mod overrides;
 mod scale;
 
 use crate::definition::ParameterValues;
@@ -17,7 +18,13 @@ pub use bookkeeping::{
 };
 pub use deployed::{DeployedGroups, MemberHealth, MemberReferences, reference_text};
 pub use inside::{ALL_GROUPS, NestedView};
-pub use scale::{GROUP_COOLDOWN, LAST_SCALING, LastScaling, SCALED_MS, SCALED_TO, Scale};
+pub use overrides::{
+    OVERRIDE_BASE, OVERRIDE_PREFIX, clear_overrides, override_file, store_override,
+};
+pub use scale::{
+    COOLDOWN, GROUP_COOLDOWN, LAST_SCALING, LastScaling, SCALED_MS, SCALED_TO, Scale,
+    declared_cooldown,
+};
 
 /// Name of the hidden parameter that marks a stack as containing nested templates or groups.
 pub const NESTED: &str = "$nested";
@@ -40,6 +47,14 @@ pub const RESOLVER_SUFFIX: &str = "//known";
 /// The resource type that scales a group when signalled. Resources of this type are also recorded
 /// as using the parameter [`RESOLVED_PREFIX`].
 pub const SCALING_POLICY: &str = "OS::Heat::ScalingPolicy";
+
+/// Returns whether `type_name` is [`SCALING_POLICY`] or its CloudFormation variant.
+pub fn is_scaling_policy(type_name: &str) -> bool {
+    matches!(
+        type_name,
+        SCALING_POLICY | "AWS::AutoScaling::ScalingPolicy"
+    )
+}
 
 /// Prefix of the hidden parameters that store the log index of the last processed signal of each
 /// scaling policy.
@@ -66,12 +81,13 @@ pub fn is_internal_parameter(name: &str) -> bool {
             RESOLVED_PREFIX,
             LAST_SIGNAL_PREFIX,
             REJECTED_PREFIX,
+            OVERRIDE_PREFIX,
         ]
         .iter()
         .any(|begin| name.starts_with(begin))
 }
 
-/// Returns whether `resource` is a `ResourceGroup` or an `AutoScalingGroup`.
+/// Returns whether `resource` is a group other than a `ResourceChain`.
 pub fn is_group(values: &ParameterValues, resource: &str) -> bool {
     values.contains_key(&format!("{GROUP_STATE_PREFIX}{resource}"))
 }

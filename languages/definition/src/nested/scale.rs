@@ -16,6 +16,16 @@ pub const SCALED_MS: &str = "scaled_ms";
 pub const LAST_SCALING: &str = "last_scaling";
 /// The state key for [`LastScaling::group_cooldown`].
 pub const GROUP_COOLDOWN: &str = "group_cooldown";
+/// The state key for [`declared_cooldown`]. Omitted if the group has no cooldown.
+pub const COOLDOWN: &str = "cooldown";
+
+/// Returns the `cooldown` property of `group` in seconds.
+pub fn declared_cooldown(values: &ParameterValues, group: &str) -> u64 {
+    let state = values.get(&format!("{GROUP_STATE_PREFIX}{group}"));
+    state
+        .and_then(|it| it.value[COOLDOWN].as_u64())
+        .unwrap_or(0)
+}
 
 /// The size and bounds of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,16 +16,19 @@ use super::{
     reader::{CurrentStack, StackReader},
 };
 
-/// The stack that a submission updates.
+/// The stack that a submission creates or updates.
 pub(super) struct DeployedStack<'a> {
     compiler: &'a Compiler,
     stored: &'a dyn StackReader,
     header: &'a v1::SubmitHeader,
-    now: &'a CurrentStack,
+    /// `None` if the stack does not exist yet.
+    now: Option<&'a CurrentStack>,
     /// The groups of the deployed revision, compiled on first use. Compiling is necessary because
     /// an `OS::stack_id` output is stored only if another resource refers to it and its whole
     /// template has been created.
     groups: OnceCell<Result<Option<NestedTemplateView>, SubmitError>>,
+    /// The first error that occurred while reading a definition.
+    read_error: OnceCell<SubmitError>,
 }
 
 impl<'a> DeployedStack<'a> {
@@ -33,13 +36,14 @@ impl<'a> DeployedStack<'a> {
         compiler: &'a Compiler,
         stored: &'a dyn StackReader,
         header: &'a v1::SubmitHeader,
-        current: &'a CurrentStack,
+        current: Option<&'a CurrentStack>,
     ) -> Self {
         Self {
             compiler,
             stored,
             header,
             now: current,
+            read_error: OnceCell::new(),
             groups: OnceCell::new(),
         }
     }
@@ -52,14 +56,16 @@ impl<'a> DeployedStack<'a> {
     /// Returns an error if the stack could not be read, in which case the compiler may have chosen
     /// the wrong group members.
     pub(super) fn finish(self) -> Result<(), SubmitError> {
+        self.read_error.into_inner().map_or(Ok(()), Err)?;
         self.groups.into_inner().transpose().map(drop)
     }
 
     fn groups(&self) -> Option<&NestedTemplateView> {
+        let now = self.now?;
         let groups = self.groups.get_or_init(|| {
             let names = (&*self.header.namespace, &*self.header.name);
             let compiler = self.compiler;
-            match compiler.nested_template(self.stored, names, self.now, ALL_GROUPS) {
+            match compiler.nested_template(self.stored, names, now, ALL_GROUPS) {
                 // A revision that no longer compiles must not block the update that fixes it.
                 Err(SubmitError::Invalid(_)) => Ok(None),
                 other => other,
@@ -72,7 +78,7 @@ impl<'a> DeployedStack<'a> {
     fn refs_map(&self, group: &str) -> Option<serde_json::Value> {
         let inside = &self.groups()?.inside;
         let output = inside.outputs.iter().find(|output| output.name == group)?;
-        let values = self.stored.lookup(&self.compiler.registry, self.now.id);
+        let values = self.stored.lookup(&self.compiler.registry, self.now?.id);
         let frontend = &self.compiler.frontend;
         let evaluated = frontend.evaluate_inside(&output.body, inside, &*values);
         Some(evaluated.ok()?.value)
@@ -81,16 +87,20 @@ impl<'a> DeployedStack<'a> {
 
 impl DeployedGroups for DeployedStack<'_> {
     fn health(&self, group: &str) -> BTreeMap<String, MemberHealth> {
-        self.stored.member_health(self.now.id, group)
+        let health = self.now.map(|now| self.stored.member_health(now.id, group));
+        health.unwrap_or_default()
     }
 
     fn references(&self, group: &str, members: &[String]) -> MemberReferences {
+        let Some(now) = self.now else {
+            return MemberReferences::default();
+        };
         let refs_map = self.refs_map(group).unwrap_or_default();
         let shown = members
             .iter()
             .filter_map(|member| Some((reference_text(&refs_map[member])?, member)));
         let stored_ids = members.iter().flat_map(|member| {
-            let ids = self.stored.ids(self.now.id, &format!("{group}/{member}"));
+            let ids = self.stored.ids(now.id, &format!("{group}/{member}"));
             ids.into_iter().map(move |id| (id, member))
         });
         let paths = members
@@ -111,5 +121,23 @@ impl DeployedGroups for DeployedStack<'_> {
 
     fn allows_gaps(&self) -> bool {
         self.stored.feature_level() >= Feature::ScalingGroupsHaveGaps.since()
+    }
+
+    fn allows_names(&self) -> bool {
+        self.stored.feature_level() >= Feature::NamedGroupMembers.since()
+    }
+
+    fn is_single_resource(&self, path: &str) -> bool {
+        let desired = self.now.and_then(|now| self.stored.desired(now.id, path));
+        let Some(digest) = desired.and_then(|desired| desired.definition) else {
+            return false;
+        };
+        match self.stored.definition(digest) {
+            Ok(definition) => definition.type_name.ends_with("DeploymentGroup"),
+            Err(error) => {
+                self.read_error.get_or_init(|| error);
+                true
+            }
+        }
     }
 }

@@ -120,6 +120,21 @@ pub(crate) struct StackActivity<'a> {
     pub(crate) revision: Revision,
 }
 
+impl StackActivity<'_> {
+    /// Returns the latest revision that a user submitted, and its time in milliseconds since 1970.
+    fn last_update(&self) -> Result<Option<(Revision, u64)>, SubmitError> {
+        for revision in (1..=self.revision.0).rev().map(Revision) {
+            let Some(row) = self.replica.revision(self.stack, revision)? else {
+                break;
+            };
+            if !row.author.as_deref().is_some_and(is_by_cluster) {
+                return Ok(Some((revision, row.wall_ms)));
+            }
+        }
+        Ok(None)
+    }
+}
+
 impl Activity for StackActivity<'_> {
     fn is_changing(&self, group: &str) -> bool {
         let mut has_work = false;
@@ -149,15 +164,33 @@ impl Activity for StackActivity<'_> {
             .events(Some(self.stack), (0, 0), 1);
         let oldest = oldest.map_err(SubmitError::storage)?;
         let history_from_ms = oldest.first().map_or(0, |event| event.wall_ms);
-        for revision in (1..=self.revision.0).rev().map(Revision) {
-            let Some(row) = self.replica.revision(self.stack, revision)? else {
-                break;
-            };
-            if !row.author.as_deref().is_some_and(is_by_cluster) {
-                return Ok(row.wall_ms.max(history_from_ms));
+        let updated_ms = self.last_update()?.map_or(0, |(_, wall_ms)| wall_ms);
+        Ok(updated_ms.max(history_from_ms))
+    }
+
+    fn update_cooldown_end_ms(&self, group: &str, cooldown_ms: u64) -> Result<u64, SubmitError> {
+        let Some((revision, updated_ms)) = self.last_update()? else {
+            return Ok(0);
+        };
+        let rows = self.replica.rows();
+        let (mut before, mut oldest_ms) = ((u64::MAX, u32::MAX), 0);
+        for _ in 0..MAX_SCANNED_EVENTS / PAGE {
+            let page = rows.newest().events_before(self.stack, before, PAGE);
+            let page = page.map_err(SubmitError::storage)?;
+            let earlier = page.iter().find(|event| event.revision < revision);
+            if let (None, Some(oldest)) = (earlier, page.last()) {
+                (before, oldest_ms) = ((oldest.index, oldest.ordinal), oldest.wall_ms);
+                continue;
             }
+            let index = earlier.map_or(0, |event| event.index);
+            return Ok(match self.last_change(group, index, revision.0)? {
+                Some(change) if change.failed => 0,
+                Some(change) => change.wall_ms.saturating_add(cooldown_ms),
+                None => updated_ms.saturating_add(cooldown_ms),
+            });
         }
-        Ok(history_from_ms)
+        // The update is too far back. Any older signal may have been ignored, and must stay so.
+        Ok(oldest_ms.max(updated_ms.saturating_add(cooldown_ms)))
     }
 
     fn last_change(

@@ -22,6 +22,7 @@ pub(crate) mod members;
 pub(crate) mod memory;
 mod metadata;
 mod nested;
+mod nested_update;
 mod patch;
 mod plan;
 mod plugin_catalog;

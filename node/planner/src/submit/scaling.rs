@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use anneal_definition::{
     Evaluator, Lookup, ParameterValue, ParameterValues,
-    nested::{LAST_SIGNAL_PREFIX, LastScaling, SCALING_POLICY, Scale},
+    nested::{LAST_SIGNAL_PREFIX, LastScaling, Scale, declared_cooldown, is_scaling_policy},
 };
 use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
 use anneal_store::replica::Replica;
@@ -40,7 +40,7 @@ pub(crate) fn policy(
     let found = replica.read(|state| {
         let resource = state.resource(state.resource_named(current_stack.id, name)?)?;
         let current = resource.current?;
-        let is_policy = **state.definition(current.row.definition)?.0 == *SCALING_POLICY;
+        let is_policy = is_scaling_policy(state.definition(current.row.definition)?.0);
         // A policy depends on its group, so a failed member blocks it. Let a blocked policy act
         // anyway, so that it can still shrink the group.
         let is_blocked = resource.unsettled > 0 && !state.stack(current_stack.id)?.can_progress;
@@ -62,9 +62,24 @@ pub(crate) fn policy(
     Ok(Some(Policy {
         name: name.clone(),
         group: group.clone(),
-        properties: evaluated.properties,
+        properties: with_heat_names(evaluated.properties),
         signals: signals.map(|(_, signal)| signal).collect(),
     }))
+}
+
+/// Renames the properties of an `AWS::AutoScaling::ScalingPolicy` to those of Heat's own type.
+fn with_heat_names(mut properties: Map<String, Value>) -> Map<String, Value> {
+    for (aws, heat) in [
+        ("AdjustmentType", "adjustment_type"),
+        ("ScalingAdjustment", "scaling_adjustment"),
+        ("Cooldown", "cooldown"),
+        ("MinAdjustmentStep", "min_adjustment_step"),
+    ] {
+        if let Some(value) = properties.remove(aws) {
+            properties.insert(heat.to_owned(), value);
+        }
+    }
+    properties
 }
 
 /// The end of a series of changes to a group's members.
@@ -85,6 +100,10 @@ pub(crate) trait Activity {
 
     /// Returns the time before which all signals are outdated, in milliseconds since 1970.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError>;
+
+    /// Returns when a cooldown of `cooldown_ms` ends that starts once the latest user update has
+    /// been applied to `group`. Returns 0 if the update of a member failed.
+    fn update_cooldown_end_ms(&self, group: &str, cooldown_ms: u64) -> Result<u64, SubmitError>;
 
     /// Returns the last change to a member of the group between log index `index` and the stack's
     /// next convergence. Events before `revision` are ignored.
@@ -131,7 +150,12 @@ pub(crate) fn accept(
         if signals.is_empty() || activity.is_changing(group) {
             continue;
         }
-        let cutoff_ms = activity.outdated_before_ms()?;
+        let mut cutoff_ms = activity.outdated_before_ms()?;
+        // As in Heat, the group's cooldown also starts when the stack is created or updated.
+        let cooldown_ms = declared_cooldown(values, group).saturating_mul(1000);
+        if cooldown_ms > 0 {
+            cutoff_ms = cutoff_ms.max(activity.update_cooldown_end_ms(group, cooldown_ms)?);
+        }
         signals.retain(|(_, row)| row.wall_ms >= cutoff_ms);
         signals.sort_by_key(|(_, row)| row.index);
         let mut gate = Gate::new(group, scale, values, activity)?;

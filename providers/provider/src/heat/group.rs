@@ -7,8 +7,15 @@ use crate::schema::{
     AttributeSchema, Constraint, Kind, Nested, OnChange, PropertySchema, TypeSchema,
 };
 
-static GROUPS: LazyLock<[TypeSchema; 3]> =
-    LazyLock::new(|| [scaled_group(), resource_chain(), resource_group()]);
+static GROUPS: LazyLock<[TypeSchema; 5]> = LazyLock::new(|| {
+    [
+        aws_scaled_group(),
+        scaled_group(),
+        instance_group(),
+        resource_chain(),
+        resource_group(),
+    ]
+});
 
 /// Returns the group schemas, sorted by type name.
 pub(crate) fn groups() -> &'static [TypeSchema] {
@@ -164,12 +171,6 @@ fn scaled_group() -> TypeSchema {
         "A group of identically configured resources that is resized by scaling policies.",
     );
     schema.stateful = false;
-    let size = |name: &str, description: &str| {
-        with_minimum(
-            0.0,
-            PropertySchema::new(name, &[Kind::Integer], description),
-        )
-    };
     let batch = vec![
         with_minimum(
             1.0,
@@ -206,7 +207,7 @@ fn scaled_group() -> TypeSchema {
         ),
         size(
             "cooldown",
-            "Seconds after scaling ends in which signals are ignored, for policies without a cooldown.",
+            "Seconds for which signals are ignored after the group is created, updated or scaled.",
         ),
         PropertySchema {
             nested: Some(Nested::Keys(batch)),
@@ -234,4 +235,53 @@ fn scaled_group() -> TypeSchema {
     ];
     schema.any_attribute = true;
     schema
+}
+
+/// Returns the schema of a group whose members are defined by a launch configuration.
+fn launched_group(name: &str, description: &str, own: Vec<PropertySchema>) -> TypeSchema {
+    let mut schema = TypeSchema::new(name, description);
+    schema.stateful = false;
+    schema.properties = vec![
+        PropertySchema::new(
+            "LaunchConfigurationName",
+            &[Kind::String],
+            "A reference to the launch configuration, which must be in the same template.",
+        )
+        .required(),
+        PropertySchema::new("AvailabilityZones", &[Kind::List], "Ignored.").required(),
+        PropertySchema::new("Tags", &[Kind::List], "The tags of each member."),
+    ];
+    schema.properties.extend(own);
+    let addresses = "The `PublicIp` attributes of the members, separated by commas.";
+    schema.attributes = vec![attribute("InstanceList", Kind::String, addresses)];
+    schema
+}
+
+fn size(name: &str, description: &str) -> PropertySchema {
+    with_minimum(
+        0.0,
+        PropertySchema::new(name, &[Kind::Integer], description),
+    )
+}
+
+fn instance_group() -> TypeSchema {
+    launched_group(
+        "OS::Heat::InstanceGroup",
+        "A fixed number of `AWS::EC2::Instance` resources.",
+        vec![size("Size", "The number of members.").required()],
+    )
+}
+
+fn aws_scaled_group() -> TypeSchema {
+    launched_group(
+        "AWS::AutoScaling::AutoScalingGroup",
+        "A group of `AWS::EC2::Instance` resources that is resized by scaling policies.",
+        vec![
+            size("MinSize", "The minimum number of members.").required(),
+            size("MaxSize", "The maximum number of members.").required(),
+            size("DesiredCapacity", "The initial number of members."),
+            size("Cooldown", "Seconds for which signals are ignored."),
+            PropertySchema::new("VPCZoneIdentifier", &[Kind::List], "The members' subnet."),
+        ],
+    )
 }

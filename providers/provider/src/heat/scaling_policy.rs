@@ -18,72 +18,97 @@ use crate::request::{
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 use crate::signal_token::{SIGNAL_PATH, signal_token};
 
-const ADJUSTMENT_TYPES: [&str; 3] = [
-    "change_in_capacity",
-    "exact_capacity",
-    "percent_change_in_capacity",
-];
-
-/// The provider of `OS::Heat::ScalingPolicy`.
+/// The provider of `OS::Heat::ScalingPolicy` and `AWS::AutoScaling::ScalingPolicy`.
 pub struct ScalingPolicyProvider {
     schemas: Vec<TypeSchema>,
 }
 
-impl Default for ScalingPolicyProvider {
-    fn default() -> Self {
+/// The names that a policy type uses for its properties, values and attributes.
+struct Dialect {
+    type_name: &'static str,
+    group: &'static str,
+    adjustment_type: &'static str,
+    adjustment_types: [&'static str; 3],
+    adjustment: &'static str,
+    cooldown: &'static str,
+    min_step: &'static str,
+    urls: &'static [&'static str],
+}
+
+const HEAT: Dialect = Dialect {
+    type_name: "OS::Heat::ScalingPolicy",
+    group: "auto_scaling_group_id",
+    adjustment_type: "adjustment_type",
+    adjustment_types: [
+        "change_in_capacity",
+        "exact_capacity",
+        "percent_change_in_capacity",
+    ],
+    adjustment: "scaling_adjustment",
+    cooldown: "cooldown",
+    min_step: "min_adjustment_step",
+    urls: &["alarm_url", "signal_url"],
+};
+
+const AWS: Dialect = Dialect {
+    type_name: "AWS::AutoScaling::ScalingPolicy",
+    group: "AutoScalingGroupName",
+    adjustment_type: "AdjustmentType",
+    adjustment_types: [
+        "ChangeInCapacity",
+        "ExactCapacity",
+        "PercentChangeInCapacity",
+    ],
+    adjustment: "ScalingAdjustment",
+    cooldown: "Cooldown",
+    min_step: "MinAdjustmentStep",
+    urls: &["AlarmUrl"],
+};
+
+impl Dialect {
+    fn schema(&self) -> TypeSchema {
         let mut schema = TypeSchema::new(
-            "OS::Heat::ScalingPolicy",
+            self.type_name,
             "Resizes an AutoScalingGroup each time the policy is signalled.",
         );
-        let number =
-            |name: &str, description: &str| PropertySchema::new(name, &[Kind::Number], description);
+        let of = |name, kind, description: &str| PropertySchema::new(name, &[kind], description);
+        let group = "The group to resize, referenced with `get_resource`.";
+        let meaning = format!("How `{}` is interpreted.", self.adjustment);
+        let adjustment = format!(
+            "The change in size, the exact size or the percentage change, depending on `{}`.",
+            self.adjustment_type
+        );
+        let cooldown = "Seconds after scaling ends in which signals are ignored. Defaults to the \
+                        group's cooldown.";
+        let min_step = "The minimum number of members to add or remove in a percentage change.";
         schema.properties = vec![
-            PropertySchema::new(
-                "auto_scaling_group_id",
-                &[Kind::String],
-                "The group to resize, referenced with `get_resource`.",
-            )
-            .required(),
-            PropertySchema::new(
-                "adjustment_type",
-                &[Kind::String],
-                "How `scaling_adjustment` is interpreted.",
-            )
-            .required()
-            .words(&ADJUSTMENT_TYPES),
-            number(
-                "scaling_adjustment",
-                "The change in size, the exact size or the percentage change, depending on \
-                 `adjustment_type`.",
-            )
-            .required(),
-            number(
-                "cooldown",
-                "Seconds after scaling ends in which signals are ignored. Defaults to the group's cooldown.",
-            ),
-            number(
-                "min_adjustment_step",
-                "The minimum number of members to add or remove in a percentage change.",
-            )
-            .constraint(Constraint::Range {
+            of(self.group, Kind::String, group).required(),
+            of(self.adjustment_type, Kind::String, &meaning)
+                .required()
+                .words(&self.adjustment_types),
+            of(self.adjustment, Kind::Number, &adjustment).required(),
+            of(self.cooldown, Kind::Number, cooldown),
+            of(self.min_step, Kind::Number, min_step).constraint(Constraint::Range {
                 min: Some(0.0),
                 max: None,
             }),
         ];
-        let url = |name: &str| {
-            AttributeSchema::new(
-                name,
-                Kind::String,
-                "The URL that triggers the policy on a POST request.",
-            )
-            .secret()
+        let url = |name: &&str| {
+            let description = "The URL that triggers the policy on a POST request.";
+            AttributeSchema::new(name, Kind::String, description).secret()
         };
-        schema.attributes = vec![url("alarm_url"), url("signal_url")];
+        schema.attributes = self.urls.iter().map(url).collect();
         schema.takes_signals = true;
         schema.known_elsewhere = true;
         mark_internal(&mut schema);
+        schema
+    }
+}
+
+impl Default for ScalingPolicyProvider {
+    fn default() -> Self {
         Self {
-            schemas: vec![schema],
+            schemas: vec![HEAT.schema(), AWS.schema()],
         }
     }
 }
@@ -95,8 +120,11 @@ struct ScalingPolicyState {
     made_of: PropertyDigests,
 }
 
-fn applied(physical_id: String, state: &ScalingPolicyState) -> Applied {
-    let attributes = json!({"alarm_url": state.url, "signal_url": state.url, "token": state.token});
+fn applied(type_name: &str, physical_id: String, state: &ScalingPolicyState) -> Applied {
+    let attributes = match type_name == AWS.type_name {
+        true => json!({"AlarmUrl": state.url, "token": state.token}),
+        false => json!({"alarm_url": state.url, "signal_url": state.url, "token": state.token}),
+    };
     Applied::Done(ObjectState {
         physical_id,
         attributes: attributes.as_object().cloned().unwrap_or_default(),
@@ -119,7 +147,8 @@ impl Provider for ScalingPolicyProvider {
         };
         let mut comparison = Comparison::new(&request);
         if let Some(state) = from_private::<ScalingPolicyState>(prior.private) {
-            comparison.recorded(&state.made_of, &self.schemas[0], request.properties, |_| {
+            let schema = &self.schemas[usize::from(request.type_name == AWS.type_name)];
+            comparison.recorded(&state.made_of, schema, request.properties, |_| {
                 OnChange::InPlace
             });
         }
@@ -131,6 +160,7 @@ impl Provider for ScalingPolicyProvider {
         ctx: &CallContext,
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
+        let type_name = request.type_name();
         let (prior, properties): (_, &Values) = match request {
             ApplyRequest::Delete { .. } => return Ok(Applied::Deleted),
             ApplyRequest::Create { properties, .. } => (None, properties),
@@ -156,7 +186,7 @@ impl Provider for ScalingPolicyProvider {
                 }
             }
         };
-        Ok(applied(id_of(ctx, prior), &state))
+        Ok(applied(type_name, id_of(ctx, prior), &state))
     }
 
     async fn read(

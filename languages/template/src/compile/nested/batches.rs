@@ -69,7 +69,8 @@ impl Batches {
             _ => json!({
                 "round": round,
                 "members": count,
-                "at_a_time": policy_batch_size(policy, count),
+                // As in Heat, an empty policy has batches of one member.
+                "at_a_time": policy_batch_size(policy, count).or(policy.is_object().then_some(1)),
                 "pause": policy.get("pause_time").and_then(Json::as_f64).unwrap_or(0.0),
             }),
         };
@@ -128,7 +129,8 @@ impl Batches {
     }
 }
 
-fn digest(member: &Member) -> String {
+/// Returns the digest that identifies the definition `member`.
+pub(super) fn digest(member: &Member) -> String {
     let fields = [
         ("type".to_owned(), Value::Text(member.type_name.clone())),
         (
@@ -138,11 +140,14 @@ fn digest(member: &Member) -> String {
         ("metadata".to_owned(), member.metadata.clone()),
     ];
     let bytes = body::encode_resource("", &fields.into(), BodyExtras::default());
-    let digest = Sha256::digest(&bytes);
-    digest[..8]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    short_digest(&bytes, 8)
+}
+
+/// Returns the first `length` bytes of the SHA-256 digest of `data`, in hexadecimal.
+pub(super) fn short_digest(data: &[u8], length: usize) -> String {
+    let digest = Sha256::digest(data);
+    let bytes = digest[..length].iter();
+    bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns the longest total pause time of any rollout that started since `before`, in
@@ -168,42 +173,46 @@ pub fn longest_pause_ms(values: &ParameterValues, before: &ParameterValues) -> u
     pauses.max().unwrap_or(0)
 }
 
-/// Rejects unknown keys and invalid values in an update policy.
-pub(super) fn check_policy(
-    policy: &Json,
-    property: &'static str,
-    known: &[&str],
-) -> GroupResult<()> {
-    for (name, setting) in policy.as_object().into_iter().flatten() {
-        if !known.contains(&name.as_str()) {
-            return Err((
-                property,
-                format!("unknown key {name:?}; expected one of {}", known.join(", ")).into(),
-            ));
-        }
-        check_batch(setting, property)?;
+/// Validates an `update_policy`, and converts the numbers that are given as strings.
+pub(super) fn read_policy(policy: &Json) -> GroupResult<Json> {
+    const PROPERTY: &str = "update_policy";
+    let mut read = json!({});
+    for (name, batch) in policy.as_object().into_iter().flatten() {
+        check_key(name, &["rolling_update", "batch_create"], PROPERTY)?;
+        read[name] = read_batch(batch, PROPERTY)?;
     }
-    Ok(())
+    Ok(read)
 }
 
-pub(super) fn check_batch(batch: &Json, property: &'static str) -> GroupResult<()> {
+/// Validates the settings for batches, and converts the numbers that are given as strings.
+pub(super) fn read_batch(batch: &Json, property: &'static str) -> GroupResult<Json> {
     const KNOWN: [&str; 3] = ["max_batch_size", "min_in_service", "pause_time"];
-    for (name, setting) in batch.as_object().into_iter().flatten() {
-        if !KNOWN.contains(&name.as_str()) {
-            let known = KNOWN.join(", ");
-            return Err((
-                property,
-                format!("unknown key {name:?}; expected one of {known}").into(),
-            ));
+    let mut read = batch.clone();
+    for (name, setting) in read.as_object_mut().into_iter().flatten() {
+        check_key(name, &KNOWN, property)?;
+        if let Some(number) = setting.as_str().and_then(parse_number) {
+            *setting = number;
         }
         if !setting.is_null() && !setting.as_f64().is_some_and(|number| number >= 0.0) {
-            return Err((
-                property,
-                format!("{name} must be a non-negative number, not {setting}").into(),
-            ));
+            let message = format!("{name} must be a non-negative number, not {setting}");
+            return Err((property, message.into()));
         }
     }
-    Ok(())
+    Ok(read)
+}
+
+fn check_key(name: &str, known: &[&str], property: &'static str) -> GroupResult<()> {
+    if known.contains(&name) {
+        return Ok(());
+    }
+    let message = format!("unknown key {name:?}; expected one of {}", known.join(", "));
+    Err((property, message.into()))
+}
+
+fn parse_number(text: &str) -> Option<Json> {
+    let text = text.trim();
+    let fraction = || serde_json::Number::from_f64(text.parse().ok()?).map(Json::from);
+    text.parse::<u64>().map(Json::from).ok().or_else(fraction)
 }
 
 /// Returns the batch size allowed by `max_batch_size` and `min_in_service`, or `None` if the policy

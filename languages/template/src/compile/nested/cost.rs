@@ -10,7 +10,27 @@ pub(crate) const NAME_BYTES: usize = 48;
 /// Fixed overhead of a group member in bytes, excluding its properties.
 const MEMBER_BYTES: usize = 256;
 /// The properties in which a group defines its members.
-const MEMBER_DEFINITIONS: [&str; 3] = ["resource_def", "resource", "resource_properties"];
+const MEMBER_DEFINITIONS: [&str; 8] = [
+    "resource_def",
+    "resource",
+    "resource_properties",
+    "config",
+    "input_values",
+    "actions",
+    "name",
+    "Tags",
+];
+/// The properties from which the number of members follows.
+const MEMBER_COUNTS: [&str; 8] = [
+    "count",
+    "resources",
+    "min_size",
+    "desired_capacity",
+    "servers",
+    "Size",
+    "MinSize",
+    "DesiredCapacity",
+];
 
 /// Estimates the bytes used by a list of names.
 pub(crate) fn names_bytes<'n>(names: impl IntoIterator<Item = &'n String>) -> usize {
@@ -49,11 +69,16 @@ pub(super) fn member_count(
     let size = |name: &str| match properties.get(name)?.unmarked().0 {
         Value::Number(number) => number.as_u64(),
         Value::List(types) => Some(types.len() as u64),
+        Value::Map(servers) => Some(servers.len() as u64),
         _ => None,
     };
-    let declared = ["count", "resources", "min_size", "desired_capacity"].map(size);
+    let declared = MEMBER_COUNTS.map(size);
     let scaled = previous.and_then(|values| Scale::of(values, path));
-    let scaled = scaled.map(|scale| scale.size.min(size("max_size").unwrap_or(0)));
+    let scaled = scaled.map(|scale| {
+        scale
+            .size
+            .min(size("max_size").or(size("MaxSize")).unwrap_or(0))
+    });
     let count = declared.into_iter().chain([scaled]).flatten().max();
     usize::try_from(count.unwrap_or(1)).unwrap_or(usize::MAX)
 }

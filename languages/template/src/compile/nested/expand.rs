@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::body::write_text;
 use anneal_definition::nested::{
-    GROUP_STATE_PREFIX, REJECTED_PREFIX, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFIX,
-    is_sensitive,
+    REJECTED_PREFIX, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFIX, is_sensitive,
 };
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
@@ -14,18 +12,14 @@ use anneal_definition::{
 };
 use serde_json::Value as Json;
 
-use super::batches::BatchDependency;
-use super::cost::{member_bytes, member_count};
 use super::cycle::{depth_error, include_cycle};
-use super::group::{Group, Member, PreviousGroup, REMOVAL_POLICIES};
+use super::group::Surroundings;
 use super::join::{self, CompositeContents, ExpandedComposite, references_in};
 use super::known::{check_deferred_count, keep_group_state};
 use super::template::{LoadedTemplate, output};
 use super::{CompositeKind, HAS_NESTED_HIDDEN, IncludeChain, MAX_NESTING_DEPTH, NestingLevel};
 use crate::compile::fold::{Scope, Uses};
-use crate::compile::resource::{
-    Outline, PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec,
-};
+use crate::compile::resource::{Outline, ResourceCompiler, ResourceKind};
 use crate::compile::{NoNeighbours, TemplateCompiler, evaluate_conditions};
 use crate::literal::Reporter;
 use crate::tree::Entry;
@@ -52,7 +46,7 @@ impl ExpandedResources {
             .map(|joint| &mut joint.contents)
     }
 
-    fn push(&mut self, resource: CompiledResource, position: Position) {
+    pub(super) fn push(&mut self, resource: CompiledResource, position: Position) {
         self.resources.push(resource);
         self.positions.push(position);
     }
@@ -65,10 +59,11 @@ pub(super) struct Composite<'t> {
     pub(super) name: String,
     /// The composite's entry in the source, or the entry of the enclosing group.
     pub(super) entry: Entry<'t>,
-    position: Position,
+    pub(super) position: Position,
     pub(super) depends_on: BTreeSet<String>,
     pub(super) meta: Arc<Meta>,
-    update_policy: Json,
+    pub(super) update_policy: Json,
+    pub(super) surroundings: Surroundings,
 }
 
 impl<'a> ResourceCompiler<'a, '_> {
@@ -92,14 +87,19 @@ impl<'a> ResourceCompiler<'a, '_> {
         if self.collector.errors() > errors_before {
             return;
         }
-        let composite = Composite {
+        let mut composite = Composite {
             name: scope.level.qualified_name(outline.name),
             entry: outline.entry,
             position,
             depends_on: spec.depends_on,
             meta: spec.meta,
             update_policy: spec.update_policy,
+            surroundings: Surroundings::default(),
         };
+        if let CompositeKind::Group(group) = nest {
+            composite.surroundings =
+                self.surroundings(*group, &spec.properties, &composite, scope, expanded);
+        }
         let mut uses = spec.uses;
         self.expand(
             nest,
@@ -136,6 +136,13 @@ impl<'a> ResourceCompiler<'a, '_> {
             return self.stack(&properties, composite, scope, expanded, uses);
         }
         let errors_before = self.collector.errors();
+        let replacement = match nest {
+            CompositeKind::Template(declared) => {
+                self.override_template(declared, &mut properties, composite, scope, expanded, uses)
+            }
+            _ => None,
+        };
+        let nest = replacement.as_ref().unwrap_or(nest);
         let mut given = BTreeSet::new();
         properties
             .values()
@@ -153,9 +160,11 @@ impl<'a> ResourceCompiler<'a, '_> {
         if self.collector.errors() > errors_before {
             return None;
         }
+        let is_unknown = used == Some(Json::Null)
+            && !self.assume_adopted_servers(nest, &mut properties, composite);
         let contents = match nest {
             CompositeKind::Stack => return None,
-            _ if used == Some(Json::Null) => {
+            _ if is_unknown => {
                 self.check_sample_member(nest, properties, composite, scope, uses);
                 keep_group_state(
                     &mut expanded.internal_state,
@@ -214,9 +223,7 @@ impl<'a> ResourceCompiler<'a, '_> {
         scope: Scope<'_>,
         expanded: &mut ExpandedResources,
     ) -> Option<Json> {
-        let is_deferred = |(name, value): &(&String, &Value)| {
-            value.is_pending() && nest.determines_contents(name)
-        };
+        let is_deferred = |(name, value): &(&String, &Value)| nest.is_deferred(name, value);
         let deferred: Entries = properties
             .iter()
             .filter(is_deferred)
@@ -267,28 +274,13 @@ impl<'a> ResourceCompiler<'a, '_> {
         Some(known.map_or(Json::Null, |known| known.value.clone()))
     }
 
-    /// Compiles one sample member of a group whose size is not known yet. This reports errors in
-    /// the member definition early, and records the files and parameters that it uses.
-    fn check_sample_member(
-        &mut self,
-        nest: &CompositeKind,
-        mut properties: Entries,
-        composite: &Composite<'_>,
-        scope: Scope<'_>,
-        uses: &mut Uses,
-    ) {
-        let CompositeKind::Group(group) = nest else {
-            return;
-        };
-        properties.retain(|name, value| !(value.is_pending() && nest.determines_contents(name)));
-        for size in ["min_size", "max_size"] {
-            if nest.schema().properties.contains_key(size) {
-                properties.insert(size.to_owned(), Value::Number(1.into()));
-                properties.shift_remove("desired_capacity");
-            }
-        }
-        let mut discarded = ExpandedResources::default();
-        self.group(*group, &properties, composite, scope, &mut discarded, uses);
+    /// Returns the path under which the previous revision stored the state of the composite at
+    /// `path`, and that state. `prefix` selects the kind of state.
+    pub(super) fn stored_state(&self, prefix: &str, path: &str) -> (String, Option<&'a Json>) {
+        let (previous, deployed) = (self.context.previous, self.context.deployed);
+        let path = deployed.stored_path(prefix, path, previous);
+        let state = previous.and_then(|values| values.get(&format!("{prefix}{path}")));
+        (path, state.map(|state| &state.value))
     }
 
     pub(super) fn report_error(
@@ -300,6 +292,7 @@ impl<'a> ResourceCompiler<'a, '_> {
         let position = composite.entry.value.position();
         let path = match property {
             "" => format!("resources.{}", composite.entry.name()),
+            "update_policy" => format!("resources.{}.{property}", composite.entry.name()),
             property => format!("resources.{}.properties.{property}", composite.entry.name()),
         };
         self.collector.error(self.source, position, path, message);
@@ -404,172 +397,6 @@ impl<'a> ResourceCompiler<'a, '_> {
             Some((found.name, value))
         });
         Some(CompositeContents::Outputs(outputs.collect::<Option<_>>()?))
-    }
-
-    fn group(
-        &mut self,
-        group: Group,
-        properties: &Entries,
-        composite: &Composite<'_>,
-        scope: Scope<'_>,
-        expanded: &mut ExpandedResources,
-        uses: &mut Uses,
-    ) -> Option<CompositeContents> {
-        let name = format!("{GROUP_STATE_PREFIX}{}", composite.name);
-        let (previous, deployed) = (self.context.previous, self.context.deployed);
-        let path = deployed.stored_path(GROUP_STATE_PREFIX, &composite.name, previous);
-        let state = previous.and_then(|values| values.get(&format!("{GROUP_STATE_PREFIX}{path}")));
-        let before = PreviousGroup {
-            state: state.map(|state| &state.value),
-            path: &path,
-            deployed: deployed.groups,
-            max_members: scope
-                .limits
-                .resources
-                .saturating_sub(expanded.resources.len()),
-        };
-        // `members` rejects a larger count without allocating anything.
-        let count = member_count(properties, self.context.previous, &composite.name);
-        let count = if count > before.max_members { 0 } else { count };
-        let bytes = count.saturating_mul(member_bytes(properties));
-        self.charged(budget::admit(count, true), composite.entry)?;
-        let _members = budget::hold(bytes).ok()?;
-        self.charged(budget::spend_bytes(bytes), composite.entry)?;
-        let found = match group.members(properties, &composite.update_policy, &before) {
-            Ok(found) => found,
-            Err((property, message)) => {
-                self.report_error(composite, property, message);
-                return None;
-            }
-        };
-        for message in found.warnings {
-            let (own, position) = (composite.entry.name(), composite.entry.value.position());
-            let path = format!("resources.{own}.properties.{REMOVAL_POLICIES}");
-            self.collector.warning(self.source, position, path, message);
-        }
-        if !found.state.is_null() {
-            let value = ParameterValue {
-                value: found.state,
-                hidden: true,
-                given: false,
-            };
-            expanded.internal_state.insert(name, value);
-        }
-        if let Some(target) = self.context.inspection {
-            target.capture_group(&composite.name, &found.members);
-            target.capture_removal_entries(&composite.name, found.listed);
-        }
-        let names: Vec<String> = found
-            .members
-            .iter()
-            .map(|member| member.name.clone())
-            .collect();
-        let errors_before = self.collector.errors();
-        for (index, member) in found.members.into_iter().enumerate() {
-            let after = found.batches.dependency_of(index);
-            let after = after.map(|after| match after {
-                BatchDependency::Member(earlier) => {
-                    format!("{}/{}", composite.name, names[earlier])
-                }
-                BatchDependency::Pause(batch) => {
-                    let name = format!("{}//pause{batch}", composite.name);
-                    if found.batches.starts_batch(index) {
-                        let ended = names[found.batches.previous_batch(index)]
-                            .iter()
-                            .map(|name| format!("{}/{name}", composite.name));
-                        let pause = found.batches.pause(name.clone(), ended.collect());
-                        expanded.push(pause, composite.position);
-                    }
-                    name
-                }
-            });
-            self.member(member, after, composite, scope, expanded, uses);
-            // The remaining members would repeat the same error.
-            if self.collector.errors() > errors_before {
-                return None;
-            }
-        }
-        Some(CompositeContents::Members {
-            names,
-            removed: found.removed,
-        })
-    }
-
-    /// Compiles a group member. Problems are reported at the group's position.
-    fn member(
-        &mut self,
-        member: Member,
-        after: Option<String>,
-        group: &Composite<'_>,
-        scope: Scope<'_>,
-        expanded: &mut ExpandedResources,
-        uses: &mut Uses,
-    ) -> Option<()> {
-        let (entry, position) = (group.entry, group.position);
-        let name = format!("{}/{}", group.name, member.name);
-        let depends_on = after.into_iter().collect();
-        let mut meta = Meta {
-            metadata: member.metadata,
-            ..Meta::default()
-        };
-        let guards = &self.context.environment.registry.guards;
-        guards.apply_to(&name, &mut meta);
-        let meta = Arc::new(meta);
-        let definition = match self.resolve_type(&name, &member.type_name, entry.value, scope) {
-            ResourceKind::Composite(nest) => {
-                let errors_before = self.collector.errors();
-                let properties = self.read_values(member.properties, nest.schema(), entry, scope);
-                if self.collector.errors() > errors_before {
-                    return None;
-                }
-                let composite = Composite {
-                    name: name.clone(),
-                    entry,
-                    position,
-                    depends_on,
-                    meta,
-                    update_policy: Json::Null,
-                };
-                let mut scope = scope;
-                scope.level.depth += 1;
-                self.expand(&nest, properties, &composite, scope, expanded, uses)?;
-                None
-            }
-            ResourceKind::Defined { type_name, schema } => {
-                let schema = schema.unwrap_or(&PERMISSIVE_SCHEMA);
-                let properties = self.read_values(member.properties, schema, entry, scope);
-                let mut found = Uses::default();
-                let provider = self.provider(&type_name, schema, entry, scope, &mut found);
-                uses.parameters.append(&mut found.parameters);
-                let values = properties.values();
-                values.for_each(|value| references_in(value, &mut found.references));
-                let spec = ResourceSpec {
-                    properties,
-                    depends_on,
-                    meta,
-                    update_policy: Json::Null,
-                    uses: found,
-                };
-                Some(spec.definition(type_name, provider))
-            }
-            ResourceKind::Invalid | ResourceKind::Disabled => return None,
-        };
-        let mut text = "{\"type\":".to_owned();
-        write_text(&member.type_name, &mut text);
-        text.push('}');
-        let fragment = Fragment {
-            text,
-            nests: definition.is_none(),
-            ..Fragment::default()
-        };
-        let resource = CompiledResource {
-            name,
-            fragment,
-            definition,
-        };
-        self.check_total(entry, &resource, scope)?;
-        expanded.push(resource, position);
-        Some(())
     }
 }
 

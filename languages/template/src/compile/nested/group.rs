@@ -1,24 +1,31 @@
 //! Computes the members of Heat's group types and their definitions. Compiling the members is left
-//! to `expand.rs`.
+//! to `members.rs`.
 
 mod adoption;
 mod auto_scaling;
 mod deployed;
+mod deployment;
+mod launch;
+mod names;
 mod removal;
+mod schema;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::LazyLock;
 
+use anneal_definition::TypeSchema;
 use anneal_definition::nested::DeployedGroups;
 use anneal_definition::value::{Call, Entries, Value};
-use anneal_definition::{Constraint, Kind, PropertySchema, TypeSchema};
 use serde_json::{Value as Json, json};
 
 pub use self::adoption::adopt_group;
 pub(super) use self::auto_scaling::keep_across_rollback;
 pub(crate) use self::deployed::{Deployed, former_names};
+pub(super) use self::deployment::{
+    ATTRIBUTES as DEPLOYMENT_ATTRIBUTES, SERVERS, adopted_servers, member_attribute,
+};
+pub(super) use self::launch::{INSTANCE_LIST, LAUNCH_CONFIG};
 pub(super) use self::removal::REMOVAL_POLICIES;
-use super::batches::{Batches, check_policy};
+use super::batches::{Batches, read_policy};
 use anneal_definition::ProblemMessage;
 
 /// A resource type that expands to a group of members.
@@ -30,6 +37,14 @@ pub(crate) enum Group {
     Chain,
     /// `OS::Heat::AutoScalingGroup`: identical members whose number is set by scaling policies.
     AutoScaling,
+    /// `OS::Heat::SoftwareDeploymentGroup`: a deployment per server.
+    Deployment,
+    /// `OS::Heat::StructuredDeploymentGroup`: a structured deployment per server.
+    StructuredDeployment,
+    /// `OS::Heat::InstanceGroup`: a fixed number of instances of a launch configuration.
+    Instance,
+    /// `AWS::AutoScaling::AutoScalingGroup`: a scaling group with a launch configuration.
+    AwsScaling,
 }
 
 /// The desired members of a group.
@@ -46,6 +61,10 @@ pub(super) struct Members {
     pub(super) listed: BTreeSet<String>,
     /// Warnings about `removal_policies` entries that do not remove any member.
     pub(super) warnings: Vec<String>,
+    /// Maps the `N` of `resource.N` to a member name, where the two differ.
+    pub(super) selectors: BTreeMap<String, String>,
+    /// Digest of the member definition of a scaling group.
+    pub(super) definition_digest: Option<String>,
 }
 
 /// The definition of a group member.
@@ -68,6 +87,31 @@ pub(super) struct PreviousGroup<'k> {
     pub(super) deployed: Option<&'k dyn DeployedGroups>,
     /// Maximum number of members that fit within the resource limit.
     pub(super) max_members: usize,
+    pub(super) surroundings: &'k Surroundings,
+}
+
+impl PreviousGroup<'_> {
+    /// Returns the part of `update_policy` that applies to this revision.
+    fn batch_policy<'p>(&self, update_policy: &'p Json) -> &'p Json {
+        match self.state {
+            None => &update_policy["batch_create"],
+            Some(_) => &update_policy["rolling_update"],
+        }
+    }
+}
+
+/// Facts about the rest of the stack that affect a group. Each is set only for the kinds of group
+/// that use it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Surroundings {
+    /// Whether the stack has other groups.
+    pub(super) has_peers: bool,
+    /// Digest of the resources that a deployment group references.
+    pub(super) inputs: String,
+    /// The launch configuration that the group references.
+    pub(super) launch_config: Option<Member>,
+    /// The name of the group's nested stack.
+    pub(super) stack_name: String,
 }
 
 /// Read access to a group's stored state.
@@ -85,73 +129,72 @@ impl StoredGroupState<'_> {
     }
 }
 
-static SCHEMAS: LazyLock<BTreeMap<Group, TypeSchema>> = LazyLock::new(|| {
-    [Group::Resource, Group::Chain, Group::AutoScaling]
-        .map(|group| (group, group.build_schema()))
-        .into()
-});
+/// The type names of groups.
+const TYPES: [(&str, Group); 9] = [
+    ("OS::Heat::ResourceGroup", Group::Resource),
+    ("OS::Heat::ResourceChain", Group::Chain),
+    ("OS::Heat::AutoScalingGroup", Group::AutoScaling),
+    ("OS::Heat::SoftwareDeploymentGroup", Group::Deployment),
+    ("OS::Heat::SoftwareDeployments", Group::Deployment),
+    (
+        "OS::Heat::StructuredDeploymentGroup",
+        Group::StructuredDeployment,
+    ),
+    (
+        "OS::Heat::StructuredDeployments",
+        Group::StructuredDeployment,
+    ),
+    ("OS::Heat::InstanceGroup", Group::Instance),
+    ("AWS::AutoScaling::AutoScalingGroup", Group::AwsScaling),
+];
 
 impl Group {
     pub(crate) fn named(type_name: &str) -> Option<Self> {
-        match type_name {
-            "OS::Heat::ResourceGroup" => Some(Self::Resource),
-            "OS::Heat::ResourceChain" => Some(Self::Chain),
-            "OS::Heat::AutoScalingGroup" => Some(Self::AutoScaling),
-            _ => None,
-        }
+        let found = TYPES.iter().find(|(name, _)| *name == type_name);
+        found.map(|(_, group)| *group)
     }
 
     pub(crate) fn schema(self) -> &'static TypeSchema {
-        &SCHEMAS[&self]
+        &schema::SCHEMAS[&self]
     }
 
-    fn build_schema(self) -> TypeSchema {
-        let of = PropertySchema::of;
-        let size = || PropertySchema {
-            constraints: vec![Constraint::Range {
-                min: Some(0.0),
-                max: None,
-            }],
-            ..of(Kind::Integer)
-        };
-        let properties = match self {
-            Self::Resource => vec![
-                ("count", size()),
-                ("index_var", of(Kind::String)),
-                ("resource_def", of(Kind::Map).required()),
-                ("removal_policies", of(Kind::List)),
-                (
-                    "removal_policies_mode",
-                    PropertySchema {
-                        constraints: vec![Constraint::AllowedValues(vec![
-                            json!("append"),
-                            json!("update"),
-                        ])],
-                        ..of(Kind::String)
-                    },
-                ),
-            ],
-            Self::Chain => vec![
-                ("resources", of(Kind::List).required()),
-                ("concurrent", of(Kind::Boolean)),
-                ("resource_properties", of(Kind::Map)),
-            ],
-            Self::AutoScaling => vec![
-                ("resource", of(Kind::Map).required()),
-                ("min_size", size().required()),
-                ("max_size", size().required()),
-                ("desired_capacity", size()),
-                ("cooldown", size()),
-                ("rolling_updates", of(Kind::Map)),
-            ],
-        };
-        let named = properties.into_iter();
-        TypeSchema {
-            properties: named
-                .map(|(name, schema)| (name.to_owned(), schema))
-                .collect(),
-            any_attribute: true,
-            ..TypeSchema::default()
+    pub(crate) fn is_deployment(self) -> bool {
+        matches!(self, Self::Deployment | Self::StructuredDeployment)
+    }
+
+    pub(super) fn has_launch_config(self) -> bool {
+        matches!(self, Self::Instance | Self::AwsScaling)
+    }
+
+    /// Returns whether the group must be compiled after the other resources of its template.
+    pub(crate) fn reads_siblings(self) -> bool {
+        self.is_deployment() || self.has_launch_config()
+    }
+
+    /// Returns whether `value` of `property` must be known before the members can be chosen.
+    pub(super) fn needs(self, property: &str, value: &Value) -> bool {
+        if self.is_deployment() {
+            // The keys of a literal map are known, even if the server ids are not.
+            return property == SERVERS && !matches!(value.unmarked().0, Value::Map(_));
+        }
+        match self.has_launch_config() {
+            true => launch::SIZES.iter().any(|(name, _)| *name == property),
+            false => !["resource_def", "resource", "resource_properties"].contains(&property),
+        }
+    }
+
+    /// Sets the properties that give the group a single member.
+    pub(super) fn reduce_to_sample(self, properties: &mut Entries) {
+        for size in ["min_size", "max_size", "MinSize", "MaxSize", "Size"] {
+            if self.schema().properties.contains_key(size) {
+                properties.insert(size.to_owned(), Value::Number(1.into()));
+            }
+        }
+        properties.shift_remove("desired_capacity");
+        properties.shift_remove("DesiredCapacity");
+        if self.is_deployment() {
+            let servers = Value::from_json(&json!({ "0": "server" }));
+            properties.insert(SERVERS.to_owned(), servers);
         }
     }
 
@@ -166,16 +209,16 @@ impl Group {
         update_policy: &Json,
         previous: &PreviousGroup<'_>,
     ) -> GroupResult<Members> {
-        check_policy(
-            update_policy,
-            "update_policy",
-            &["rolling_update", "batch_create"],
-        )?;
+        if self.has_launch_config() {
+            return launch::members(self, properties, update_policy, previous);
+        }
+        let policy = read_policy(update_policy)?;
         let group_properties = GroupProperties(properties);
         match self {
-            Self::Resource => group_properties.resource_group(update_policy, previous),
+            Self::Resource => group_properties.resource_group(&policy, previous),
             Self::Chain => group_properties.chain(),
             Self::AutoScaling => auto_scaling::members(&group_properties, previous),
+            _ => deployment::members(self, properties, &policy, previous),
         }
     }
 }
@@ -275,10 +318,7 @@ impl GroupProperties<'_> {
         });
         let members = members.collect();
         let mut now = json!({ "count": count, "removed": removals.removed });
-        let policy = match previous.state {
-            None => &update_policy["batch_create"],
-            Some(_) => &update_policy["rolling_update"],
-        };
+        let policy = previous.batch_policy(update_policy);
         let batches = Batches::of(&member, count, policy, previous.state, &mut now);
         if !removals.resolved.is_empty() {
             now[removal::RESOLVED] = json!(removals.resolved);
@@ -290,6 +330,7 @@ impl GroupProperties<'_> {
             batches,
             listed: removals.listed,
             warnings: removals.warnings,
+            ..Members::default()
         })
     }
 

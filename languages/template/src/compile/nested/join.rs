@@ -13,6 +13,7 @@ use serde_json::Value as Json;
 
 use super::MEMBER_PREFIX;
 use super::cost::{NAME_BYTES, names_bytes, references_bytes};
+use super::group::{DEPLOYMENT_ATTRIBUTES, Group, INSTANCE_LIST, member_attribute};
 use crate::function::{self, Function};
 
 /// The resource type of a referenced composite. Its attributes are the entries of its `attributes`
@@ -55,6 +56,9 @@ pub(super) enum CompositeContents {
     Members {
         names: Vec<String>,
         removed: Vec<String>,
+        /// Maps the `N` of `resource.N` to a member name, where the two differ.
+        selectors: BTreeMap<String, String>,
+        group: Group,
     },
     /// The contents depend on a value that is not known yet.
     Unknown,
@@ -75,20 +79,26 @@ impl ExpandedComposite {
                 .map_or((member, None), |(member, attribute)| {
                     (member, Some(attribute))
                 });
+            let member = self.selected(member);
             return match attribute {
                 _ if !exists(&format!("{path}/{member}")) => Value::Null,
                 None => id_of(path, member),
                 Some(name) => attribute_of(path, member, &MemberAttribute::plain(name)),
             };
         }
-        let (members, removed) = match &self.contents {
+        let (members, removed, group) = match &self.contents {
             CompositeContents::Outputs(outputs) => {
                 let output = outputs.get(name);
                 let output = output.filter(|value| budget::spend_bytes(value.weight()).is_ok());
                 return output.cloned().unwrap_or(Value::Null);
             }
             CompositeContents::Unknown => return Value::Null,
-            CompositeContents::Members { names, removed } => (names, removed),
+            CompositeContents::Members {
+                names,
+                removed,
+                group,
+                ..
+            } => (names, removed, group),
         };
         let list = |of: &dyn Fn(&String) -> Value| Value::List(members.iter().map(of).collect());
         let map = |of: &dyn Fn(&String) -> Value| {
@@ -110,6 +120,15 @@ impl ExpandedComposite {
             path: subpath.clone(),
         };
         match (name.as_str(), name.split_once('.')) {
+            (name, _) if group.is_deployment() => {
+                map(&|member| attribute_of(path, member, &part(member_attribute(name))))
+            }
+            (INSTANCE_LIST, _) if group.has_launch_config() && members.is_empty() => Value::Null,
+            (INSTANCE_LIST, _) if group.has_launch_config() => {
+                let addresses = list(&|member| attribute_of(path, member, &part("PublicIp")));
+                let arguments = vec![Value::Text(",".to_owned()), addresses];
+                Value::call(Function::ListJoin, Value::List(arguments))
+            }
             ("refs", _) => list(&|member| id_of(path, member)),
             ("refs_map", _) => map(&|member| id_of(path, member)),
             ("current_size", _) => Value::Number(members.len().into()),
@@ -128,10 +147,27 @@ impl ExpandedComposite {
 
     /// Returns all attributes that describe the group as a whole.
     pub(super) fn group_attributes(&self, path: &str) -> Vec<(&'static str, Value)> {
-        let attributes = GROUP_ATTRIBUTES.into_iter();
-        attributes
-            .map(|name| (name, self.attribute(path, name, &|_| true)))
-            .collect()
+        let names: &[&'static str] = match self.contents {
+            CompositeContents::Members { group, .. } if group.is_deployment() => {
+                &DEPLOYMENT_ATTRIBUTES
+            }
+            CompositeContents::Members { group, .. } if group.has_launch_config() => {
+                &[INSTANCE_LIST]
+            }
+            _ => &GROUP_ATTRIBUTES,
+        };
+        let value = |name: &&'static str| (*name, self.attribute(path, name, &|_| true));
+        names.iter().map(value).collect()
+    }
+
+    /// Returns the name of the nested resource that `resource.SELECTOR` refers to.
+    fn selected<'x>(&'x self, selector: &'x str) -> &'x str {
+        match &self.contents {
+            CompositeContents::Members { selectors, .. } => {
+                selectors.get(selector).map_or(selector, String::as_str)
+            }
+            CompositeContents::Outputs(_) | CompositeContents::Unknown => selector,
+        }
     }
 
     /// Returns whether the composite's contents are still unknown.
@@ -288,7 +324,7 @@ fn missing(
         members.map(move |member| (*path, member.split('.').next().unwrap_or(member)))
     });
     members
-        .filter(|(path, member)| !exists(&format!("{path}/{member}")))
+        .filter(|(path, member)| !exists(&format!("{path}/{}", composites[*path].selected(member))))
         .map(|(path, member)| (path.to_owned(), member.to_owned()))
         .collect()
 }

@@ -15,6 +15,9 @@ mod inherit;
 mod inspect;
 mod join;
 mod known;
+mod members;
+mod overrides;
+mod siblings;
 mod size;
 mod stack;
 mod template;
@@ -130,15 +133,15 @@ impl CompositeKind {
         }
     }
 
-    /// Returns whether `property` determines which resources the composite contains.
-    fn determines_contents(&self, property: &str) -> bool {
-        match self {
-            Self::Template(loaded) => loaded.condition_parameters.contains(property),
-            Self::Stack => false,
-            Self::Group(_) => {
-                !["resource_def", "resource", "resource_properties"].contains(&property)
+    /// Returns whether `value` is not known yet, but determines which resources the composite
+    /// contains.
+    fn is_deferred(&self, property: &str, value: &Value) -> bool {
+        value.is_pending()
+            && match self {
+                Self::Template(loaded) => loaded.condition_parameters.contains(property),
+                Self::Stack => false,
+                Self::Group(group) => group.needs(property, value),
             }
-        }
     }
 
     /// Joins the `get_attr` arguments that select a member attribute into a single attribute name.
@@ -162,7 +165,9 @@ impl CompositeKind {
             }
             return;
         }
-        let is_of_group = join::GROUP_ATTRIBUTES.contains(&attribute.as_str());
+        // A path into an attribute of a deployment group starts with the member's name.
+        let is_of_group = join::GROUP_ATTRIBUTES.contains(&attribute.as_str())
+            || matches!(self, Self::Group(group) if group.is_deployment());
         if matches!(self, Self::Template(_)) || is_of_group || rest.iter().any(Value::is_pending) {
             return;
         }

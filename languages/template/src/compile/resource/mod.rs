@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::budget::{self, ChargeResult};
-use anneal_definition::nested::{RESOLVED_PREFIX, SCALING_POLICY};
+use anneal_definition::nested::{RESOLVED_PREFIX, is_scaling_policy};
 use anneal_definition::problem::{Collector, Reported, SourceId};
 use anneal_definition::value::Value;
 use anneal_definition::{
@@ -57,9 +57,6 @@ const LIFECYCLE_HINT: &str = "unknown key \"lifecycle\"; set `ignore_changes`, `
     prevent_destroy) or `replacement_policy: create_first` (for create_before_destroy) directly \
     on the resource";
 
-/// An unsupported group type, which gets a dedicated error message.
-const INSTANCE_GROUP: &str = "OS::Heat::InstanceGroup";
-
 /// Maximum length of a resource name, in characters.
 const MAX_NAME_CHARS: usize = 255;
 /// Estimated memory usage of a compiled resource in bytes, excluding its body, source and files.
@@ -105,6 +102,18 @@ impl Outline<'_, '_> {
     pub(crate) fn position(&self) -> Position {
         self.entry.key.position()
     }
+}
+
+/// Returns `outlines` in source order, except that groups that read their siblings come last.
+pub(crate) fn in_compile_order<'x, 't, 'a>(
+    outlines: &'x [Outline<'t, 'a>],
+) -> impl Iterator<Item = &'x Outline<'t, 'a>> {
+    let is_late = |outline: &&Outline<'_, '_>| match outline.state {
+        ResourceKind::Composite(CompositeKind::Group(group)) => group.reads_siblings(),
+        _ => false,
+    };
+    let early = outlines.iter().filter(move |outline| !is_late(outline));
+    early.chain(outlines.iter().filter(is_late))
 }
 
 /// A resolved type name and its schema.
@@ -350,7 +359,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         parameters.extend(outline.parameters.iter().cloned());
         if definition
             .as_ref()
-            .is_some_and(|it| *it.type_name == *SCALING_POLICY)
+            .is_some_and(|it| is_scaling_policy(&it.type_name))
         {
             parameters.insert(RESOLVED_PREFIX.to_owned());
         }

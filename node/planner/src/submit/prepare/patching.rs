@@ -22,6 +22,10 @@ impl Compiler {
     ) -> Result<PreparedChange, SubmitError> {
         let texts = SourceTexts::read(received)?;
         let header = &received.header;
+        if header.nested_update.is_some() {
+            let message = "a patch cannot update a nested stack: use an update with `keep_absent`";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
         if !header.imports.is_empty() {
             let message = "a patch cannot import objects: use `anneal stack import`, which can also run \
              before the patch";
@@ -30,6 +34,7 @@ impl Compiler {
         let environment = blobs::environment(stored, &current_stack)?;
         let mut before = stored_parameters(stored, &current_stack)?;
         template::nested::clear_rejections(&mut before);
+        template::nested::clear_overrides(&mut before);
         if self
             .frontend
             .needs_whole(texts.document, &environment, &before, &self.limits)

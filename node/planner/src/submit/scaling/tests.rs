@@ -30,6 +30,10 @@ impl Activity for History {
         Ok(self.updated_ms)
     }
 
+    fn update_cooldown_end_ms(&self, _: &str, cooldown_ms: u64) -> Result<u64, SubmitError> {
+        Ok(self.updated_ms + cooldown_ms)
+    }
+
     fn last_change(
         &self,
         _: &str,
@@ -196,4 +200,18 @@ fn size_adjustment_matches_heat() {
     );
     assert_eq!(adjusted(3, percent, -10, None), 2);
     assert_eq!(adjusted(10, percent, 10, Some(3)), 13);
+}
+
+#[test]
+fn group_cooldown_starts_with_the_latest_update() {
+    let mut values = group(2);
+    values.get_mut("$group.group").unwrap().value["cooldown"] = 60.into();
+    let history = History {
+        updated_ms: 1000,
+        ..History::default()
+    };
+    let up = json!({ "scaling_adjustment": 1, "cooldown": 0 });
+    let signalled_at = |wall_ms| size(&[policy("up", &up, &[(5, wall_ms)])], &values, &history);
+    assert_eq!(signalled_at(60_999), None);
+    assert_eq!(signalled_at(61_000), Some(3));
 }

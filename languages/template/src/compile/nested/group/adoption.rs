@@ -6,45 +6,47 @@ use anneal_definition::nested::GROUP_STATE_PREFIX;
 use anneal_definition::{ParameterValue, ParameterValues};
 use serde_json::{Value as Json, json};
 
-use super::{Group, auto_scaling};
+use super::{Group, auto_scaling, deployment};
 use crate::compile::nested::batches::ROLLOUT;
+use crate::environment::is_template_file;
 
 /// Exclusive upper bound on the member numbers of an adopted `ResourceGroup`. Every gap in the
 /// numbering is stored as a removed member, so this also bounds the size of the removed list.
 const MAX_MEMBER_NUMBER: u64 = 100_000;
 
-/// Records in `values` that the exported resource `group` contains `members`. Returns the names
-/// that the members have after adoption, in the same order.
+/// Records in `values` that the exported resource `group` contains `members`, oldest first. Returns
+/// the names that the members have after adoption, which are the same.
 ///
-/// An export does not always reveal a group's type, for example inside a nested template. Any
-/// resource with numbered members therefore gets the state of both kinds of group. The compiler
-/// reads only the keys of the actual type.
+/// An export does not always reveal a group's type, for example inside a nested template. A
+/// resource of unknown type therefore gets the state of every kind of group. The compiler reads
+/// only the keys of the actual type.
 pub fn adopt_group(
     values: &mut ParameterValues,
     group: &str,
     type_name: &str,
     members: &[String],
 ) -> Vec<String> {
+    let names = members.to_vec();
+    let kind = Group::named(type_name);
+    if kind == Some(Group::Chain)
+        || (kind.is_none() && (members.is_empty() || is_template_file(type_name)))
+    {
+        return names;
+    }
     let numbers: BTreeSet<u64> = members.iter().filter_map(|name| number(name)).collect();
     let is_numbered = numbers.len() == members.len();
-    let mut names = members.to_vec();
     let mut state = json!({ ROLLOUT: null });
-    match Group::named(type_name) {
-        Some(Group::Resource) => adopt_resource_group(&numbers, members.len(), &mut state),
-        Some(Group::AutoScaling) if is_numbered => {
-            auto_scaling::adopt(numbers.into_iter().collect(), &mut state);
+    if kind == Some(Group::Resource) || (kind.is_none() && is_numbered) {
+        adopt_resource_group(&numbers, members.len(), &mut state);
+    }
+    if kind.is_none_or(|kind| kind == Group::AutoScaling || kind.has_launch_config()) {
+        match is_numbered {
+            true => auto_scaling::adopt(numbers.into_iter().collect(), &mut state),
+            false => auto_scaling::adopt_named(members, &mut state),
         }
-        // Heat gives the members random names.
-        Some(Group::AutoScaling) => {
-            let numbers = 0..members.len() as u64;
-            names = numbers.clone().map(|number| number.to_string()).collect();
-            auto_scaling::adopt(numbers.collect(), &mut state);
-        }
-        None if is_numbered && !members.is_empty() => {
-            adopt_resource_group(&numbers, members.len(), &mut state);
-            auto_scaling::adopt(numbers.into_iter().collect(), &mut state);
-        }
-        Some(Group::Chain) | None => return names,
+    }
+    if kind.is_none_or(Group::is_deployment) {
+        state[deployment::ADOPTED] = json!(members);
     }
     let state = ParameterValue {
         value: state,

@@ -3,13 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use anneal_definition::nested::{GROUP_COOLDOWN, LAST_SCALING, MemberHealth, SCALED_MS, SCALED_TO};
+use anneal_definition::nested::{
+    COOLDOWN, GROUP_COOLDOWN, LAST_SCALING, MemberHealth, SCALED_MS, SCALED_TO,
+};
 use serde_json::{Map, Value as Json, json};
 
+use super::names::{self, BY_POSITION, NAMES};
 use super::{
     GroupProperties, GroupResult, Member, Members, PreviousGroup, StoredGroupState, check_count,
 };
-use crate::compile::nested::batches::{Batches, check_batch};
+use crate::compile::nested::batches::{Batches, digest, read_batch};
 use anneal_definition::ProblemCode;
 
 /// The state key for the list of member numbers. Omitted if the numbers are `first..first + size`.
@@ -71,7 +74,9 @@ impl MemberNumbers {
         let health = health.unwrap_or_default();
         let mut by_priority = self.members.clone();
         by_priority.sort_by_cached_key(|number| {
-            let found = health.get(&number.to_string()).copied();
+            let key = number.to_string();
+            let name = names::stored(before, &key).unwrap_or(&key);
+            let found = health.get(name).copied();
             (found.unwrap_or(MemberHealth::Healthy), *number)
         });
         let survivors: BTreeSet<u64> = by_priority.into_iter().rev().take(size).collect();
@@ -100,6 +105,19 @@ pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
     state["size"] = numbers.members.len().into();
     state["first"] = numbers.first().into();
     numbers.write(state);
+}
+
+/// Initializes `state` for an adopted group whose members keep their `names`, oldest first.
+pub(super) fn adopt_named(names: &[String], state: &mut Json) {
+    // Start after the number in any name such as `3-1f0c9a2e`, so that no new member gets that name.
+    let number = |name: &String| name.split('-').next()?.parse::<u32>().ok();
+    let highest = names.iter().filter_map(number).max();
+    let numbers = (highest.map_or(0, |number| u64::from(number) + 1)..).take(names.len());
+    let named = numbers.clone().zip(names);
+    let named = named.map(|(number, name)| (number.to_string(), Json::from(name.as_str())));
+    state[NAMES] = named.collect::<Map<_, _>>().into();
+    state[BY_POSITION] = true.into();
+    adopt(numbers.collect(), state);
 }
 
 pub(super) fn members(
@@ -135,9 +153,11 @@ pub(super) fn members(
     let size = size.clamp(min, max);
     check_count("min_size", size, before)?;
     let mut numbers = MemberNumbers::read(&state);
+    let existing = numbers.members.clone();
     numbers.resize(size, before)?;
-    let updates = given.known("rolling_updates")?.unwrap_or_default();
-    check_batch(&updates, "rolling_updates")?;
+    // As in Heat, the members are updated one at a time by default.
+    let updates = given.known("rolling_updates")?.unwrap_or_else(|| json!({}));
+    let updates = read_batch(&updates, "rolling_updates")?;
     let mut now = json!({
         "asked": requested, "first": numbers.first(), "size": size, "min": min, "max": max,
         "wanted": desired, SCALED_MS: state.number(SCALED_MS),
@@ -145,6 +165,10 @@ pub(super) fn members(
     // A new group creates all members at once.
     let updates = before.state.map_or(Json::Null, |_| updates);
     let batches = Batches::of(&member, size, &updates, before.state, &mut now);
+    let named = names::assign(&numbers.members, &existing, before, &mut now)?;
+    if let Some(cooldown) = given.size("cooldown")?.filter(|seconds| *seconds > 0) {
+        now[COOLDOWN] = cooldown.into();
+    }
     numbers.write(&mut now);
     if let Some(last) = before.state.and_then(|state| state.get(LAST_SCALING)) {
         now[LAST_SCALING] = last.clone();
@@ -152,16 +176,31 @@ pub(super) fn members(
             now[LAST_SCALING][GROUP_COOLDOWN] = given.known("cooldown")?.unwrap_or_default();
         }
     }
-    let numbered = |number: &u64| Member {
-        name: number.to_string(),
+    let copy = |name: String| Member {
+        name,
         ..member.clone()
     };
     Ok(Members {
-        members: numbers.members.iter().map(numbered).collect(),
-        state: now,
+        members: named.names.into_iter().map(copy).collect(),
+        selectors: named.selectors,
+        definition_digest: Some(digest(&member)),
+        state: unless_only_cooldown_is_new(now, before.state),
         batches,
         ..Members::default()
     })
+}
+
+/// Returns `state`, or `before` if an earlier release stored `before` and the only difference is
+/// that it did not record the cooldown. An unchanged template must not create a revision.
+fn unless_only_cooldown_is_new(state: Json, before: Option<&Json>) -> Json {
+    let mut without = state.clone();
+    if let Some(fields) = without.as_object_mut() {
+        fields.shift_remove(COOLDOWN);
+    }
+    match Some(&without) == before && state.get(BY_POSITION).is_none() {
+        true => without,
+        false => state,
+    }
 }
 
 /// Returns the requested size of the group. A size set by a scaling policy overrides

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::ParameterValues;
-use anneal_definition::nested::DeployedGroups;
+use anneal_definition::nested::{DeployedGroups, GROUP_STATE_PREFIX};
 
+use super::deployment::SINGLE;
 use crate::tree::NodeRef;
 
 /// The deployed stack that a compilation updates. The default value represents a stack that does
@@ -30,15 +31,36 @@ impl Deployed<'_> {
         let is_stored = |path: &String| {
             previous.is_some_and(|values| values.contains_key(&format!("{prefix}{path}")))
         };
+        let found = self.paths(path).find(is_stored);
+        found.unwrap_or_else(|| path.to_owned())
+    }
+
+    /// Returns whether the deployment group at `path` expands to a deployment per server. A group
+    /// that is deployed as a single resource stays one, because new members would run again.
+    pub(crate) fn expands_deployments(
+        &self,
+        path: &str,
+        previous: Option<&ParameterValues>,
+    ) -> bool {
+        let stored = self.stored_path(GROUP_STATE_PREFIX, path, previous);
+        let state = previous.and_then(|all| all.get(&format!("{GROUP_STATE_PREFIX}{stored}")));
+        let is_expanded = state.map(|state| state.value[SINGLE] != true);
+        let Some(stack) = self.groups else {
+            return is_expanded == Some(true);
+        };
+        let is_single = || self.paths(path).any(|path| stack.is_single_resource(&path));
+        stack.allows_names() && is_expanded.unwrap_or_else(|| !is_single())
+    }
+
+    /// Returns `path`, followed by the paths that the resource had before it was renamed.
+    fn paths(&self, path: &str) -> impl Iterator<Item = String> {
         let (outermost, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
-        let former = |name: &&str| Some(self.former_names?.get(*name)?.as_str());
+        let former = |name: &String| self.former_names?.get(name).cloned();
         // Limit the number of steps, in case `moved` contains a cycle.
         let steps = 1 + self.former_names.map_or(0, BTreeMap::len);
-        std::iter::successors(Some(outermost), former)
+        std::iter::successors(Some(outermost.to_owned()), former)
             .take(steps)
-            .map(|name| format!("{name}{rest}"))
-            .find(is_stored)
-            .unwrap_or_else(|| path.to_owned())
+            .map(move |name| format!("{name}{rest}"))
     }
 }
 

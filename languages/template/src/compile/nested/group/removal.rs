@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::nested::{MemberReferences, reference_text};
 use anneal_definition::value::Value;
 use serde_json::Value as Json;
-use sha2::{Digest as _, Sha256};
 
 use super::{GroupProperties, GroupResult, PreviousGroup, StoredGroupState};
+use crate::compile::nested::batches::short_digest;
 
 /// The property that lists the members to remove.
 pub(in crate::compile::nested) const REMOVAL_POLICIES: &str = "removal_policies";
@@ -169,7 +169,5 @@ fn entries(
 }
 
 fn digest(reference: &str) -> String {
-    let digest = Sha256::digest(reference.as_bytes());
-    let bytes = digest[..16].iter();
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    short_digest(reference.as_bytes(), 16)
 }

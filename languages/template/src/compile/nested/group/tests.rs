@@ -14,6 +14,7 @@ fn members(group: Group, properties: Json, policy: Json, state: Option<&Json>) -
         path: "g",
         deployed: None,
         max_members: 10,
+        surroundings: &Surroundings::default(),
     };
     group.members(&properties, &policy, &before).unwrap()
 }
@@ -120,5 +121,5 @@ fn adopted_group_keeps_its_members() {
     let (here, state) = adopt("OS::Heat::AutoScalingGroup", &["x7qk", "b2", "zz"]);
     let properties = json!({"min_size": 1, "max_size": 4, "resource": {"type": "T"}});
     let found = members(Group::AutoScaling, properties, Json::Null, Some(&state));
-    assert_eq!((&*here, &*names(&found)), ("0 1 2", "0 1 2"));
+    assert_eq!((&*here, &*names(&found)), ("x7qk b2 zz", "x7qk b2 zz"));
 }

@@ -56,6 +56,7 @@ impl FakeStack {
             path: "g",
             deployed: Some(self),
             max_members: 20,
+            surroundings: &Surroundings::default(),
         };
         group.members(&properties, &Json::Null, &before)
     }

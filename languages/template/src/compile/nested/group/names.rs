@@ -1,0 +1,82 @@
+//! Names the members of a scaling group.
+//!
+//! A member's name is its number, unless the group's state records another name. Clients such as
+//! Tacker find a member by its name alone, so new members get a suffix if the stack has several
+//! groups. A name never changes once a member has it.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value as Json};
+
+use super::{GroupResult, PreviousGroup};
+use crate::compile::nested::batches::short_digest;
+
+/// The state key for the names that are not just the member's number, by number.
+pub(super) const NAMES: &str = "names";
+/// The state key that is set if `resource.N` selects a member by its position, as in Heat. Groups
+/// that an earlier release created select by number, so that their dependents do not change.
+pub(super) const BY_POSITION: &str = "by_position";
+/// Length of the suffix of a unique name, in bytes before hex encoding.
+const SUFFIX_BYTES: usize = 4;
+
+/// The names of a group's members.
+pub(super) struct MemberNames {
+    pub(super) names: Vec<String>,
+    /// Maps the `N` of `resource.N` to a member name, where the two differ.
+    pub(super) selectors: BTreeMap<String, String>,
+}
+
+/// Returns the recorded name of the existing member `number`, or `None` if the name is the number.
+pub(super) fn stored<'k>(before: &PreviousGroup<'k>, number: &str) -> Option<&'k str> {
+    before.state?[NAMES][number].as_str()
+}
+
+/// Names the members with the given `numbers`, and records the names in `state`. `existing` holds
+/// the numbers of the previous revision in ascending order.
+pub(super) fn assign(
+    numbers: &[u64],
+    existing: &[u64],
+    before: &PreviousGroup<'_>,
+    state: &mut Json,
+) -> GroupResult<MemberNames> {
+    let has_names = before.state.is_some_and(|state| state.get(NAMES).is_some());
+    let allows_names = before.deployed.map(|stack| stack.allows_names());
+    if has_names && allows_names == Some(false) {
+        let message = "the members cannot keep their names at the cluster's feature level; run \
+                       `anneal cluster upgrade`, then try again";
+        return Err(("", message.into()));
+    }
+    let allows_names = allows_names == Some(true);
+    let is_unique = allows_names && (has_names || before.surroundings.has_peers);
+    let suffix = short_digest(before.path.as_bytes(), SUFFIX_BYTES);
+    let by_position = (before.state).map_or(allows_names, |state| state[BY_POSITION] == true);
+    let (mut names, mut selectors, mut recorded) = (Vec::new(), BTreeMap::new(), Map::new());
+    for (position, number) in numbers.iter().enumerate() {
+        let key = number.to_string();
+        let name = match stored(before, &key) {
+            Some(name) => name.to_owned(),
+            None if is_unique && existing.binary_search(number).is_err() => {
+                format!("{number}-{suffix}")
+            }
+            None => key.clone(),
+        };
+        let selector = match by_position {
+            true => position.to_string(),
+            false => key.clone(),
+        };
+        if selector != name {
+            selectors.insert(selector, name.clone());
+        }
+        if key != name {
+            recorded.insert(key, name.clone().into());
+        }
+        names.push(name);
+    }
+    if by_position {
+        state[BY_POSITION] = true.into();
+    }
+    if !recorded.is_empty() {
+        state[NAMES] = recorded.into();
+    }
+    Ok(MemberNames { names, selectors })
+}

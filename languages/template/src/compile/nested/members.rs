@@ -1,0 +1,228 @@
+//! Compiles the members of a group. `group.rs` decides which members the group has.
+
+use std::sync::Arc;
+
+use anneal_definition::body::write_text;
+use anneal_definition::nested::GROUP_STATE_PREFIX;
+use anneal_definition::value::{Entries, Value};
+use anneal_definition::{CompiledResource, Fragment, Meta, budget};
+use serde_json::Value as Json;
+
+use super::CompositeKind;
+use super::batches::BatchDependency;
+use super::cost::{member_bytes, member_count};
+use super::expand::{Composite, ExpandedResources};
+use super::group::{
+    Group, Member, PreviousGroup, REMOVAL_POLICIES, SERVERS, Surroundings, adopted_servers,
+};
+use super::join::{CompositeContents, references_in};
+use crate::compile::fold::{Scope, Uses};
+use crate::compile::resource::{PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec};
+
+impl ResourceCompiler<'_, '_> {
+    /// Replaces the unknown `servers` of an adopted deployment group with an entry for each adopted
+    /// member. Returns `false` if the composite is not such a group.
+    pub(super) fn assume_adopted_servers(
+        &self,
+        nest: &CompositeKind,
+        properties: &mut Entries,
+        composite: &Composite<'_>,
+    ) -> bool {
+        let is_deployment = matches!(nest, CompositeKind::Group(group) if group.is_deployment());
+        let state = self.stored_state(GROUP_STATE_PREFIX, &composite.name).1;
+        let state = state.filter(|_| is_deployment);
+        let Some(servers) = state.and_then(|state| adopted_servers(&composite.name, state)) else {
+            return false;
+        };
+        properties.insert(SERVERS.to_owned(), servers);
+        true
+    }
+
+    /// Compiles one sample member of a group whose size is not known yet. This reports errors in
+    /// the member definition early, and records the files and parameters that it uses.
+    pub(super) fn check_sample_member(
+        &mut self,
+        nest: &CompositeKind,
+        mut properties: Entries,
+        composite: &Composite<'_>,
+        scope: Scope<'_>,
+        uses: &mut Uses,
+    ) {
+        let CompositeKind::Group(group) = nest else {
+            return;
+        };
+        properties.retain(|name, value| !nest.is_deferred(name, value));
+        group.reduce_to_sample(&mut properties);
+        let mut discarded = ExpandedResources::default();
+        self.group(*group, &properties, composite, scope, &mut discarded, uses);
+    }
+
+    pub(super) fn group(
+        &mut self,
+        group: Group,
+        properties: &Entries,
+        composite: &Composite<'_>,
+        scope: Scope<'_>,
+        expanded: &mut ExpandedResources,
+        uses: &mut Uses,
+    ) -> Option<CompositeContents> {
+        let (path, state) = self.stored_state(GROUP_STATE_PREFIX, &composite.name);
+        let before = PreviousGroup {
+            state,
+            surroundings: &composite.surroundings,
+            path: &path,
+            deployed: self.context.deployed.groups,
+            max_members: scope
+                .limits
+                .resources
+                .saturating_sub(expanded.resources.len()),
+        };
+        // `members` rejects a larger count without allocating anything.
+        let count = member_count(properties, self.context.previous, &composite.name);
+        let count = if count > before.max_members { 0 } else { count };
+        let config = composite.surroundings.launch_config.iter();
+        let config = config.flat_map(|it| it.properties.values().chain([&it.metadata]));
+        let each = member_bytes(properties) + config.map(Value::weight).sum::<usize>();
+        let bytes = count.saturating_mul(each);
+        self.charged(budget::admit(count, true), composite.entry)?;
+        let _members = budget::hold(bytes).ok()?;
+        self.charged(budget::spend_bytes(bytes), composite.entry)?;
+        let mut found = match group.members(properties, &composite.update_policy, &before) {
+            Ok(found) => found,
+            Err((property, message)) => {
+                self.report_error(composite, property, message);
+                return None;
+            }
+        };
+        self.override_members(&mut found, composite, expanded)?;
+        for message in found.warnings {
+            let (own, position) = (composite.entry.name(), composite.entry.value.position());
+            let path = format!("resources.{own}.properties.{REMOVAL_POLICIES}");
+            self.collector.warning(self.source, position, path, message);
+        }
+        if !found.state.is_null() {
+            expanded.keep(GROUP_STATE_PREFIX, &composite.name, found.state);
+        }
+        if let Some(target) = self.context.inspection {
+            target.capture_group(&composite.name, &found.members);
+            target.capture_removal_entries(&composite.name, found.listed);
+        }
+        let names: Vec<String> = found
+            .members
+            .iter()
+            .map(|member| member.name.clone())
+            .collect();
+        let errors_before = self.collector.errors();
+        for (index, member) in found.members.into_iter().enumerate() {
+            let after = found.batches.dependency_of(index);
+            let after = after.map(|after| match after {
+                BatchDependency::Member(earlier) => {
+                    format!("{}/{}", composite.name, names[earlier])
+                }
+                BatchDependency::Pause(batch) => {
+                    let name = format!("{}//pause{batch}", composite.name);
+                    if found.batches.starts_batch(index) {
+                        let ended = names[found.batches.previous_batch(index)]
+                            .iter()
+                            .map(|name| format!("{}/{name}", composite.name));
+                        let pause = found.batches.pause(name.clone(), ended.collect());
+                        expanded.push(pause, composite.position);
+                    }
+                    name
+                }
+            });
+            self.member(member, after, composite, scope, expanded, uses);
+            // The remaining members would repeat the same error.
+            if self.collector.errors() > errors_before {
+                return None;
+            }
+        }
+        Some(CompositeContents::Members {
+            names,
+            removed: found.removed,
+            selectors: found.selectors,
+            group,
+        })
+    }
+
+    /// Compiles a group member. Problems are reported at the group's position.
+    fn member(
+        &mut self,
+        member: Member,
+        after: Option<String>,
+        group: &Composite<'_>,
+        scope: Scope<'_>,
+        expanded: &mut ExpandedResources,
+        uses: &mut Uses,
+    ) -> Option<()> {
+        let (entry, position) = (group.entry, group.position);
+        let name = format!("{}/{}", group.name, member.name);
+        let depends_on = after.into_iter().collect();
+        let mut meta = Meta {
+            metadata: member.metadata,
+            ..Meta::default()
+        };
+        let guards = &self.context.environment.registry.guards;
+        guards.apply_to(&name, &mut meta);
+        let meta = Arc::new(meta);
+        let definition = match self.resolve_type(&name, &member.type_name, entry.value, scope) {
+            ResourceKind::Composite(nest) => {
+                let errors_before = self.collector.errors();
+                let properties = self.read_values(member.properties, nest.schema(), entry, scope);
+                if self.collector.errors() > errors_before {
+                    return None;
+                }
+                let composite = Composite {
+                    name: name.clone(),
+                    entry,
+                    position,
+                    depends_on,
+                    meta,
+                    update_policy: Json::Null,
+                    surroundings: Surroundings {
+                        has_peers: true,
+                        ..Surroundings::default()
+                    },
+                };
+                let mut scope = scope;
+                scope.level.depth += 1;
+                self.expand(&nest, properties, &composite, scope, expanded, uses)?;
+                None
+            }
+            ResourceKind::Defined { type_name, schema } => {
+                let schema = schema.unwrap_or(&PERMISSIVE_SCHEMA);
+                let properties = self.read_values(member.properties, schema, entry, scope);
+                let mut found = Uses::default();
+                let provider = self.provider(&type_name, schema, entry, scope, &mut found);
+                uses.parameters.append(&mut found.parameters);
+                let values = properties.values();
+                values.for_each(|value| references_in(value, &mut found.references));
+                let spec = ResourceSpec {
+                    properties,
+                    depends_on,
+                    meta,
+                    update_policy: Json::Null,
+                    uses: found,
+                };
+                Some(spec.definition(type_name, provider))
+            }
+            ResourceKind::Invalid | ResourceKind::Disabled => return None,
+        };
+        let mut text = "{\"type\":".to_owned();
+        write_text(&member.type_name, &mut text);
+        text.push('}');
+        let fragment = Fragment {
+            text,
+            nests: definition.is_none(),
+            ..Fragment::default()
+        };
+        let resource = CompiledResource {
+            name,
+            fragment,
+            definition,
+        };
+        self.check_total(entry, &resource, scope)?;
+        expanded.push(resource, position);
+        Some(())
+    }
+}

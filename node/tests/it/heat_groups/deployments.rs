@@ -1,0 +1,104 @@
+//! Tests for deployment groups.
+
+use anneal_node::Config;
+
+use super::*;
+use crate::levels::{bootstrap_as_first_release, manual_upgrade_config};
+
+const GROUP: &str = "
+parameters: { script: { type: string, default: one } }
+resources:
+  deploy:
+    type: OS::Heat::SoftwareDeploymentGroup
+    update_policy: { rolling_update: { max_batch_size: 2 } }
+    properties:
+      config: { get_resource: script }
+      servers: SERVERS
+  script:
+    type: OS::Heat::SoftwareConfig
+    properties: { group: script, config: { get_param: script } }
+  servers:
+    type: OS::Heat::Value
+    properties: { value: { a: id-a, b: id-b, c: id-c } }
+outputs:
+  all: { value: { get_attr: [deploy, deploy_stdouts] } }
+  one: { value: { get_attr: [deploy, deploy_stdouts, b] } }
+";
+const LITERAL: &str = "{ a: id-a, b: id-b, c: id-c }";
+const COMPUTED: &str = "{ get_attr: [servers, value] }";
+
+fn body(servers: &str) -> Value {
+    json!({ "template": template(&GROUP.replace("SERVERS", servers)) })
+}
+
+/// Waits until exactly the `members` of the group are waiting for their agents, then signals them.
+async fn complete(heat: &Heat, members: &[&str]) {
+    eventually_async("the deployments are published", async || {
+        let mut waiting = Vec::new();
+        for member in ["a", "b", "c"] {
+            let stack = anneal_client::StackName::new("s");
+            let name = anneal_client::ResourceName::new(stack, format!("deploy/{member}"));
+            let shown = heat.world.client.show_resource(&name, Default::default());
+            if shown.await.is_ok_and(|it| it.awaits_signal) {
+                waiting.push(member);
+            }
+        }
+        (waiting == members)
+            .then_some(())
+            .ok_or(format!("{waiting:?}"))
+    })
+    .await;
+    let group = heat.nested(&heat.root, "deploy").await;
+    for member in members {
+        let result = json!({ "deploy_status_code": 0, "deploy_stdout": member });
+        heat.send(&format!("POST {group}/resources/{member}/signal"), result)
+            .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changed_config_is_rolled_out_in_batches() {
+    for servers in [LITERAL, COMPUTED] {
+        let heat = Heat::create(body(servers)).await;
+        complete(&heat, &["a", "b", "c"]).await;
+        let stack = heat.until("CREATE_COMPLETE").await;
+        assert_eq!(output(&stack, "all"), json!({"a": "a", "b": "b", "c": "c"}));
+        assert_eq!(output(&stack, "one"), "b");
+        heat.update(&heat.root, json!({})).await;
+        assert!(
+            !dependencies(&heat, "deploy/c")
+                .await
+                .contains(&"deploy/a".to_owned())
+        );
+
+        let changed = json!({ "parameters": { "script": "two" } });
+        heat.send(&format!("PATCH {}", heat.root), changed).await;
+        complete(&heat, &["a", "b"]).await;
+        complete(&heat, &["c"]).await;
+        heat.until("UPDATE_COMPLETE").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_that_was_stored_as_a_single_resource_stays_one() {
+    let directory = tempfile::tempdir().unwrap();
+    bootstrap_as_first_release(directory.path()).await;
+    let world = TestServer::with(|config| {
+        *config = Config {
+            capacity: config.capacity,
+            ..manual_upgrade_config(directory.path(), &[])
+        };
+    })
+    .await;
+    let silent = format!("{LITERAL}\n      signal_transport: NO_SIGNAL");
+    let heat = Heat::create_on(world, body(&silent)).await;
+    heat.until("CREATE_COMPLETE").await;
+    let before = heat.list(&heat.root, "physical_resource_id").await;
+    heat.world.client.upgrade().await.unwrap();
+    heat.update(&heat.root, body(&silent)).await;
+    assert_eq!(heat.list(&heat.root, "physical_resource_id").await, before);
+    let all = heat
+        .get(&format!("{}/resources?nested_depth=1", heat.root))
+        .await;
+    assert_eq!(all["resources"].as_array().unwrap().len(), 3, "{all}");
+}
