@@ -39,6 +39,15 @@ impl ChildType {
     }
 }
 
+/// Returns the physical ID for an import ID, or `None` if the ID names another parent. Heat exports
+/// only the child's ID.
+pub(crate) fn child_import_id(parent: &str, given: &str) -> Option<String> {
+    match given.split_once(':') {
+        Some((named, _)) => (named == parent).then(|| given.to_owned()),
+        None => Some(format!("{parent}:{given}")),
+    }
+}
+
 #[async_trait]
 impl ResourceType for &'static ChildType {
     fn descriptor(&self) -> &TypeDescriptor {
@@ -90,12 +99,8 @@ impl ResourceType for &'static ChildType {
         given: &str,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Heat exports only the child's ID, so take the parent from the properties.
         let parent = self.parent(call, properties).await?;
-        Ok(match given.split_once(':') {
-            Some((named, _)) => (named == parent).then(|| given.to_owned()),
-            None => Some(format!("{parent}:{given}")),
-        })
+        Ok(child_import_id(&parent, given))
     }
 
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {

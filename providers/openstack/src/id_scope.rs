@@ -20,7 +20,9 @@ pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let (type_name, instance) = (request.type_name, request.instance);
     let id = instance.physical_id.unwrap_or_default();
     // A quota uses its project's ID, so quotas in different regions have the same ID.
-    let is_local = type_name == KeyPair::TYPE_NAME
+    let is_container = type_name == "OS::Swift::Container";
+    let is_local = is_container
+        || type_name == KeyPair::TYPE_NAME
         || type_name.ends_with("::Quota")
         || (NAMED_TYPES.contains(&type_name) && !is_uuid(id));
     let Some(stored) = Location::stored(instance.private).filter(|_| is_local) else {
@@ -29,12 +31,13 @@ pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let Some(endpoint) = stored.endpoint() else {
         return IdScope::Type;
     };
+    let account = match is_container {
+        true => stored.project.clone(),
+        // The id of a key pair with a `user` property already names the owner.
+        false => stored.user.clone().filter(|_| !id.contains('/')),
+    };
     IdScope::Exclusive {
         location: endpoint.to_owned(),
-        // The id of a key pair with a `user` property already names the owner.
-        account: stored
-            .user
-            .filter(|_| !id.contains('/'))
-            .unwrap_or_default(),
+        account: account.unwrap_or_default(),
     }
 }

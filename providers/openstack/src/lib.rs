@@ -3,10 +3,13 @@
 //! Start with `object.rs`, which defines the `ResourceType` trait that every type implements. This
 //! crate knows nothing about stacks, Raft or templates.
 
+mod aodh;
+mod barbican;
 mod child;
 mod cidr;
 mod cinder;
 mod cloud;
+mod designate;
 mod flow;
 mod glance;
 mod id_scope;
@@ -18,16 +21,18 @@ mod nova;
 mod object;
 mod octavia;
 mod operation;
+mod orchestration;
 mod ordering;
 mod ownership;
 mod provider;
 mod quota;
 mod schema;
+mod swift;
 mod tenant;
-mod trust;
 
 use object::ResourceType;
 
+pub use orchestration::Orchestration;
 pub use provider::OpenStackProvider;
 pub use tenant::{Keystone, TokenIdentity};
 
@@ -41,6 +46,10 @@ fn resource_types() -> Vec<Box<dyn ResourceType>> {
         octavia::resource_types(),
         glance::resource_types(),
         quota::resource_types(),
+        aodh::resource_types(),
+        designate::resource_types(),
+        barbican::resource_types(),
+        swift::resource_types(),
     ];
     kinds.into_iter().flatten().collect()
 }

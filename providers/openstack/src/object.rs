@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anneal_provider::{
-    CallContext, Diagnostic, Failure, HandoverStep, PropertyDigests, PropertyPath, TypeSchema,
-    Values,
+    CallContext, Diagnostic, Failure, HandoverStep, ObjectState, PropertyDigests, PropertyPath,
+    TypeSchema, Values,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -167,6 +167,10 @@ pub(crate) trait ResourceType: Send + Sync {
         Ok(())
     }
 
+    /// Adjusts the properties of a resource in a suspended stack, for types whose suspension is an
+    /// ordinary update.
+    fn apply_suspension(&self, _properties: &mut Values) {}
+
     /// Updates the `changed` properties in place. The default implementation sends a single
     /// request.
     async fn change(
@@ -284,6 +288,15 @@ pub(crate) trait ResourceType: Send + Sync {
     ) -> Result<Option<String>, Failure> {
         Ok(Some(given.to_owned()))
     }
+
+    /// Derives the import ID from the `resource_data` of a stack export, for types whose exported
+    /// ID does not locate the object.
+    fn exported_id(&self, _exported: &Values) -> Option<String> {
+        None
+    }
+
+    /// Adds the values from `resource_data` that the cloud cannot report to an imported object.
+    fn restore_exported(&self, _state: &mut ObjectState, _exported: &Values) {}
 
     /// Whether [`import_id`](Self::import_id) accepts `given` for the object with this physical id.
     fn is_import_alias(&self, _given: &str, _id: &str) -> bool {

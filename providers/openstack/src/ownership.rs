@@ -56,9 +56,19 @@ pub(crate) async fn objection(
         Some(owner) => Some(format!("it is tagged as belonging to instance {owner}")),
         // Tolerate a missing tag on an object with a generated ID. Users may edit the tag away, and
         // generated IDs are never reused.
-        None if reported_owner.is_none() || id.split(':').all(is_uuid) => None,
+        None if reported_owner.is_none() || is_generated(descriptor, id) => None,
         None => Some("it has no ownership tag, so it may be another object with that id".into()),
     })
+}
+
+fn is_generated(descriptor: &TypeDescriptor, id: &str) -> bool {
+    match descriptor.collection.service {
+        // The ID is a URL that ends with a UUID.
+        Service::KeyManager => true,
+        // Users choose the names of containers, even if a name looks like a UUID.
+        Service::ObjectStore => false,
+        _ => id.split(':').all(is_uuid),
+    }
 }
 
 /// Returns the instance ID in an object's ownership tag.

@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 use std::time::Duration;
 
+use crate::barbican;
 use crate::cloud::Clouds;
 use crate::cloud::find;
 use crate::location::DeclaredChange;
@@ -29,7 +30,7 @@ const LAG: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent reads per type. A single listing can serve this many reads.
 const READS_AT_A_TIME: u32 = 1_000;
 
-/// The provider for the Neutron, Nova, Cinder, Glance, Keystone and Octavia resource types.
+/// The provider for the resource types of all OpenStack services.
 pub struct OpenStackProvider {
     clouds: Clouds,
     types: TypeCatalog,
@@ -61,7 +62,10 @@ impl Default for OpenStackProvider {
                 .iter()
                 .map(|(name, kind)| schema(name, kind.as_ref()))
                 .collect(),
-            constraints: find::constraints(),
+            constraints: find::constraints()
+                .into_iter()
+                .chain(barbican::CONSTRAINTS.map(|(name, _)| name))
+                .collect(),
             clouds: Clouds::default(),
             types,
             kinds,
@@ -87,6 +91,15 @@ impl OpenStackProvider {
                 "{type_name} is not an OpenStack resource type"
             ))),
         }
+    }
+
+    /// Applies defaults and aliases to `given`, and drops the engine's `suspended` flag.
+    fn normalized(&self, type_name: &str, given: &Values) -> Values {
+        let mut properties = self.types.complete(type_name, given);
+        if let Some(kind) = self.kinds.get(type_name).filter(|_| is_suspended(given)) {
+            kind.apply_suspension(&mut properties);
+        }
+        properties
     }
 
     async fn begin<'a>(
@@ -141,9 +154,13 @@ impl Provider for OpenStackProvider {
         let Some(reference) = anneal_provider::value::as_text(value) else {
             return ConstraintCheck::Refused("expected a name or an ID".to_owned());
         };
-        match self.clouds.cloud(config).await {
-            Ok(cloud) => cloud.check(name, &reference).await,
-            Err(failure) => ConstraintCheck::NotKnown(failure.message),
+        let cloud = match self.clouds.cloud(config).await {
+            Ok(cloud) => cloud,
+            Err(failure) => return ConstraintCheck::NotKnown(failure.message),
+        };
+        match barbican::CONSTRAINTS.into_iter().find(|it| it.0 == name) {
+            Some((_, objects)) => barbican::check_constraint(&cloud, objects, &reference).await,
+            None => cloud.check(name, &reference).await,
         }
     }
 
@@ -163,9 +180,7 @@ impl Provider for OpenStackProvider {
                 });
             }
         }
-        let properties = self
-            .types
-            .complete(request.type_name, &without_suspended(request.properties));
+        let properties = self.normalized(request.type_name, request.properties);
         let mut changed = match ObjectRecord::from_bytes(prior.private) {
             Some(record) => record.changed(schema, &properties),
             None => Vec::new(),
@@ -212,16 +227,11 @@ impl Provider for OpenStackProvider {
         let flow = operation.flow();
         let complete = |prior: Prior<'_>| {
             let properties = prior.properties;
-            properties.map(|properties| {
-                self.types
-                    .complete(type_name, &without_suspended(properties))
-            })
+            properties.map(|properties| self.normalized(type_name, properties))
         };
         match request {
             ApplyRequest::Create { properties, .. } => {
-                let complete = self
-                    .types
-                    .complete(type_name, &without_suspended(properties));
+                let complete = self.normalized(type_name, properties);
                 let created = operation.applied(flow.create(&complete).await)?;
                 flow.sync_suspension(created, false, is_suspended(properties))
                     .await
@@ -238,9 +248,7 @@ impl Provider for OpenStackProvider {
                     properties: before.as_ref(),
                     ..prior
                 };
-                let template_properties = self
-                    .types
-                    .complete(type_name, &without_suspended(properties));
+                let template_properties = self.normalized(type_name, properties);
                 let updated = operation.applied(flow.update(prior, &template_properties).await)?;
                 flow.sync_suspension(updated, was_suspended, is_suspended(properties))
                     .await
@@ -266,10 +274,7 @@ impl Provider for OpenStackProvider {
         let operation = self.begin(ctx, request.type_name, request.prior).await?;
         operation.require_same_location().await?;
         let aimed = request.aim.and_then(|aim| aim.properties);
-        let aimed = aimed.map(|properties| {
-            self.types
-                .complete(request.type_name, &without_suspended(properties))
-        });
+        let aimed = aimed.map(|properties| self.normalized(request.type_name, properties));
         let aim = request.aim.map(|aim| anneal_provider::Aim {
             properties: aimed.as_ref(),
             ..aim
@@ -287,10 +292,7 @@ impl Provider for OpenStackProvider {
         if operation.declared_move().await?.is_some() {
             return Ok(None);
         }
-        let complete = |properties: &Values| {
-            let properties = without_suspended(properties);
-            self.types.complete(request.type_name, &properties)
-        };
+        let complete = |properties: &Values| self.normalized(request.type_name, properties);
         let accepted = operation.flow().accept(request, complete).await?;
         Ok(accepted.map(|(properties, record)| {
             let state = operation.with_location(ObjectState {
@@ -345,6 +347,11 @@ impl Provider for OpenStackProvider {
             .is_ok_and(|(kind, _)| kind.is_import_alias(given, physical_id))
     }
 
+    fn handed_on(&self, private: &[u8]) -> Option<Value> {
+        crate::orchestration::resource_data(private)
+            .or_else(|| crate::swift::resource_data(private))
+    }
+
     async fn import(
         &self,
         ctx: &CallContext,
@@ -352,10 +359,12 @@ impl Provider for OpenStackProvider {
     ) -> Result<ObjectState, Failure> {
         let operation = self.begin(ctx, request.type_name, Prior::default()).await?;
         let flow = operation.flow();
-        let properties = self
-            .types
-            .complete(request.type_name, &without_suspended(request.properties));
-        let made = flow.import(request.physical_id, &properties).await?;
+        let properties = self.normalized(request.type_name, request.properties);
+        let exported: Values = serde_json::from_slice(request.private).unwrap_or_default();
+        let id = flow.kind.exported_id(&exported);
+        let id = id.as_deref().unwrap_or(request.physical_id);
+        let mut made = flow.import_object(id, request.private, &properties).await?;
+        flow.kind.restore_exported(&mut made, &exported);
         Ok(operation.with_location(made))
     }
 
@@ -372,10 +381,7 @@ impl Provider for OpenStackProvider {
             return Ok(());
         }
         let flow = operation.flow();
-        let complete = |given: &Values| {
-            self.types
-                .complete(request.type_name, &without_suspended(given))
-        };
+        let complete = |given: &Values| self.normalized(request.type_name, given);
         let properties = request.predecessor.properties.map(complete);
         let prior = Prior {
             properties: properties.as_ref(),
@@ -416,11 +422,4 @@ fn planning_context(config: &Value) -> CallContext {
 /// Returns whether `properties` request that the object be suspended.
 fn is_suspended(properties: &Values) -> bool {
     properties.get(SUSPENDED) == Some(&Value::Bool(true))
-}
-
-/// Returns `properties` without the engine's `suspended` flag.
-fn without_suspended(properties: &Values) -> Values {
-    let mut properties = properties.clone();
-    properties.remove(SUSPENDED);
-    properties
 }

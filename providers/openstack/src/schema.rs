@@ -40,10 +40,24 @@ const STATELESS_TYPES: [&str; 25] = [
 ];
 
 /// A resource type's entry in `types.json`.
-#[derive(Deserialize)]
+#[derive(Clone, Default, Deserialize)]
+#[serde(default)]
 struct TypeEntry {
+    /// The entry whose properties and attributes this entry inherits. An entry with a name in
+    /// parentheses serves only as a base.
+    base: Option<String>,
     properties: BTreeMap<String, Property>,
     attributes: BTreeMap<String, String>,
+}
+
+impl TypeEntry {
+    fn with_inherited(&self, all: &BTreeMap<String, Self>) -> Self {
+        let base = self.base.as_ref().map(|it| all[it].with_inherited(all));
+        let mut entry = base.unwrap_or_default();
+        entry.properties.extend(self.properties.clone());
+        entry.attributes.extend(self.attributes.clone());
+        entry
+    }
 }
 
 /// The definition of a property, or of a key nested in a property.
@@ -84,6 +98,10 @@ impl TypeCatalog {
     pub(crate) fn load() -> Self {
         let types: BTreeMap<String, TypeEntry> = serde_json::from_str(include_str!("types.json"))
             .expect("the embedded types.json is valid");
+        let types: BTreeMap<String, TypeEntry> = types
+            .iter()
+            .map(|(name, entry)| (name.clone(), entry.with_inherited(&types)))
+            .collect();
         let schemas = types
             .iter()
             .map(|(name, found)| (name.clone(), schema(name, found)))

@@ -27,6 +27,8 @@ pub(crate) struct ApiRequest {
     pub(crate) query: Vec<(String, String)>,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Value,
+    /// The body as it was sent, for services that accept other content than JSON.
+    pub(crate) text: String,
     pub(crate) caller: Caller,
     /// Minor part of the requested microversion.
     pub(crate) version: u32,
@@ -112,7 +114,7 @@ pub(crate) fn percent_decode(text: &str) -> String {
 pub(crate) struct ApiResponse {
     pub(crate) status: u16,
     pub(crate) body: Value,
-    pub(crate) headers: Vec<(&'static str, String)>,
+    pub(crate) headers: Vec<(String, String)>,
 }
 
 /// The result of a request handler. The error is also a response, so that handlers can return early
@@ -133,8 +135,8 @@ impl ApiResponse {
         Self::new(status, Value::Null)
     }
 
-    pub(crate) fn with_header(mut self, name: &'static str, value: impl Into<String>) -> Self {
-        self.headers.push((name, value.into()));
+    pub(crate) fn with_header(mut self, name: &str, value: impl Into<String>) -> Self {
+        self.headers.push((name.to_owned(), value.into()));
         self
     }
 }

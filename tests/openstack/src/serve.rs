@@ -22,7 +22,10 @@ use crate::{
     api::{ApiRequest, ApiResponse, ApiResult, parse_query, percent_decode},
     connection::{DisconnectHandle, FaultyListener},
     fault::apply_faults,
-    world::{World, balancer, compute, identity, image, network, volume},
+    world::{
+        World, alarming, balancer, compute, dns, identity, image, key_manager, network,
+        object_store, volume,
+    },
 };
 
 /// State shared by all request handlers.
@@ -90,6 +93,7 @@ async fn handle_request(
         query: parse_query(&entry.query),
         headers,
         body: entry.body.clone(),
+        text: String::from_utf8_lossy(&body).into_owned(),
         ..ApiRequest::default()
     };
     // Spawn a task so that the request still executes if the client disconnects.
@@ -168,6 +172,10 @@ fn call_service(world: &mut World, service: &str, request: ApiRequest) -> ApiRes
         "volume" => volume::handle(world, request),
         "image" => image::handle(world, request),
         "load-balancer" => balancer::handle(world, request),
+        "alarming" => alarming::handle(world, &request),
+        "dns" => dns::handle(world, &request),
+        "key-manager" => key_manager::handle(world, &request),
+        "object-store" => object_store::handle(world, &request),
         _ => Ok(ApiResponse::empty(404)),
     };
     outcome.unwrap_or_else(|error| *error)
@@ -253,7 +261,7 @@ fn to_http_response(reply: ApiResponse, method: &Method) -> Response<Body> {
     *response.status_mut() =
         StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     for (name, value) in reply.headers {
-        if let Ok(value) = value.parse() {
+        if let (Ok(name), Ok(value)) = (name.parse::<header::HeaderName>(), value.parse()) {
             response.headers_mut().append(name, value);
         }
     }

@@ -1,10 +1,14 @@
 //! State of the fake cloud, and its scheduled state transitions.
 
+pub(crate) mod alarming;
 pub(crate) mod balancer;
 pub(crate) mod compute;
+pub(crate) mod dns;
 pub(crate) mod identity;
 pub(crate) mod image;
+pub(crate) mod key_manager;
 pub(crate) mod network;
+pub(crate) mod object_store;
 pub(crate) mod seed;
 pub(crate) mod volume;
 
@@ -19,8 +23,9 @@ use serde_json::{Value, json};
 
 use self::{
     balancer::Balancers, compute::Compute, identity::Identity, image::Images, network::Network,
-    volume::Volumes,
+    object_store::ObjectStore, volume::Volumes,
 };
+use crate::table::Table;
 
 /// A deferred state transition.
 type Transition = Box<dyn FnOnce(&mut World) + Send>;
@@ -39,6 +44,12 @@ pub(crate) struct World {
     pub(crate) volumes: Volumes,
     pub(crate) images: Images,
     pub(crate) balancers: Balancers,
+    pub(crate) alarms: Table,
+    /// Designate's zones and record sets.
+    pub(crate) dns: Table,
+    /// Barbican's secrets and containers.
+    pub(crate) keys: Table,
+    pub(crate) objects: ObjectStore,
     scheduled: BTreeMap<(Instant, u64), Transition>,
     sequence: u64,
 }
@@ -55,6 +66,10 @@ impl World {
             volumes: Volumes::default(),
             images: Images::default(),
             balancers: Balancers::default(),
+            alarms: Table::default(),
+            dns: Table::default(),
+            keys: Table::default(),
+            objects: ObjectStore::default(),
             scheduled: BTreeMap::new(),
             sequence: 0,
         };
@@ -90,6 +105,10 @@ impl World {
         self.volumes.inventory(&mut all);
         self.images.inventory(&mut all);
         self.balancers.inventory(&mut all);
+        all["alarms"] = self.alarms.list();
+        all["dns"] = self.dns.list();
+        all["keys"] = self.keys.list();
+        all["containers"] = self.objects.containers();
         all
     }
 }

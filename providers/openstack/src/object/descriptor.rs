@@ -30,6 +30,25 @@ pub(crate) struct TypeDescriptor {
     pub(crate) attributes: &'static [(&'static str, &'static str)],
 }
 
+impl TypeDescriptor {
+    /// Creates a descriptor for objects without a status, whose fields have the names of the
+    /// properties and attributes.
+    pub(crate) const fn plain(
+        type_name: &'static str,
+        collection: Collection,
+        tag: TagLocation,
+    ) -> Self {
+        Self {
+            type_name,
+            collection,
+            tag,
+            status: None,
+            fields: &[],
+            attributes: &[],
+        }
+    }
+}
+
 /// Maps a property to a request field.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Field {

@@ -19,20 +19,35 @@ pub struct NoneProvider {
     schemas: Vec<TypeSchema>,
 }
 
+/// Types whose OpenStack APIs no longer exist. Heat still accepts them, as placeholders.
+const RETIRED_TYPES: [&str; 4] = [
+    "OS::Aodh::CombinationAlarm",
+    "OS::Ceilometer::CombinationAlarm",
+    "OS::Designate::Domain",
+    "OS::Designate::Record",
+];
+
 impl Default for NoneProvider {
     fn default() -> Self {
-        let mut schema = TypeSchema::new(
+        let none = schema(
             "OS::Heat::None",
             "A placeholder: accepts any property, has any attribute (null), and does nothing.",
         );
-        schema.any_property = true;
-        schema.any_attribute = true;
-        schema.known_elsewhere = true;
-        mark_internal(&mut schema);
+        let description = "Retired by OpenStack. As in Heat, the type creates no object.";
+        let retired = RETIRED_TYPES.map(|name| schema(name, description));
         Self {
-            schemas: vec![schema],
+            schemas: [none].into_iter().chain(retired).collect(),
         }
     }
+}
+
+fn schema(name: &str, description: &str) -> TypeSchema {
+    let mut schema = TypeSchema::new(name, description);
+    schema.any_property = true;
+    schema.any_attribute = true;
+    schema.known_elsewhere = true;
+    mark_internal(&mut schema);
+    schema
 }
 
 fn new_object(ctx: &CallContext) -> ObjectState {

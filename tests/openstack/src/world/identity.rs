@@ -161,6 +161,14 @@ impl Identity {
             ("network", "neutron", "/network".to_owned()),
             ("block-storage", "cinder", format!("/volume/v3/{project}")),
             ("load-balancer", "octavia", "/load-balancer".to_owned()),
+            ("alarming", "aodh", "/alarming".to_owned()),
+            ("dns", "designate", "/dns".to_owned()),
+            ("key-manager", "barbican", "/key-manager".to_owned()),
+            (
+                "object-store",
+                "swift",
+                format!("/object-store/v1/AUTH_{project}"),
+            ),
         ];
         let mut id = |of: String| {
             let id = self.catalog_ids.entry(of).or_insert_with(new_short_id);

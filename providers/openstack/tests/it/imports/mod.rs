@@ -12,10 +12,13 @@ use serde_json::{Value, json};
 
 use self::catalog::{Catalog, heat_id};
 use crate::support::{Cloud, Fixtures, Resource, found, prior, values, writes_during};
+use crate::types::contract::OPTIONAL_SERVICES;
 
 const GROUP: &str = "OS::Neutron::SecurityGroup";
 const SERVER: &str = "OS::Nova::Server";
 const SUBNET: &str = "OS::Neutron::Subnet";
+/// The types that only stack snapshots use.
+const SNAPSHOT_TYPES: [&str; 2] = ["OS::Cinder::Backup", "OS::Nova::ServerImage"];
 const NO_DRIFT: [&str; 0] = [];
 
 /// Asserts that at most one write was sent, and that the write contains only the ownership tag.
@@ -43,6 +46,8 @@ async fn every_type_is_found_after_a_lost_cluster_and_imports_with_an_empty_plan
     if cloud.fake.is_some() {
         let covered: BTreeSet<&str> = originals.iter().map(|it| it.type_name).collect();
         let all = cloud.provider.schemas().iter().map(|it| it.name.as_str());
+        let is_optional = |name: &str| OPTIONAL_SERVICES.iter().any(|it| name.starts_with(it));
+        let all = all.filter(|name| !is_optional(name) && !SNAPSHOT_TYPES.contains(name));
         assert_eq!(covered, all.collect(), "every type needs a catalog entry");
     }
     let mut imported = Vec::new();

@@ -2,10 +2,15 @@
 //! They run against the fake cloud, or against a real cloud with `make test-openstack` if admin
 //! credentials are configured.
 
+mod alarms;
 mod balancers;
+pub(crate) mod contract;
+mod dns;
 mod identity;
+mod keys;
 mod lost;
 mod networks;
+mod object_store;
 mod servers;
 
 use crate::support::{Cloud, done, format_differences, found};

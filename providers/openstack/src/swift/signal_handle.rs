@@ -1,0 +1,182 @@
+//! `OS::Heat::SwiftSignalHandle`: a temporary URL to which a guest uploads signals.
+//!
+//! Each handle has its own container, whose name is the physical ID. The container has its own URL
+//! key, and stores earlier signals as versions of the object. Heat instead shares a container among
+//! the handles of a stack, so a handle that was adopted from Heat has the ID `CONTAINER/OBJECT`.
+
+use anneal_provider::{Failure, ObjectState, Reference, TypeSchema, Values, physical_name};
+use async_trait::async_trait;
+use http::Method;
+use serde_json::{Value, json};
+
+use super::{CONTAINERS, PRIVATE_HEADERS, temp_url};
+use crate::object::descriptor::{TypeDescriptor, id};
+use crate::object::tag::TagLocation;
+use crate::object::{Call, Leftovers, ObjectRecord, ResourceType, TYPE_DATA};
+
+const DESCRIPTOR: TypeDescriptor = TypeDescriptor::plain(
+    "OS::Heat::SwiftSignalHandle",
+    CONTAINERS,
+    TagLocation::Metadata,
+);
+
+const KEY_HEADER: &str = "x-container-meta-temp-url-key";
+
+/// The name of the signal URL among the attributes, the type data and Heat's `resource_data`.
+const ENDPOINT: &str = "endpoint";
+
+pub(super) struct SignalHandle;
+
+/// Returns Heat's `resource_data` if `private` is the record of a handle.
+pub(crate) fn resource_data(private: &[u8]) -> Option<Value> {
+    let record = ObjectRecord::from_bytes(private)?;
+    Some(json!({ ENDPOINT: record.own[ENDPOINT].as_str()? }))
+}
+
+fn attributes(endpoint: &str) -> Values {
+    let quoted = endpoint.replace('\'', "%27");
+    let curl = format!("curl -i -X PUT '{quoted}'");
+    let pairs = [(ENDPOINT, endpoint), ("curl_cli", &curl), ("token", "")];
+    let pairs = pairs.map(|(name, value)| (name.to_owned(), value.into()));
+    Values::from_iter(pairs)
+}
+
+/// Adds the signal URL to a handle's own container.
+fn with_endpoint(call: &Call<'_>, mut container: Value) -> Result<Value, Failure> {
+    if let Some(key) = container[PRIVATE_HEADERS][KEY_HEADER].as_str() {
+        let name = id(&container)?;
+        let endpoint = temp_url::sign(&super::account_url(call)?, name, name, key);
+        container[TYPE_DATA] = json!({ ENDPOINT: endpoint });
+    }
+    Ok(container)
+}
+
+#[async_trait]
+impl ResourceType for SignalHandle {
+    fn descriptor(&self) -> &TypeDescriptor {
+        &DESCRIPTOR
+    }
+
+    fn complete_schema(&self, schema: &mut TypeSchema) {
+        schema.stateful = false;
+        schema.reference = Reference::Attribute(ENDPOINT.to_owned());
+        for attribute in &mut schema.attributes {
+            attribute.secret = [ENDPOINT, "curl_cli"].contains(&attribute.name.as_str());
+        }
+    }
+
+    async fn create(&self, call: &Call<'_>, _properties: &Values) -> Result<Value, Failure> {
+        let name = physical_name(call.ctx);
+        let key = format!("{:032x}", rand::random::<u128>());
+        let versions = crate::cloud::exchange::url_encode(&name);
+        let headers = vec![
+            (KEY_HEADER.to_owned(), key),
+            ("x-versions-location".to_owned(), versions),
+        ];
+        with_endpoint(call, super::create_container(call, &name, headers).await?)
+    }
+
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let Some((container, object)) = id.split_once('/') else {
+            return super::purge(call, id).await;
+        };
+        while super::delete_object(call, container, object).await? {}
+        // The container remains until the stack's last handle is deleted.
+        super::delete_if_empty(call, container).await.map(drop)
+    }
+
+    async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
+        let Some((container, object)) = id.split_once('/') else {
+            let container = super::read_container(call, id).await?;
+            return container.map(|it| with_endpoint(call, it)).transpose();
+        };
+        let path = super::object_path(container, object)?;
+        let response = super::send(call, Method::HEAD, &path, &[]).await?;
+        Ok(response.into_optional_body()?.map(|_| json!({ "id": id })))
+    }
+
+    async fn find(
+        &self,
+        call: &Call<'_>,
+        _properties: Option<&Values>,
+    ) -> Result<Option<String>, Failure> {
+        super::find_container(call, physical_name(call.ctx)).await
+    }
+
+    fn type_data(
+        &self,
+        object: &Value,
+        _properties: &Values,
+        before: Option<&ObjectRecord>,
+    ) -> Value {
+        // Guests already have the recorded URL, even if the account's URL has changed since.
+        let recorded = before.map(|it| &it.own).filter(|own| !own.is_null());
+        recorded.unwrap_or(&object[TYPE_DATA]).clone()
+    }
+
+    async fn attributes(
+        &self,
+        _call: &Call<'_>,
+        _object: &Value,
+        record: &ObjectRecord,
+    ) -> Result<Values, Failure> {
+        Ok(attributes(
+            record.own[ENDPOINT].as_str().unwrap_or_default(),
+        ))
+    }
+
+    fn exported_id(&self, exported: &Values) -> Option<String> {
+        let location = temp_url::parse(exported.get(ENDPOINT)?.as_str()?)?;
+        Some(match location.container == location.object {
+            true => location.container,
+            false => format!("{}/{}", location.container, location.object),
+        })
+    }
+
+    fn restore_exported(&self, state: &mut ObjectState, exported: &Values) {
+        let endpoint = exported.get(ENDPOINT).and_then(Value::as_str);
+        if let Some((endpoint, mut record)) = endpoint.zip(ObjectRecord::from_bytes(&state.private))
+        {
+            record.own = json!({ ENDPOINT: endpoint });
+            state.private = record.to_bytes();
+            state.attributes.extend(attributes(endpoint));
+        }
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        _properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        // Deleting a handle purges its container, so never import an ordinary container.
+        let handle = self.read(call, given).await?;
+        let is_handle = |it: &Value| {
+            given.contains('/')
+                || (it["x-versions-location"].is_string() && !it[TYPE_DATA].is_null())
+        };
+        Ok(handle.filter(is_handle).map(|_| given.to_owned()))
+    }
+
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        id.split_once('/')
+            .is_some_and(|(_, object)| object == given)
+    }
+
+    async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        match id(object)? {
+            shared if shared.contains('/') => Ok(()),
+            container => super::write_tag(call, container).await,
+        }
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
+        let containers = super::generated_containers(call).await?;
+        Ok(Leftovers::Candidates(containers))
+    }
+}

@@ -1,0 +1,148 @@
+//! Checks the guarantees that every type gives, for the services that a cloud may lack.
+
+use anneal_openstack_fake::Fault;
+use anneal_provider::{FailureEffect, ObjectState, Observed, PlannedAction, Provider};
+use serde_json::{Value, json};
+
+use super::{Lifecycle, with};
+use crate::support::{Cloud, Resource, done, format_differences, found, values};
+
+/// Prefixes of the types that these checks cover instead of the catalog in `imports`.
+pub(crate) const OPTIONAL_SERVICES: [&str; 7] = [
+    "OS::Aodh::",
+    "OS::Barbican::",
+    "OS::Ceilometer::",
+    "OS::Designate::",
+    "OS::Heat::SwiftSignal",
+    "OS::Metering::",
+    "OS::Swift::",
+];
+
+/// Returns the cloud, or `None` if it is a real cloud that lacks the service of `type_name`.
+pub(super) async fn cloud_with(type_name: &str) -> Option<Cloud> {
+    let cloud = Cloud::start().await;
+    let request = anneal_provider::LookUpRequest {
+        type_name,
+        properties: Some(&values(&json!({}))),
+    };
+    let found = cloud.provider.look_up(&cloud.call("none"), request).await;
+    let is_missing = found.is_err_and(|it| it.message.contains("catalog has no"));
+    (cloud.fake.is_some() || !is_missing).then_some(cloud)
+}
+
+/// Returns the messages of the validation errors, joined into one string.
+pub(super) async fn errors(cloud: &Cloud, type_name: &str, properties: Value) -> String {
+    let properties = values(&properties);
+    let found = cloud.provider.validate(type_name, &properties, &[]).await;
+    found.into_iter().map(|it| it.message).collect()
+}
+
+/// Asserts that the fake cloud has no objects of this kind.
+pub(super) fn assert_none_left(cloud: &Cloud, kind: &str) {
+    if let Some(fake) = &cloud.fake {
+        assert_eq!(fake.inventory()[kind], json!([]));
+    }
+}
+
+/// Sends a create whose response is lost. Returns `false` on a real cloud, without sending it.
+pub(super) async fn lose_create(
+    cloud: &Cloud,
+    service: &str,
+    type_name: &str,
+    properties: &Value,
+) -> bool {
+    let method = match service {
+        "object-store" => "PUT",
+        _ => "POST",
+    };
+    if !cloud.fault(Fault::on(service, method, ".").fail_after(504).times(1)) {
+        return false;
+    }
+    let lost = cloud.try_create("lost", type_name, properties).await;
+    let lost = lost.expect_err("the response should be lost");
+    assert_eq!(lost.verdict, FailureEffect::Unknown, "{type_name}: {lost}");
+    true
+}
+
+async fn is_present(cloud: &Cloud, type_name: &str, state: &ObjectState) -> bool {
+    let observed = cloud.read("reader", type_name, state).await;
+    matches!(observed, Observed::Present(_))
+}
+
+impl Lifecycle {
+    /// Checks the lifecycle, drift repair, recovery from a lost create, and adoption.
+    pub(super) async fn check_contract(&self, cloud: &Cloud, service: &str) {
+        self.run(cloud).await;
+        self.check_drift(cloud).await;
+        self.check_lost_create(cloud, service).await;
+        self.check_adoption(cloud).await;
+    }
+
+    async fn check_drift(&self, cloud: &Cloud) {
+        let type_name = self.type_name;
+        let mut expected: Vec<String> = values(&self.changed).keys().cloned().collect();
+        expected.retain(|name| self.initial.get(name).is_some());
+        expected.sort();
+        if expected.is_empty() {
+            return;
+        }
+        let mut resource = Resource::create(cloud, "drift", type_name, self.initial.clone()).await;
+        let edited = with(&self.initial, &self.changed);
+        done(
+            cloud
+                .update("drift", type_name, &resource.made, &edited)
+                .await,
+        );
+        let mut drift = resource.drift().await;
+        drift.sort();
+        assert_eq!(drift, expected, "{type_name}");
+        let before = resource.made.clone();
+        resource.update().await;
+        let repaired = found(cloud.read("drift", type_name, &before).await);
+        assert_eq!(format_differences(&repaired), [""; 0], "{type_name}");
+        resource.delete().await;
+    }
+
+    pub(super) async fn check_lost_create(&self, cloud: &Cloud, service: &str) {
+        let (type_name, properties) = (self.type_name, &self.initial);
+        let before = cloud.probe("lost", type_name, properties).await;
+        assert!(matches!(before, Observed::Absent { .. }), "{type_name}");
+        if !lose_create(cloud, service, type_name, properties).await {
+            // The probe does not depend on how the response was lost.
+            cloud.create("lost", type_name, properties).await;
+        }
+        let other = cloud.probe("other", type_name, properties).await;
+        assert!(matches!(other, Observed::Absent { .. }), "{type_name}");
+        let probed = found(cloud.probe("lost", type_name, properties).await).made;
+        let state = done(cloud.update("lost", type_name, &probed, properties).await);
+        assert_eq!(state.physical_id, probed.physical_id, "{type_name}");
+        cloud.delete("lost", type_name, &state).await;
+        assert!(!is_present(cloud, type_name, &state).await, "{type_name}");
+    }
+
+    async fn check_adoption(&self, cloud: &Cloud) {
+        let type_name = self.type_name;
+        let original = Resource::create(cloud, "adopted", type_name, self.initial.clone()).await;
+        let state = original.made.clone();
+        let mut adopted = original.in_new_cluster();
+        assert_eq!(adopted.leftover().await, Ok(Some(original.id())));
+        let heat_id = state.reference_id.as_ref().unwrap_or(&state.physical_id);
+        adopted.import(heat_id).await;
+        assert_eq!(adopted.id(), original.id());
+        assert_eq!(adopted.drift().await, [""; 0], "{type_name}");
+        assert_eq!(adopted.plan().await, PlannedAction::Nothing, "{type_name}");
+        if self.replaced != json!({}) {
+            let mut conflicting = original.in_new_cluster();
+            conflicting.declared = with(&self.initial, &self.replaced);
+            let refused = conflicting.try_import(heat_id).await;
+            refused.expect_err("an immutable property differs");
+        }
+        // Barbican's containers cannot record their new owner.
+        if !(type_name.starts_with("OS::Barbican") && type_name.ends_with("Container")) {
+            original.delete().await;
+            assert!(is_present(cloud, type_name, &state).await, "{type_name}");
+        }
+        adopted.delete().await;
+        assert!(!is_present(cloud, type_name, &state).await, "{type_name}");
+    }
+}

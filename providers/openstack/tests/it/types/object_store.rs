@@ -1,0 +1,199 @@
+//! Tests of Swift containers and signals.
+
+use anneal_provider::{ApplyRequest, FailureEffect, ImportRequest, Observed, Provider};
+use serde_json::{Value, json};
+
+use super::contract::{assert_none_left, cloud_with, errors};
+use super::{lifecycle, unique_name};
+use crate::support::{Cloud, Resource, found, prior, values};
+
+const CONTAINER: &str = "OS::Swift::Container";
+const HANDLE: &str = "OS::Heat::SwiftSignalHandle";
+const SIGNAL: &str = "OS::Heat::SwiftSignal";
+
+/// Uploads a signal without a token, as a guest does.
+async fn upload(url: &Value, body: &'static str) {
+    let request = reqwest::Client::new().put(url.as_str().expect("the URL is a string"));
+    let request = request.header("content-length", body.len()).body(body);
+    let response = request.send().await.expect("Swift is reachable");
+    assert_eq!(response.status(), 201);
+}
+
+/// Creates a handle that has received `signals`, and returns the handle and its URL.
+async fn handle<'a>(cloud: &'a Cloud, signals: &[&'static str]) -> (Resource<'a>, Value) {
+    let handle = Resource::create(cloud, "handle", HANDLE, json!({})).await;
+    let url = handle.made.attributes["endpoint"].clone();
+    for signal in signals {
+        upload(&url, signal).await;
+    }
+    (handle, url)
+}
+
+#[tokio::test]
+async fn container_and_handle_keep_the_contract() {
+    let Some(cloud) = cloud_with(CONTAINER).await else {
+        return;
+    };
+    let named = lifecycle(
+        CONTAINER,
+        json!({
+            "name": unique_name(&cloud, "é ?#"), "X-Container-Read": ".r:*, .rlistings",
+            "X-Container-Meta": { "Team": "web", "Size": 1 }, "X-Account-Meta": { "Anneal-Test": "a" },
+        }),
+        json!({ "X-Container-Read": null, "X-Container-Write": "a:b", "X-Container-Meta": { "Team": "db" } }),
+        json!({ "x-container-write": "a:b", "x-container-meta-team": "db" }),
+        json!({ "name": "other" }),
+    );
+    let plain = |type_name| lifecycle(type_name, json!({}), json!({}), json!({}), json!({}));
+    for case in [named, plain(CONTAINER), plain(HANDLE)] {
+        case.check_contract(&cloud, "object-store").await;
+    }
+    assert_none_left(&cloud, "containers");
+    for properties in [
+        json!({ "name": ".." }),
+        json!({ "X-Container-Meta": { "a": "b\nc" } }),
+    ] {
+        assert_ne!(errors(&cloud, CONTAINER, properties).await, "");
+    }
+}
+
+#[tokio::test]
+async fn container_with_the_same_name_is_neither_changed_nor_deleted() {
+    let Some(cloud) = cloud_with(CONTAINER).await else {
+        return;
+    };
+    let private = json!({ "name": unique_name(&cloud, "logs") });
+    let public =
+        json!({ "name": private["name"], "X-Container-Read": ".r:*", "PurgeOnDelete": true });
+    let mut stale = Resource::create(&cloud, "stale", CONTAINER, public.clone()).await;
+    cloud.delete("stale", CONTAINER, &stale.made).await;
+    let owner = Resource::create(&cloud, "owner", CONTAINER, private).await;
+
+    let second = cloud.try_create("second", CONTAINER, &public).await;
+    let second = second.expect_err("the name is in use");
+    assert_eq!(second.verdict, FailureEffect::NothingDone, "{second}");
+    stale.made = found(cloud.read("stale", CONTAINER, &stale.made).await).made;
+    let repair = stale.try_update().await;
+    repair.expect_err("the container has another owner");
+    stale.delete().await;
+
+    let headers = owner.attribute("HeadContainer").await;
+    assert_eq!(headers["x-container-read"], Value::Null);
+    owner.delete().await;
+}
+
+#[tokio::test]
+async fn objects_are_deleted_only_with_purge_on_delete() {
+    let Some(cloud) = cloud_with(CONTAINER).await else {
+        return;
+    };
+    // A handle's container is the only place where the test can upload objects without a token.
+    let (handle, _) = handle(&cloud, &["{}", "{}"]).await;
+    let mut container = handle.in_new_cluster();
+    container.type_name = CONTAINER;
+    container.import(&handle.id()).await;
+    assert_eq!(container.attribute("ObjectCount").await, "2");
+    let shown = container.attribute("show").await.to_string();
+    assert!(!shown.contains("temp-url-key"), "{shown}");
+
+    let request = ApplyRequest::Delete {
+        type_name: CONTAINER,
+        prior: prior(&container.made),
+        half_made: false,
+    };
+    let refused = cloud.provider.apply(&cloud.call("handle"), request).await;
+    let message = refused.expect_err("the container has objects").message;
+    assert!(message.contains("PurgeOnDelete"), "{message}");
+    container.declared["PurgeOnDelete"] = true.into();
+    container.update().await;
+    container.delete().await;
+    let gone = cloud.read("handle", HANDLE, &handle.made).await;
+    assert!(matches!(gone, Observed::Absent { .. }));
+}
+
+#[tokio::test]
+async fn signal_waits_for_distinct_ids() {
+    let Some(cloud) = cloud_with(CONTAINER).await else {
+        return;
+    };
+    let signals = ["", r#"{"id": "a", "data": 1}"#, r#"{"id": "a", "data": 2}"#];
+    let (handle, url) = handle(&cloud, &signals).await;
+    let short = json!({ "handle": url, "count": 3, "timeout": 1 });
+    let timeout = cloud.try_create("wait", SIGNAL, &short).await;
+    let message = timeout.expect_err("a signal is missing").message;
+    assert!(
+        message.contains("2 of 3 received - Signal 1 received;Signal a received"),
+        "{message}"
+    );
+
+    let long = json!({ "handle": url, "count": 3, "timeout": 600 });
+    let wait = Resource::create(&cloud, "wait", SIGNAL, long);
+    let (wait, ()) = tokio::join!(wait, upload(&url, r#"{"data": "last"}"#));
+    let data = wait.attribute("data").await;
+    let parsed: Value = serde_json::from_str(data.as_str().unwrap_or_default()).expect("JSON");
+    assert_eq!(parsed, json!({ "1": null, "a": 2, "4": "last" }));
+    let mut imported = wait.in_new_cluster();
+    imported.import(&wait.id()).await;
+    assert_eq!(imported.attribute("data").await, data);
+    wait.delete().await;
+    handle.delete().await;
+    assert_none_left(&cloud, "containers");
+}
+
+#[tokio::test]
+async fn signal_fails_on_a_failure_or_an_invalid_upload() {
+    let Some(cloud) = cloud_with(CONTAINER).await else {
+        return;
+    };
+    let fails_with = async |url: Value, expected: &str| {
+        let properties = json!({ "handle": url, "timeout": 600 });
+        let failed = cloud.try_create("wait", SIGNAL, &properties).await;
+        let message = failed.expect_err("the wait should fail").message;
+        assert!(message.contains(expected), "{message}");
+    };
+    for (body, expected) in [
+        (r#"{"status": "FAILURE", "reason": "no disk"}"#, "no disk"),
+        (r#"{"status": "MAYBE"}"#, "Unknown status: MAYBE"),
+        ("[", "Failed to parse JSON"),
+    ] {
+        let (handle, url) = handle(&cloud, &[body]).await;
+        fails_with(url, expected).await;
+        handle.delete().await;
+    }
+    let foreign = json!("http://127.0.0.1:9/v1/AUTH_other/container/object?temp_url_sig=0");
+    fails_with(foreign, "not a valid SwiftSignalHandle").await;
+}
+
+/// The fake cloud accepts a signature for any object, which lets the test set up Heat's layout.
+#[tokio::test]
+async fn handle_from_heat_keeps_its_url_and_deletes_only_its_own_signals() {
+    let Some(cloud) = cloud_with(CONTAINER).await.filter(|it| it.fake.is_some()) else {
+        return;
+    };
+    let (neighbor, url) = handle(&cloud, &["{}"]).await;
+    let own = format!("/{}?", neighbor.id());
+    let url = json!(url.as_str().map(|it| it.replace(&own, "/from-heat?")));
+    for body in ["in progress", r#"{"data": "up"}"#] {
+        upload(&url, body).await;
+    }
+    let exported = json!({ "endpoint": url });
+    let private = exported.to_string();
+    let request = ImportRequest {
+        type_name: HANDLE,
+        physical_id: "from-heat",
+        properties: &values(&json!({})),
+        private: private.as_bytes(),
+    };
+    let state = cloud.provider.import(&cloud.call("heat"), request).await;
+    let state = state.expect("the handle exists");
+    let read = found(cloud.read("heat", HANDLE, &state).await).made;
+    assert_eq!(read.attributes["endpoint"], url);
+    assert_eq!(cloud.provider.handed_on(&read.private), Some(exported));
+    let wait = json!({ "handle": url, "timeout": 600 });
+    let wait = cloud.create("wait", SIGNAL, &wait).await;
+    assert_eq!(wait.attributes["data"], r#"{"1":"up"}"#);
+
+    cloud.delete("heat", HANDLE, &state).await;
+    let shown = neighbor.attribute("show").await;
+    assert_eq!(shown["x-container-object-count"], "1");
+}
