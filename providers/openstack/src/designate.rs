@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use anneal_provider::value::as_text;
-use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values, physical_name};
+use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
@@ -15,6 +15,7 @@ use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::Named;
 use crate::cloud::listing::{Collection, malformed, with_parent_id};
+use crate::label::{label, restore_name};
 use crate::object::compare::{Comparison, by_fields};
 use crate::object::descriptor::{
     Field, PropertyFilter, TypeDescriptor, field_value, fields, id, is_wanted, string_set,
@@ -25,6 +26,9 @@ use crate::object::{Call, Leftovers, ResourceType, UpdateOutcome};
 
 /// Designate's limit on the length of a description, which includes the ownership tag.
 const DESCRIPTION_MAX_CHARS: usize = 160;
+
+/// The limit of DNS on the length of a label.
+const LABEL_MAX_BYTES: usize = 63;
 
 const STATUS: Status = Status {
     field: "status",
@@ -232,7 +236,8 @@ fn declared_name(properties: &Values) -> Option<&str> {
 /// Returns the fully qualified name of the record set. A name without a trailing dot is relative to
 /// the zone.
 async fn full_name(call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
-    let name = declared_name(properties).map_or_else(|| physical_name(call.ctx), str::to_owned);
+    let name =
+        declared_name(properties).map_or_else(|| label(call.ctx, LABEL_MAX_BYTES), str::to_owned);
     if name.ends_with('.') {
         return Ok(name);
     }
@@ -376,6 +381,7 @@ impl ResourceType for RecordSet {
                 let zone = format!(".{}", set["zone_name"].as_str().unwrap_or_default());
                 let name = set["name"].as_str().unwrap_or_default();
                 set["name"] = name.trim_end_matches(&zone).into();
+                restore_name(call.ctx, set);
             }
         }
         Ok(Leftovers::Candidates(sets))

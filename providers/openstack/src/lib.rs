@@ -14,6 +14,7 @@ mod flow;
 mod glance;
 mod id_scope;
 mod keystone;
+mod label;
 mod link_set;
 mod location;
 mod neutron;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anneal_provider::{
     Applied, CallContext, Failure, FailureEffect, ObjectState, Observed, Prior, PropertyPath,
-    TypeSchema,
+    Reference, TypeSchema,
 };
 
 use crate::cloud::Clouds;
@@ -109,20 +109,29 @@ impl<'a> Operation<'a> {
         Ok(objection.is_some())
     }
 
+    /// Stores the location, and sets the reference ID of a type that is referenced by an attribute.
+    fn annotate(&self, made: &mut ObjectState) {
+        self.location.store(made);
+        if let Reference::Attribute(name) = &self.call.schema.reference {
+            let value = made.attributes.get(name).and_then(|it| it.as_str());
+            made.reference_id = value.map(str::to_owned);
+        }
+    }
+
     /// Stores the location in an object's private data.
     pub(crate) fn with_location(&self, mut made: ObjectState) -> ObjectState {
-        self.location.store(&mut made);
+        self.annotate(&mut made);
         made
     }
 
     /// Stores the location in the result of a create or update, including a tainted object.
     pub(crate) fn applied(&self, mut result: Result<Applied, Failure>) -> Result<Applied, Failure> {
         match &mut result {
-            Ok(Applied::Done(made)) => self.location.store(made),
+            Ok(Applied::Done(made)) => self.annotate(made),
             Err(Failure {
                 verdict: FailureEffect::LeftBehind(made),
                 ..
-            }) => self.location.store(made),
+            }) => self.annotate(made),
             _ => {}
         }
         result
@@ -131,7 +140,7 @@ impl<'a> Operation<'a> {
     /// Stores the location in the result of a read.
     pub(crate) fn observed(&self, mut observed: Observed) -> Observed {
         if let Observed::Present(found) = &mut observed {
-            self.location.store(&mut found.made);
+            self.annotate(&mut found.made);
         }
         observed
     }

@@ -16,6 +16,7 @@ use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, ServiceResponse, url_encode};
 use crate::cloud::listing::{Collection, malformed};
 use crate::cloud::waiting::Poller;
+use crate::label::{is_label_of, label, restore_name};
 use crate::object::tag::{KEY, TagLocation};
 use crate::object::{Call, ResourceType};
 
@@ -23,6 +24,9 @@ pub(crate) use signal_handle::resource_data;
 
 /// Containers are addressed directly under the account, so the collection's path is never sent.
 const CONTAINERS: Collection = Collection::plain(Service::ObjectStore, "containers", "", "");
+
+/// Swift's default limit on the length of a container name.
+const NAME_MAX_BYTES: usize = 256;
 
 /// The header that holds a container's ownership tag.
 const TAG_HEADER: &str = "x-container-meta-anneal";
@@ -46,6 +50,10 @@ pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
         Box::new(signal_handle::SignalHandle),
         Box::new(signal::Signal),
     ]
+}
+
+fn generated_name(call: &Call<'_>) -> String {
+    label(call.ctx, NAME_MAX_BYTES)
 }
 
 /// Encodes a container or object name as a path segment.
@@ -185,9 +193,12 @@ async fn generated_containers(call: &Call<'_>) -> Result<Vec<Value>, Failure> {
     let mut containers = Vec::new();
     for entry in list(call, "").await? {
         let name = entry["name"].as_str().unwrap_or_default();
-        if anneal_provider::is_physical_name_of(call.ctx, name) {
+        if is_label_of(call.ctx, name) {
             containers.extend(read_container(call, name).await?);
         }
+    }
+    for container in &mut containers {
+        restore_name(call.ctx, container);
     }
     Ok(containers)
 }

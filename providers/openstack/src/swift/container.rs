@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use anneal_provider::value::as_text;
-use anneal_provider::{Diagnostic, Failure, PropertyPath, Values, physical_name};
+use anneal_provider::{Diagnostic, Failure, PropertyPath, Values};
 use async_trait::async_trait;
 use http::{Method, StatusCode};
 use reqwest::Url;
@@ -39,7 +39,7 @@ fn declared_name(properties: &Values) -> Option<&str> {
 }
 
 fn name(call: &Call<'_>, properties: &Values) -> String {
-    declared_name(properties).map_or_else(|| physical_name(call.ctx), str::to_owned)
+    declared_name(properties).map_or_else(|| super::generated_name(call), str::to_owned)
 }
 
 fn header_name(property: &str, key: &str) -> String {

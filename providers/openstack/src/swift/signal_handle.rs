@@ -4,7 +4,7 @@
 //! key, and stores earlier signals as versions of the object. Heat instead shares a container among
 //! the handles of a stack, so a handle that was adopted from Heat has the ID `CONTAINER/OBJECT`.
 
-use anneal_provider::{Failure, ObjectState, Reference, TypeSchema, Values, physical_name};
+use anneal_provider::{Failure, ObjectState, Reference, TypeSchema, Values};
 use async_trait::async_trait;
 use http::Method;
 use serde_json::{Value, json};
@@ -66,12 +66,11 @@ impl ResourceType for SignalHandle {
     }
 
     async fn create(&self, call: &Call<'_>, _properties: &Values) -> Result<Value, Failure> {
-        let name = physical_name(call.ctx);
+        let name = super::generated_name(call);
         let key = format!("{:032x}", rand::random::<u128>());
-        let versions = crate::cloud::exchange::url_encode(&name);
         let headers = vec![
             (KEY_HEADER.to_owned(), key),
-            ("x-versions-location".to_owned(), versions),
+            ("x-versions-location".to_owned(), name.clone()),
         ];
         with_endpoint(call, super::create_container(call, &name, headers).await?)
     }
@@ -105,7 +104,7 @@ impl ResourceType for SignalHandle {
         call: &Call<'_>,
         _properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        super::find_container(call, physical_name(call.ctx)).await
+        super::find_container(call, super::generated_name(call)).await
     }
 
     fn type_data(

@@ -53,6 +53,9 @@ pub(crate) fn handle(world: &mut World, request: &ApiRequest) -> ApiResult {
         }
         ("POST", ["v2", "zones", id, "recordsets"]) => {
             let name = zone(id)?["name"].take();
+            if text(&request.body["name"]).contains([':', '/']) {
+                return Err(error(400, "invalid_object", "Host name is invalid"));
+            }
             if !text(&request.body["name"]).ends_with(text(&name)) {
                 let message = "RecordSet is not contained within it's parent zone";
                 return Err(error(400, "invalid_recordset_location", message));

@@ -126,7 +126,10 @@ impl Lifecycle {
         let state = original.made.clone();
         let mut adopted = original.in_new_cluster();
         assert_eq!(adopted.leftover().await, Ok(Some(original.id())));
-        let heat_id = state.reference_id.as_ref().unwrap_or(&state.physical_id);
+        let heat_id = match type_name {
+            "OS::Designate::RecordSet" => state.reference_id.as_ref().expect("Heat's ID"),
+            _ => &state.physical_id,
+        };
         adopted.import(heat_id).await;
         assert_eq!(adopted.id(), original.id());
         assert_eq!(adopted.drift().await, [""; 0], "{type_name}");

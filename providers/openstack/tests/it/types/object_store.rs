@@ -21,8 +21,8 @@ async fn upload(url: &Value, body: &'static str) {
 
 /// Creates a handle that has received `signals`, and returns the handle and its URL.
 async fn handle<'a>(cloud: &'a Cloud, signals: &[&'static str]) -> (Resource<'a>, Value) {
-    let handle = Resource::create(cloud, "handle", HANDLE, json!({})).await;
-    let url = handle.made.attributes["endpoint"].clone();
+    let handle = Resource::create(cloud, "group/handle", HANDLE, json!({})).await;
+    let url = json!(handle.made.reference_id);
     for signal in signals {
         upload(&url, signal).await;
     }
@@ -101,7 +101,10 @@ async fn objects_are_deleted_only_with_purge_on_delete() {
         prior: prior(&container.made),
         half_made: false,
     };
-    let refused = cloud.provider.apply(&cloud.call("handle"), request).await;
+    let refused = cloud
+        .provider
+        .apply(&cloud.call("group/handle"), request)
+        .await;
     let message = refused.expect_err("the container has objects").message;
     assert!(message.contains("PurgeOnDelete"), "{message}");
     container.declared["PurgeOnDelete"] = true.into();
@@ -187,7 +190,7 @@ async fn handle_from_heat_keeps_its_url_and_deletes_only_its_own_signals() {
     let state = cloud.provider.import(&cloud.call("heat"), request).await;
     let state = state.expect("the handle exists");
     let read = found(cloud.read("heat", HANDLE, &state).await).made;
-    assert_eq!(read.attributes["endpoint"], url);
+    assert_eq!(json!(read.reference_id), url);
     assert_eq!(cloud.provider.handed_on(&read.private), Some(exported));
     let wait = json!({ "handle": url, "timeout": 600 });
     let wait = cloud.create("wait", SIGNAL, &wait).await;
