@@ -167,10 +167,14 @@ fn exception_name(problem: &Problem) -> &'static str {
         return "InvalidTemplateVersion";
     }
     match (ProblemCode::parse(&problem.code), parameter_name(problem)) {
+        (Some(ProblemCode::UnknownParameter), None) if split_property(&problem.field).is_some() => {
+            "StackValidationFailed"
+        }
         (Some(ProblemCode::MissingParameter), _) | (Some(ProblemCode::UnknownParameter), None) => {
             "UserParameterMissing"
         }
         (Some(ProblemCode::ImmutableParameter), _) => IMMUTABLE,
+        _ if reason::unsupported_service(problem).is_some() => "ResourceTypeUnavailable",
         (Some(ProblemCode::UnknownParameter), Some(_)) => "UnknownUserParameter",
         (Some(ProblemCode::DependencyCycle), _) => "CircularDependencyException",
         _ => "StackValidationFailed",
@@ -189,13 +193,30 @@ fn format_problem(problem: &Problem) -> String {
         "InvalidTemplateVersion" => {
             format!("The template version is invalid: {}", problem.message)
         }
-        _ => {
-            format!(
-                "{}{}",
-                location_prefix(problem),
-                reason::heat_message(problem)
-            )
+        _ => format_located(problem),
+    }
+}
+
+/// Splits the path of a field in a resource's properties into the resource's path and the rest.
+fn split_property(field: &str) -> Option<(&str, &str)> {
+    field
+        .split_once(".properties.")
+        .filter(|_| field.starts_with("resources."))
+}
+
+fn format_located(problem: &Problem) -> String {
+    let message = reason::heat_message(problem);
+    let within = &problem.within;
+    match (
+        ProblemCode::parse(&problem.code),
+        split_property(&problem.field),
+    ) {
+        (Some(ProblemCode::FacadeMismatch), _) if within.is_empty() => message,
+        // In a nested template, Heat attributes a value of the wrong type to the resource.
+        (Some(ProblemCode::WrongType), Some((resource, property))) if !within.is_empty() => {
+            format!("{within}.{resource}: : {message} (property {property})")
         }
+        _ => format!("{}{message}", location_prefix(problem)),
     }
 }
 
@@ -206,6 +227,7 @@ fn location_prefix(problem: &Problem) -> String {
     }
     // Heat attributes an error in the `type` field to the resource itself.
     let field = problem.field.trim_end_matches(".type");
+    let field = field.strip_suffix(".get_param").unwrap_or(field);
     let path = match problem.within.as_str() {
         "" => field.to_owned(),
         within => format!("{within}.{field}"),
@@ -334,8 +356,8 @@ mod tests {
                     "{head}resources: {{ web: {{ type: T, properties: {{ size: {{ get_param: zz }} }} }} }}"
                 ),
                 "{}",
-                "UserParameterMissing",
-                "The Parameter (zz) was not provided.",
+                "StackValidationFailed",
+                "Property error: : resources.web.properties.size: : The Parameter (zz) was not",
             ),
             (
                 "heat_template_version: 1999-01-01".to_owned(),
@@ -364,12 +386,12 @@ mod tests {
         let own = "resources: { web: { type: T, properties: { size: x } } }";
         assert_eq!(
             message(own, "{}", &page),
-            "Property error: : resources.web.properties.size: : \"x\" is not an integer"
+            "Property error: : resources.web.properties.size: : Value 'x' is not an integer"
         );
         let group = "resources: { all: { type: OS::Heat::ResourceGroup, properties: { resource_def: { type: page.yaml } } } }";
         assert_eq!(
             message(group, "{}", &page),
-            "Property error: : resources.all<nested_stack>.resources.0<page.yaml>.resources.inner.properties.size: : \"x\" is not an integer"
+            "resources.all<nested_stack>.resources.0<page.yaml>.resources.inner: : Value 'x' is not an integer (property size)"
         );
         let page = format!("{head}resources: {{ inner: {{ type: Unknown }} }}");
         let nested = "resources: { web: { type: page.yaml } }";

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 pub use cost::Linear;
 use cost::PatternCache;
-use python::translate_python;
+use python::{Repetitions, translate_python};
 
 use crate::budget;
 
@@ -27,11 +27,16 @@ const MAX_INSTRUCTIONS: usize = 20_000;
 const BACKTRACKING_BYTES: usize = 16 << 10;
 /// Steps charged for a backtracking match, per byte of input.
 const BACKTRACKING_STEPS: usize = 16;
+/// Maximum length of a pattern with its repetitions written out, for matching with counters.
+const MAX_UNROLLED_BYTES: usize = 1 << 20;
 
 /// Compiles an unanchored pattern without look-around or back-references. Also returns the number
 /// of bytes allocated, which is zero for a cached pattern.
 pub fn compile_unanchored(pattern: &str, flags: &str) -> Result<(Arc<Linear>, usize), String> {
-    let pattern = format!("{flags}{}", translate_python(pattern));
+    let pattern = format!(
+        "{flags}{}",
+        translate_python(pattern, Repetitions::Unrolled)
+    );
     let cached = with_patterns(|cache| cache.searching.get(&pattern).cloned());
     if let Some(cached) = cached.flatten() {
         return Ok((cached, 0));
@@ -86,11 +91,22 @@ impl Pattern {
     }
 
     fn new(pattern: &str) -> Result<Self, String> {
-        let pattern = translate_python(pattern);
+        Self::translated(&translate_python(pattern, Repetitions::Unrolled)).or_else(|error| {
+            // An automaton for `\w{1,255}` exceeds the size limit, because it holds 255 copies of
+            // a large Unicode class.
+            let counted = translate_python(pattern, Repetitions::Counted);
+            match cost::unrolled_length(pattern) <= MAX_UNROLLED_BYTES {
+                true => Self::translated(&counted).map_err(|_| error),
+                false => Err(error),
+            }
+        })
+    }
+
+    fn translated(pattern: &str) -> Result<Self, String> {
         let whole = format!("^(?:{pattern})$");
         // Also compile the pattern unwrapped, because `a)|(?:b` would become valid inside the
         // wrapping group.
-        let linear = match Linear::compile(&pattern)? {
+        let linear = match Linear::compile(pattern)? {
             Ok(_) => Linear::compile(&whole)?,
             invalid => invalid,
         };
@@ -107,7 +123,7 @@ impl Pattern {
         }
         budget::probe(pattern.len() * BACKTRACKING_BYTES)?;
         budget::spend(pattern.len() * BACKTRACKING_BYTES / cost::COMPILED_BYTES_PER_STEP)?;
-        compile_backtracking(&pattern)
+        compile_backtracking(pattern)
             .and_then(|_| compile_backtracking(&whole))
             .map(Self::Backtracking)
             .map_err(|error| describe_error(&error))

@@ -141,6 +141,21 @@ pub struct SourceId(usize);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reported;
 
+/// The state of a [`Collector`] before an operation whose errors may be withdrawn.
+#[derive(Clone, Copy, Debug)]
+pub struct Checkpoint {
+    buffered: usize,
+    errors: usize,
+}
+
+/// An error that was withdrawn from a [`Collector`], and can be reported later.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WithdrawnError {
+    source: usize,
+    /// The error as it was first reported.
+    pub problem: Problem,
+}
+
 impl Collector {
     pub fn new(listed: usize) -> Self {
         Self {
@@ -184,10 +199,69 @@ impl Collector {
         SourceId(self.sources.len() - 1)
     }
 
-    /// Returns whether the buffer has room for another problem. If not, callers can skip building
-    /// an expensive message.
-    fn has_room(&self) -> bool {
-        self.buffered.len() < self.listed * BUFFERED_PER_LISTED
+    /// Returns whether the buffer has room for the problem that was just counted. Errors and
+    /// warnings have separate allowances, so that warnings never displace an error.
+    fn has_room(&self, severity: Severity) -> bool {
+        let count = match severity {
+            Severity::Error => self.errors,
+            Severity::Warning => self.warnings,
+        };
+        count <= self.listed * BUFFERED_PER_LISTED
+    }
+
+    /// Returns the current state, for [`Self::withdraw`].
+    pub fn checkpoint(&self) -> Checkpoint {
+        Checkpoint {
+            buffered: self.buffered.len(),
+            errors: self.errors,
+        }
+    }
+
+    /// Removes and returns the errors reported after `since`, provided that there are exactly
+    /// `count` of them. Otherwise, or if the budget is exhausted, all errors remain.
+    pub fn withdraw(&mut self, since: Checkpoint, count: usize) -> Vec<WithdrawnError> {
+        if count == 0 || self.errors() != since.errors + count || budget::exhausted().is_some() {
+            return Vec::new();
+        }
+        self.errors = since.errors;
+        let is_error = |(_, problem): &mut (usize, Problem)| problem.severity == Severity::Error;
+        let errors = self.buffered.extract_if(since.buffered.., is_error);
+        let errors = errors.map(|(source, problem)| WithdrawnError { source, problem });
+        let errors: Vec<_> = errors.collect();
+        if errors.is_empty() {
+            // The buffer was full, so the caller has nothing to report later.
+            self.errors += count;
+        }
+        errors
+    }
+
+    /// Reports a withdrawn error again.
+    pub fn restore(&mut self, error: &WithdrawnError) -> Reported {
+        self.push_withdrawn(error, error.problem.message.clone(), Severity::Error);
+        Reported
+    }
+
+    /// Reports a withdrawn error as a warning that also states the `consequence`.
+    pub fn downgrade(&mut self, error: &WithdrawnError, consequence: &str) {
+        let text = format!("{}; {consequence}", error.problem.message);
+        self.push_withdrawn(error, text, Severity::Warning);
+    }
+
+    fn push_withdrawn(&mut self, error: &WithdrawnError, text: String, severity: Severity) {
+        let Problem { line, column, .. } = error.problem;
+        let message = ProblemMessage {
+            code: (severity == Severity::Error).then_some(error.problem.code),
+            arguments: error.problem.arguments.clone(),
+            text,
+        };
+        self.push(
+            SourceId(error.source),
+            Position { line, column },
+            error.problem.path.clone(),
+            message,
+            error.problem.suggestion.clone(),
+            severity,
+        );
     }
 
     pub fn error(
@@ -275,7 +349,7 @@ impl Collector {
             Severity::Error => self.errors += 1,
             Severity::Warning => self.warnings += 1,
         }
-        if !self.has_room() {
+        if !self.has_room(severity) {
             return;
         }
         let category = match severity {
@@ -352,7 +426,12 @@ impl Collector {
         // A template that is used by many resources reports each problem many times.
         list.dedup_by(|next, first| {
             next.within.clone_from(&first.within);
-            next == first
+            // An error also replaces the warning that it was downgraded to earlier.
+            let is_downgraded = (first.severity, next.severity)
+                == (Severity::Error, Severity::Warning)
+                && (&next.source, &next.path) == (&first.source, &first.path)
+                && next.message.starts_with(&first.message);
+            next == first || is_downgraded
         });
         // Listed first, so that the limit on listed problems never drops this error.
         list.splice(0..0, self.over_budget);
@@ -365,6 +444,9 @@ impl Collector {
         } else {
             self.errors + self.warnings
         };
+        let errors = list.iter().filter(|it| it.severity == Severity::Error);
+        let mut warning_slots = 0..self.listed.saturating_sub(errors.count());
+        list.retain(|it| it.severity == Severity::Error || warning_slots.next().is_some());
         list.truncate(self.listed);
         Err(Problems { list, total })
     }
@@ -458,6 +540,19 @@ mod tests {
         let source = collector.source("a.yaml");
         collector.warning(source, Position::default(), String::new(), "old");
         assert_eq!(collector.finish().unwrap().len(), 1);
+    }
+
+    #[test]
+    fn warnings_do_not_displace_an_error() {
+        let mut collector = Collector::new(2);
+        let source = collector.source("a.yaml");
+        let at = |line| Position { line, column: 1 };
+        for line in 1..50 {
+            collector.warning(source, at(line), String::new(), "old");
+        }
+        collector.error(source, at(50), String::new(), "wrong");
+        let problems = collector.finish().unwrap_err();
+        assert_eq!(problems.list[1].message, "wrong");
     }
 
     #[test]

@@ -78,7 +78,7 @@ problem_codes! {
     ImmutableParameter = "immutable_parameter",
     /// A parameter is specified more than once on the command line. Arguments: `name`.
     RepeatedParameter = "repeated_parameter",
-    /// A value has the wrong type. Arguments: `value`.
+    /// A value has the wrong type. Arguments: `value` and, for a property, `expected`.
     WrongType = "wrong_type",
     /// A value violates a constraint. Arguments: `value`, `constraint` and, if they apply, `min`, `max`, `allowed`, `pattern` and `description`.
     ConstraintViolated = "constraint_violated",
@@ -104,6 +104,8 @@ problem_codes! {
     GuardRemoved = "guard_removed",
     /// Further problems are not listed. Arguments: `count`.
     ProblemsOmitted = "problems_omitted",
+    /// A template lacks a property or attribute of the type that it overrides. Arguments: `name`.
+    FacadeMismatch = "facade_mismatch",
 }
 
 impl ProblemCode {

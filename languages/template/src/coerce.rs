@@ -8,7 +8,7 @@ use anneal_definition::{
 };
 use serde_json::{Map, Value as Json};
 
-use crate::coercion::parse_number;
+use crate::coercion::{parse_number, python_eq};
 use crate::constraint;
 use crate::field_path::Step;
 use anneal_definition::{ProblemCode, ProblemMessage};
@@ -44,6 +44,8 @@ impl PathStep {
 #[derive(Default)]
 pub(crate) struct Coercer {
     pub(crate) violations: Vec<SchemaViolation>,
+    /// Whether a number lost its fraction, because the schema requires an integer.
+    pub(crate) has_truncated: bool,
     path: Vec<PathStep>,
 }
 
@@ -103,6 +105,9 @@ impl Coercer {
             return Some(value);
         }
         if let Some(converted) = kinds.iter().find_map(|kind| converted(&value, *kind)) {
+            self.has_truncated |=
+                matches!((&value, &converted), (Value::Number(_), Value::Number(_)))
+                    && !python_eq(&value, &converted);
             return Some(converted);
         }
         let expected: Vec<&str> = kinds.iter().map(|kind| kind.describe()).collect();
@@ -114,7 +119,9 @@ impl Coercer {
         if kinds.contains(&Kind::String) && matches!(value, Value::Number(_)) {
             message.push_str("; quote it");
         }
-        let message = ProblemCode::WrongType.message(message);
+        let message = ProblemCode::WrongType
+            .message(message)
+            .with("expected", expected.join(" or "));
         self.record_violation(message.with("value", display_value(&value, secret)));
         None
     }
@@ -234,7 +241,7 @@ fn converted(value: &Value, kind: Kind) -> Option<Value> {
         }
         (Kind::String, Value::Null) => Some(Value::Text(String::new())),
         (Kind::Integer, Value::Bool(flag)) => Some(Value::Number(u8::from(*flag).into())),
-        (Kind::Integer, Value::Number(number)) => exact_integer(number.as_f64()?),
+        (Kind::Integer, Value::Number(number)) => truncated(number.as_f64()?),
         (Kind::Integer, Value::Text(text)) => text
             .trim()
             .parse::<i64>()
@@ -264,11 +271,11 @@ fn parsed(text: &str) -> Option<Value> {
         .map(|json| Value::from_json(&json))
 }
 
-/// Converts a float without a fractional part to an integer.
-fn exact_integer(value: f64) -> Option<Value> {
+/// Converts a float to an integer by dropping its fraction.
+fn truncated(value: f64) -> Option<Value> {
     // Above 2^53, a float no longer identifies a unique integer.
     const EXACT: f64 = 9_007_199_254_740_992.0;
-    (value.fract() == 0.0 && value.abs() <= EXACT).then(|| Value::Number((value as i64).into()))
+    (value.abs() <= EXACT).then(|| Value::Number((value as i64).into()))
 }
 
 /// Validates fully evaluated properties and coerces them to their schema types. Engines call this

@@ -22,7 +22,7 @@ use anneal_definition::order::sort_topologically;
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::{
     Compiled, CompiledOutput, CompiledResource, Delegated, Head, Input, Moved, ParameterValue,
-    ParameterValues, Position, Problems,
+    ParameterValues, Position, Problem, ProblemCode, Problems,
 };
 
 use self::condition::Conditions;
@@ -216,6 +216,10 @@ fn compile_into(
         let message =
             format!("has no nested resource {member:?}, but another resource references it");
         collector.error(source, position, format!("resources.{resource}"), message);
+    }
+    if let (None, Some((at, message))) = (target, expanded.find_needed_output_error()) {
+        let path = format!("resources.{}", expanded.resources[at].name);
+        collector.error(source, expanded.positions[at], path, message);
     }
     let ExpandedResources {
         mut resources,
@@ -460,11 +464,16 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
         }
         expanded.resources.reserve(outlines.len());
         expanded.positions.reserve(outlines.len());
-        for outline in &outlines {
+        for outline in resource::in_compile_order(&outlines) {
             compiler.add(outline, scope, expanded);
             compiler.charged(budget::spend(0), outline.entry)?;
         }
-        Some(self.outputs(scope, compiler.collector, uses))
+        // Heat checks the attributes of nested templates only when it creates the stack.
+        let is_new = compiler.context.previous.is_none();
+        let is_fatal = |problem: &Problem| is_new && problem.code == ProblemCode::UnknownName;
+        let mut outputs = self.outputs(scope, compiler.collector, uses, &is_fatal);
+        expanded.propagate_output_errors(&mut outputs);
+        Some(outputs)
     }
 
     fn outlines(&self, compiler: &mut ResourceCompiler<'a, '_>) -> Option<Vec<Outline<'t, 'a>>> {
@@ -510,6 +519,7 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
         scope: Scope<'_>,
         collector: &mut Collector,
         uses: &mut Uses,
+        is_fatal: &dyn Fn(&Problem) -> bool,
     ) -> Vec<CompiledOutput> {
         let Some(section) = self.sections.outputs else {
             return Vec::new();
@@ -527,8 +537,17 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
             );
             return Vec::new();
         };
-        let compile =
-            |entry| output::compile(entry, scope, self.conditions, collector, self.source, uses);
+        let compile = |entry| {
+            output::compile(
+                entry,
+                scope,
+                self.conditions,
+                collector,
+                self.source,
+                uses,
+                is_fatal,
+            )
+        };
         let mut outputs: Vec<CompiledOutput> = entries.filter_map(compile).collect();
         outputs.sort_by(|a, b| a.name.cmp(&b.name));
         outputs

@@ -81,6 +81,13 @@ impl Aliases {
         };
     }
 
+    fn remove(&mut self, name: &str) {
+        match name.strip_suffix('*') {
+            Some(prefix) => self.globs.remove(prefix),
+            None => self.exact.remove(name),
+        };
+    }
+
     fn find(&self, name: &str) -> Option<String> {
         if let Some(value) = self.exact.get(name) {
             return Some(value.clone());
@@ -362,7 +369,10 @@ fn strategies(
             None => {
                 let path = format!("{path}.{}", entry.name());
                 let known = MergeStrategy::NAMES.iter().map(|(known, _)| *known);
-                reporter.unknown(entry.value, path, "merge strategy", word, known);
+                match entry.value.text() {
+                    Some(_) => reporter.ignored(entry.value, path, "merge strategy", known),
+                    None => _ = reporter.unknown(entry.value, path, "merge strategy", word, known),
+                }
             }
         }
     }
@@ -485,6 +495,7 @@ impl Registry {
                         );
                     }
                 }
+                ("resources", None) if entry.value.kind() == NodeKind::Null => {}
                 ("resources", None) => {
                     reporter.error(
                         entry.value,
@@ -549,6 +560,8 @@ fn alias(entry: Entry<'_>, path: &str, aliases: &mut Aliases, reporter: &mut Rep
             );
         }
         Some(value) if !value.is_empty() => aliases.set(entry.name(), value),
+        // As in Heat, null removes the alias of an earlier environment.
+        None if entry.value.kind() == NodeKind::Null => aliases.remove(entry.name()),
         _ => {
             reporter.error(
                 entry.value,

@@ -116,6 +116,12 @@ impl<'a> Evaluation<'a> {
     }
 
     fn value(&mut self, value: Value) -> Result<Value, EvaluateError> {
+        if let Some(message) = function::failure_message(&value) {
+            return Err(EvaluateError::Value {
+                path: self.path.clone(),
+                message: message.to_owned(),
+            });
+        }
         match value {
             Value::List(items) => {
                 let mut evaluated = Vec::with_capacity(items.len());

@@ -1,7 +1,7 @@
 //! Splits a template into sections and builds its head, which consists of every section except
 //! `resources`.
 
-use crate::literal::{Reporter, write_json};
+use crate::literal::{Reporter, is_empty, write_json};
 use crate::tree::{NodeKind, NodeRef};
 
 /// The template sections, in the order in which they are stored.
@@ -71,8 +71,10 @@ pub(crate) fn sections<'t>(root: NodeRef<'t>, reporter: &mut Reporter<'_>) -> Op
                 check_version(value, reporter);
             }
             "description" => {
-                reporter.text(value, "description");
+                reporter.documentation(value, "description");
             }
+            // Heat reads any empty value, such as `[]`, as an empty section.
+            "parameters" | "parameter_groups" | "resources" | "outputs" if is_empty(value) => {}
             "parameters" => found.parameters = Some(value),
             "parameter_groups" => found.parameter_groups = Some(value),
             "conditions" => found.conditions = Some(value),

@@ -50,8 +50,8 @@ pub use anneal_definition::body::{external_id, with_suspended};
 pub use anneal_definition::nested::{
     ALL_GROUPS, DeployedGroups, LAST_SIGNAL_PREFIX, LastScaling, MemberHealth, MemberReferences,
     NestedView, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, SCALING_POLICY, Scale, clear_rejections,
-    is_group, is_internal_parameter, is_nested, mark_sensitive_properties, reference_text,
-    reject_on_rollback, reject_resolved, store_resolved,
+    is_group, is_internal_parameter, is_nested, mark_sensitive_properties, override_file,
+    reference_text, reject_on_rollback, reject_resolved, store_resolved,
 };
 pub use anneal_definition::provider::{
     PLUGIN_KEY, ProviderConfig, keep_provider_secrets, selected_plugin,

@@ -2,7 +2,7 @@
 //! evaluated here.
 
 use anneal_definition::body::{write_number, write_text};
-use anneal_definition::problem::{Collector, Reported, SourceId};
+use anneal_definition::problem::{Collector, Reported, SourceId, nearest};
 use anneal_definition::value::{Entries, Value};
 use serde_json::{Map, Value as Json};
 
@@ -71,6 +71,21 @@ impl Reporter<'_> {
         )
     }
 
+    /// Warns about an unknown key or keyword that Heat ignores, suggesting the closest of `known`.
+    pub(crate) fn ignored<'w>(
+        &mut self,
+        node: NodeRef<'_>,
+        path: impl Into<String>,
+        category: &str,
+        known: impl Iterator<Item = &'w str>,
+    ) {
+        let word = node.raw_text();
+        let suggestion = nearest(word, known).map(|near| format!("; did you mean {near}?"));
+        let suggestion = suggestion.unwrap_or_default();
+        let message = format!("unknown {category} {word:?} is ignored{suggestion}");
+        self.warning(node, path, message);
+    }
+
     /// Reports a number that does not fit in 64 bits or that JSON cannot represent.
     pub(crate) fn bad_number(&mut self, node: NodeRef<'_>, path: impl Into<String>) -> Reported {
         let message = format!(
@@ -133,21 +148,46 @@ impl Reporter<'_> {
         }
     }
 
-    /// Reads a boolean or reports an error. Like Heat, also accepts the strings `true` and `false`
-    /// in any case.
-    pub(crate) fn flag(&mut self, node: NodeRef<'_>, path: impl Into<String>) -> Option<bool> {
-        match node.kind() {
-            NodeKind::Bool(flag) => return Some(flag),
-            NodeKind::Text if node.raw_text().eq_ignore_ascii_case("true") => return Some(true),
-            NodeKind::Text if node.raw_text().eq_ignore_ascii_case("false") => return Some(false),
-            _ => {}
+    /// Like [`Self::text`], for a description or label. Heat accepts any value there, so a list or
+    /// map is only a warning.
+    pub(crate) fn documentation<'t>(
+        &mut self,
+        node: NodeRef<'t>,
+        path: impl Into<String>,
+    ) -> Option<&'t str> {
+        if !matches!(node.kind(), NodeKind::Map | NodeKind::List) {
+            return self.text(node, path);
         }
-        self.error(
-            node,
-            path,
-            format!("must be true or false, not {}", node.describe_type()),
-        );
+        let found = node.describe_type();
+        let message = format!("{found} is ignored here; quote the text to make it a string");
+        self.warning(node, path, message);
         None
+    }
+
+    /// Reads a boolean, or the string `true` or `false` in any case. Any other value causes a
+    /// warning, and is true unless it is empty or zero, as in Heat.
+    pub(crate) fn flag(&mut self, node: NodeRef<'_>, path: impl Into<String>) -> bool {
+        let flag = match node.kind() {
+            NodeKind::Bool(flag) => return flag,
+            NodeKind::Text if node.raw_text().eq_ignore_ascii_case("true") => return true,
+            NodeKind::Text if node.raw_text().eq_ignore_ascii_case("false") => return false,
+            _ => !is_empty(node),
+        };
+        let found = node.describe_type();
+        let message = format!("expected true or false, but found {found}, which counts as {flag}");
+        self.warning(node, path, message);
+        flag
+    }
+}
+
+/// Returns whether Python treats the node's value as false.
+pub(crate) fn is_empty(node: NodeRef<'_>) -> bool {
+    match node.kind() {
+        NodeKind::Null => true,
+        NodeKind::Bool(flag) => !flag,
+        NodeKind::Int | NodeKind::Float => node.number().and_then(|it| it.as_f64()) == Some(0.0),
+        NodeKind::Text => node.raw_text().is_empty(),
+        NodeKind::List | NodeKind::Map => node.len() == 0,
     }
 }
 

@@ -4,6 +4,20 @@
 use anneal_proto::v1::Problem;
 use anneal_template::ProblemCode;
 
+/// OpenStack services for which Heat has resource types and Anneal has none.
+const UNSUPPORTED_SERVICES: [&str; 11] = [
+    "Blazar", "Ironic", "Magnum", "Manila", "Mistral", "Monasca", "Senlin", "Trove", "Vitrage",
+    "Zaqar", "Zun",
+];
+
+/// Returns the service's name if the problem is a resource type of an unsupported service.
+pub(super) fn unsupported_service(problem: &Problem) -> Option<&str> {
+    let name = problem.argument("name")?.strip_prefix("OS::")?;
+    let (service, _) = name.split_once("::")?;
+    let is_unknown_type = problem.code == ProblemCode::UnknownResourceType.as_str();
+    (is_unknown_type && UNSUPPORTED_SERVICES.contains(&service)).then_some(service)
+}
+
 /// Returns the problem's message in Heat's wording, without the location.
 pub(super) fn heat_message(problem: &Problem) -> String {
     let translated = heat_text(problem).unwrap_or_else(|| problem.message.clone());
@@ -30,12 +44,21 @@ fn heat_text(problem: &Problem) -> Option<String> {
         ProblemCode::DependencyCycle => {
             format!("Circular Dependency Found: {}", problem.argument("cycle")?)
         }
-        ProblemCode::UnknownResourceType => {
-            format!("The Resource Type ({}) could not be found.", name?)
-        }
+        ProblemCode::UnknownResourceType => match unsupported_service(problem) {
+            Some(service) => format!(
+                "The Resource Type ({}) is not available: Anneal does not support {service}.",
+                name?
+            ),
+            None => format!("The Resource Type ({}) could not be found.", name?),
+        },
         ProblemCode::UnknownResource => {
             let (name, place) = (name?, reference_place(&problem.field));
             format!("The specified reference \"{name}\" (in {place}) is incorrect.")
+        }
+        ProblemCode::UnknownParameter => format!("The Parameter ({}) was not provided.", name?),
+        ProblemCode::WrongType if problem.argument("expected") == Some("an integer") => {
+            let text = problem.argument("value")?.strip_prefix('"')?;
+            format!("Value '{}' is not an integer", text.trim_end_matches('"'))
         }
         ProblemCode::UnknownProperty => format!("Unknown Property {}", name?),
         ProblemCode::MissingProperty => format!("Property {} not assigned", name?),

@@ -41,8 +41,7 @@ pub(crate) fn render_output(output: &v1::Output) -> Value {
         "description": description(output),
     });
     if !output.error.is_empty() {
-        let error = format!("Error in parent output {}: {}", output.name, output.error);
-        rendered["output_error"] = error.into();
+        rendered["output_error"] = output.error.as_str().into();
     }
     rendered
 }

@@ -1,5 +1,7 @@
 //! Handlers that preview a create or update without applying it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use anneal_proto::v1::{self, preview_item::Item};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
@@ -21,6 +23,13 @@ const NO_ID: &str = "None";
 /// The categories in the response to an update preview.
 const CHANGE_CATEGORIES: [&str; 5] = ["unchanged", "updated", "replaced", "added", "deleted"];
 
+/// The planned resources of a root stack and its nested stacks.
+struct Preview {
+    resources: Vec<v1::PreviewResource>,
+    /// The attributes of each resource type, with null values.
+    attributes: BTreeMap<String, JsonObject>,
+}
+
 /// Handles `POST /stacks/preview`.
 pub(crate) async fn create(call: Call) -> ApiResult {
     let body = call.body()?;
@@ -28,7 +37,7 @@ pub(crate) async fn create(call: Call) -> ApiResult {
     let submission = Submission::from_body(&call, body, &name, SubmitMode::Create)?;
     let options = submission.header.options;
     let tags = submission.header.tags.clone().unwrap_or_default().tags;
-    let (summary, resources) = fetch_preview(&call, submission).await?;
+    let (summary, preview) = fetch_preview(&call, submission).await?;
     let stack = v1::Stack {
         description: summary.description,
         parameters: summary.parameters,
@@ -43,25 +52,20 @@ pub(crate) async fn create(call: Call) -> ApiResult {
     let mut stack = HeatStack::new(call.uids, stack);
     NO_ID.clone_into(&mut stack.uid);
     let mut rendered = render_details(&call, &stack, "");
-    let resources = render_level(&call, &stack, "", &resources);
+    let resources = render_level(&call, &stack, "", &preview);
     rendered.insert("resources".to_owned(), resources.into());
     wrapped_response("stack", rendered)
 }
 
 /// Renders the resources directly below `path`. Each nested stack becomes a nested array.
-fn render_level(
-    call: &Call,
-    root: &HeatStack,
-    path: &str,
-    all: &[v1::PreviewResource],
-) -> Vec<Value> {
-    let direct = all.iter().filter(|resource| {
+fn render_level(call: &Call, root: &HeatStack, path: &str, preview: &Preview) -> Vec<Value> {
+    let direct = preview.resources.iter().filter(|resource| {
         let direct = resource.name.strip_prefix(path);
         direct.is_some_and(|direct| !direct.contains('/'))
     });
     let rendered = direct.map(|resource| match resource.nests {
-        true => render_level(call, root, &format!("{}/", resource.name), all).into(),
-        false => render_resource(call, root, resource, all).into(),
+        true => render_level(call, root, &format!("{}/", resource.name), preview).into(),
+        false => render_resource(call, root, resource, preview).into(),
     });
     rendered.collect()
 }
@@ -84,8 +88,13 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
         .iter()
         .map(|list| ((*list).to_owned(), json!([])))
         .collect();
-    let (_, resources) = fetch_preview(&call, submission).await?;
-    let visible = resources
+    let (_, preview) = fetch_preview(&call, submission).await?;
+    let names = preview.resources.iter();
+    let parents: BTreeSet<&str> = names
+        .filter_map(|it| Some(it.name.rsplit_once('/')?.0))
+        .collect();
+    let visible = preview
+        .resources
         .iter()
         .filter(|resource| with_nested || !resource.name.contains('/'));
     for resource in visible {
@@ -93,6 +102,8 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
             // Heat has no category for uncertain changes, and assumes that an unresolved value
             // differs.
             _ if resource.may_be_replaced => "replaced",
+            // An ordinary resource takes the place of a nested stack, whose contents are deleted.
+            "create" if !resource.nests && parents.contains(&*resource.name) => "replaced",
             "create" => "added",
             "update" | "take_back" => "updated",
             "replace" => "replaced",
@@ -100,7 +111,7 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
             _ => "unchanged",
         };
         if let Some(Value::Array(list)) = changes.get_mut(list) {
-            list.push(render_resource(&call, &stack, resource, &resources).into());
+            list.push(render_resource(&call, &stack, resource, &preview).into());
         }
     }
     Ok(json_response(
@@ -112,7 +123,7 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
 async fn fetch_preview(
     call: &Call,
     mut submission: Submission,
-) -> Result<(v1::PreviewSummary, Vec<v1::PreviewResource>), ApiError> {
+) -> Result<(v1::PreviewSummary, Preview), ApiError> {
     submission.header.in_full = true;
     let name = submission.header.name.clone();
     let failure = ApiError::for_stack(&name);
@@ -126,26 +137,58 @@ async fn fetch_preview(
             None => {}
         }
     }
-    Ok((summary, resources))
+    let types: BTreeSet<String> = resources.iter().map(|it| it.r#type.clone()).collect();
+    let mut attributes = BTreeMap::new();
+    for name in types.into_iter().filter(|name| !name.is_empty()) {
+        let of_type = null_attributes(call, &name).await;
+        attributes.insert(name, of_type.unwrap_or_default());
+    }
+    Ok((
+        summary,
+        Preview {
+            resources,
+            attributes,
+        },
+    ))
 }
 
-/// Renders a previewed resource. `all` holds every resource of the root stack, and is used to
-/// compute `required_by`.
+/// Returns the attributes of a resource type with null values, if the member has its schema.
+async fn null_attributes(call: &Call, type_name: &str) -> Option<JsonObject> {
+    let request = v1::ProvidersRequest {
+        r#type: type_name.to_owned(),
+    };
+    let reply = call.member.cluster().providers(request).await.ok()?;
+    let mut types = reply.into_inner().types.into_iter();
+    let found = types.find(|entry| entry.r#type == type_name)?;
+    let schema: Value = serde_json::from_str(&found.schema_json).ok()?;
+    let attributes = schema["attributes"].as_array()?.iter();
+    let names = attributes.filter_map(|attribute| attribute["name"].as_str());
+    let names = names.filter(|name| *name != "show");
+    Some(names.map(|name| (name.to_owned(), Value::Null)).collect())
+}
+
+/// Renders a previewed resource.
 fn render_resource(
     call: &Call,
     root: &HeatStack,
     resource: &v1::PreviewResource,
-    all: &[v1::PreviewResource],
+    preview: &Preview,
 ) -> JsonObject {
     let mut stack = root.containing_stack(call.uids, &resource.name);
+    let mut stack_name = stack.name.clone();
+    let parent = resource.name.rsplit_once('/').map(|(parent, _)| parent);
     if root.uid == NO_ID {
         NO_ID.clone_into(&mut stack.uid);
+        // A nested stack that does not exist yet has no unique suffix.
+        if let Some(parent) = parent {
+            stack_name = format!("{}-{}", root.name, parent.replace('/', "-"));
+        }
     }
     let name = stack
         .relative_name(&resource.name)
         .unwrap_or(&resource.name);
     let requires = |other: &&v1::PreviewResource| other.requires.contains(&resource.name);
-    let required_by = all.iter().filter(requires);
+    let required_by = preview.resources.iter().filter(requires);
     let required_by: Vec<&str> = required_by
         .filter_map(|other| stack.relative_name(&other.name))
         .collect();
@@ -153,13 +196,13 @@ fn render_resource(
     let properties = properties.unwrap_or_else(|_| json!({}));
     let stack_identity = json!({
         "tenant": stack.namespace,
-        "stack_name": stack.name,
+        "stack_name": stack_name,
         "stack_id": stack.uid,
         "path": "",
     });
     let mut resource_identity = stack_identity.clone();
     resource_identity["path"] = format!("/resources/{name}").into();
-    into_object(json!({
+    let mut rendered = into_object(json!({
         "resource_name": name,
         "logical_resource_id": name,
         "physical_resource_id": "",
@@ -172,10 +215,14 @@ fn render_resource(
         "required_by": required_by,
         "description": resource.description,
         "properties": properties,
-        "attributes": {},
+        "attributes": preview.attributes.get(&resource.r#type).cloned().unwrap_or_default(),
         "metadata": {},
-        "stack_name": stack.name,
+        "stack_name": stack_name,
         "stack_identity": stack_identity,
         "resource_identity": resource_identity,
-    }))
+    }));
+    if let Some(parent) = parent.and_then(|path| path.rsplit('/').next()) {
+        rendered.insert("parent_resource".to_owned(), parent.into());
+    }
+    rendered
 }

@@ -8,10 +8,10 @@ use std::{
 };
 
 use anneal_client::Text;
-use anneal_template::{Limits, folder_of, resolve_path, to_hot_json};
+use anneal_template::{Limits, folder_of, functions, resolve_path, to_hot_json};
 use serde_json::{Value, json};
 
-use super::render_parameter;
+use super::{environment::MergedEnvironment, parameter::render_template};
 use crate::call::JsonObject;
 
 /// Maximum nesting depth to describe.
@@ -31,10 +31,9 @@ const GROUPS: [(&str, &str); 2] = [
 const CHAIN: &str = "OS::Heat::ResourceChain";
 
 /// Resolves and describes the templates that a template includes.
-pub(super) struct NestedDescriber {
+pub(super) struct NestedDescriber<'e> {
     files: BTreeMap<String, String>,
-    /// The merged `resource_registry` of all environments.
-    registry: JsonObject,
+    environment: &'e MergedEnvironment,
     /// Parsed templates by path; `None` if a template is invalid.
     parsed: RefCell<BTreeMap<String, Option<Rc<Value>>>>,
     /// Paths of the templates that enclose the current resource.
@@ -43,20 +42,25 @@ pub(super) struct NestedDescriber {
     bytes_left: Cell<Option<usize>>,
 }
 
-impl NestedDescriber {
-    /// Creates a describer. `environments` are in order of increasing precedence.
-    pub(super) fn new(files: &[Text], environments: &[Value]) -> Self {
+/// A template whose resources are being described.
+#[derive(Clone, Copy)]
+struct Parent<'t> {
+    template: &'t Value,
+    /// The parameter values that the caller or the parent resource sets.
+    given: &'t JsonObject,
+    /// The directory against which file names are resolved.
+    folder: &'t str,
+}
+
+impl<'e> NestedDescriber<'e> {
+    pub(super) fn new(files: &[Text], environment: &'e MergedEnvironment) -> Self {
         let file = |file: &Text| {
             let text = String::from_utf8_lossy(&file.data).into_owned();
             (file.name.clone(), text)
         };
-        let registries = environments.iter().map(|item| &item["resource_registry"]);
-        let entries = registries.filter_map(Value::as_object).flatten();
         Self {
             files: files.iter().map(file).collect(),
-            registry: entries
-                .map(|(name, entry)| (name.clone(), entry.clone()))
-                .collect(),
+            environment,
             parsed: RefCell::default(),
             enclosing: RefCell::default(),
             bytes_left: Cell::new(Some(DESCRIPTION_BYTES)),
@@ -64,9 +68,14 @@ impl NestedDescriber {
     }
 
     /// Returns the type, description and parameters of each nested resource in `template`,
-    /// recursively. File names are resolved relative to `folder`.
-    pub(super) fn describe(&self, template: &Value, folder: &str) -> Result<JsonObject, String> {
-        let found = self.describe_resources(template, folder, MAX_DEPTH);
+    /// recursively.
+    pub(super) fn describe(&self, template: &Value) -> Result<JsonObject, String> {
+        let root = Parent {
+            template,
+            given: &self.environment.parameters,
+            folder: "",
+        };
+        let found = self.describe_resources(root, MAX_DEPTH);
         self.charge(0).map(|()| found).ok_or_else(|| {
             "there are too many nested templates to describe; validate without show_nested"
                 .to_owned()
@@ -84,11 +93,14 @@ impl NestedDescriber {
         parsed.entry(path.to_owned()).or_insert_with(parse).clone()
     }
 
-    fn describe_resources(&self, template: &Value, folder: &str, levels: usize) -> JsonObject {
-        let resources = template["resources"].as_object().into_iter().flatten();
+    fn describe_resources(&self, parent: Parent<'_>, levels: usize) -> JsonObject {
+        let resources = parent.template["resources"]
+            .as_object()
+            .into_iter()
+            .flatten();
         let found = resources.filter_map(|(name, resource)| {
             let rendered =
-                self.describe_resource(name, resource, folder, levels.checked_sub(1)?)?;
+                self.describe_resource(name, resource, parent, levels.checked_sub(1)?)?;
             Some((name.clone(), rendered))
         });
         found.collect()
@@ -98,7 +110,7 @@ impl NestedDescriber {
         &self,
         name: &str,
         resource: &Value,
-        folder: &str,
+        parent: Parent<'_>,
         levels: usize,
     ) -> Option<Value> {
         let type_name = resource["type"].as_str();
@@ -119,36 +131,66 @@ impl NestedDescriber {
         if group.is_some() || type_name == CHAIN {
             // All members share a definition, so describe only member `0`.
             let inner = member.and_then(|item| {
-                self.describe_resource("0", &item, folder, levels.checked_sub(1)?)
+                self.describe_resource("0", &item, parent, levels.checked_sub(1)?)
             });
             let inner = inner.map(|rendered| ("0".to_owned(), rendered));
-            return Some(render_entry(
-                type_name,
-                "",
-                JsonObject::new(),
-                inner.into_iter().collect(),
-            ));
+            let empty = render_template(&Value::Null, &JsonObject::new(), self.environment);
+            return Some(render_entry(type_name, empty, inner.into_iter().collect()));
         }
-        let (path, text) = self.resolve_file(name, type_name, folder)?;
+        let (path, text) = self.resolve_file(name, type_name, parent.folder)?;
         let template = self.parse_cached(&path, text)?;
-        let description = template["description"].as_str().unwrap_or_default();
-        self.charge(ENTRY_BYTES + description.len())?;
-        let mut parameters = JsonObject::new();
-        for (name, declared) in template["parameters"].as_object().into_iter().flatten() {
-            let given = properties.get(name).filter(|value| !value.is_object());
-            let parameter = render_parameter(name, declared, given);
-            self.charge(ENTRY_BYTES + json_bytes(&parameter))?;
-            parameters.insert(name.clone(), parameter);
+        let mut given = JsonObject::new();
+        for (name, _) in template["parameters"].as_object().into_iter().flatten() {
+            self.charge(ENTRY_BYTES)?;
+            let value = self.resolve_value(&properties[name], parent);
+            given.extend(value.map(|value| (name.clone(), value)));
         }
+        let rendered = render_template(&template, &given, self.environment);
+        self.charge(ENTRY_BYTES + json_bytes(&rendered))?;
         // A template may include itself if a condition ends the recursion, so leave it to the
         // compiler to report include cycles.
         let mut inner = JsonObject::new();
         if !self.enclosing.borrow().contains(&path) {
             self.enclosing.borrow_mut().push(path.clone());
-            inner = self.describe_resources(&template, folder_of(&path), levels);
+            let nested = Parent {
+                template: &template,
+                given: &given,
+                folder: folder_of(&path),
+            };
+            inner = self.describe_resources(nested, levels);
             self.enclosing.borrow_mut().pop();
         }
-        Some(render_entry(type_name, description, parameters, inner))
+        Some(render_entry(type_name, rendered, inner))
+    }
+
+    /// Substitutes the parameters in a property value. Returns `None` if the value calls any
+    /// function other than `get_param` with a name.
+    fn resolve_value(&self, value: &Value, parent: Parent<'_>) -> Option<Value> {
+        let resolved = match value {
+            Value::Array(items) => {
+                let items = items.iter().map(|item| self.resolve_value(item, parent));
+                return items.collect();
+            }
+            Value::Object(call)
+                if call.len() == 1 && functions().any(|it| call.contains_key(it)) =>
+            {
+                let name = call.get("get_param")?.as_str()?;
+                let default = &parent.template["parameters"][name]["default"];
+                let given = parent.given.get(name).filter(|it| !it.is_null());
+                given
+                    .or(self.environment.defaults.get(name))
+                    .unwrap_or(default)
+            }
+            Value::Object(entries) => {
+                let entries = entries.iter();
+                let entries =
+                    entries.map(|(key, it)| Some((key.clone(), self.resolve_value(it, parent)?)));
+                return entries.collect::<Option<JsonObject>>().map(Value::Object);
+            }
+            scalar => scalar,
+        };
+        self.charge(json_bytes(resolved))?;
+        Some(resolved.clone())
     }
 
     /// Resolves a resource type to the path and contents of its template file.
@@ -158,12 +200,13 @@ impl NestedDescriber {
         type_name: &str,
         folder: &str,
     ) -> Option<(String, &str)> {
-        let overrides = self.registry.get("resources").map(|all| &all[resource]);
+        let registry = &self.environment.registry;
+        let overrides = registry.get("resources").map(|all| &all[resource]);
         let mut name = type_name;
         // Aliases can be chained.
         for _ in 0..MAX_DEPTH {
             let next = overrides.and_then(|overrides| overrides[name].as_str());
-            match next.or_else(|| self.registry.get(name)?.as_str()) {
+            match next.or_else(|| registry.get(name)?.as_str()) {
                 Some(next) if next != name => name = next,
                 _ => break,
             }
@@ -189,17 +232,8 @@ fn json_bytes(value: &Value) -> usize {
     size_of::<Value>() + within
 }
 
-fn render_entry(
-    type_name: &str,
-    description: &str,
-    parameters: JsonObject,
-    inner: JsonObject,
-) -> Value {
-    let mut rendered = json!({
-        "Type": type_name,
-        "Description": description,
-        "Parameters": parameters,
-    });
+fn render_entry(type_name: &str, mut rendered: Value, inner: JsonObject) -> Value {
+    rendered["Type"] = type_name.into();
     if !inner.is_empty() {
         rendered["NestedParameters"] = inner.into();
     }
@@ -215,18 +249,19 @@ mod tests {
         let page = "heat_template_version: 2021-04-16\ndescription: a page\nparameters: {size: {type: number}}\n";
         let files = [Text::new("lib/page.yaml", page)];
         let registry = json!({ "resource_registry": { "My::Page": "lib/page.yaml" } });
-        let nested = NestedDescriber::new(&files, &[registry]);
+        let environment = MergedEnvironment::of(&[Text::new("env", registry.to_string())]);
+        let nested = NestedDescriber::new(&files, &environment);
         let template = json!({ "resources": {
             "one": { "type": "My::Page", "properties": { "size": 3 } },
             "all": { "type": "OS::Heat::ResourceGroup", "properties": { "resource_def": { "type": "My::Page" } } },
             "plain": { "type": "OS::Heat::Value" },
         }});
-        let found = nested.describe(&template, "").unwrap();
+        let found = nested.describe(&template).unwrap();
         assert_eq!(found.keys().collect::<Vec<_>>(), ["one", "all"]);
         assert_eq!(found["one"]["Type"], "My::Page");
         assert_eq!(found["one"]["Description"], "a page");
         assert_eq!(found["one"]["Parameters"]["size"]["Type"], "Number");
-        assert_eq!(found["one"]["Parameters"]["size"]["Value"], "3");
+        assert_eq!(found["one"]["Parameters"]["size"]["Value"], 3);
         let member = &found["all"]["NestedParameters"]["0"];
         assert_eq!(member["Parameters"]["size"]["Type"], "Number");
     }

@@ -106,7 +106,7 @@ impl Deref for Linear {
 }
 
 /// Estimates the length of a pattern with its counted repetitions (`a{3}`) written out.
-fn unrolled_length(pattern: &str) -> usize {
+pub(super) fn unrolled_length(pattern: &str) -> usize {
     let (mut length, mut factor) = (pattern.len(), 1_usize);
     let mut before = "";
     for part in pattern.split('{') {

@@ -1,8 +1,11 @@
 //! Evaluates conditions. A condition depends only on parameters, never on resources.
+//!
+//! Heat evaluates a condition only when its result is needed. An evaluation error in an unused
+//! condition, or in an operand that `and` or `or` skips, is therefore only a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_definition::problem::Reported;
+use anneal_definition::problem::{Reported, WithdrawnError};
 use anneal_definition::value::Value;
 
 use crate::coercion::python_eq;
@@ -32,6 +35,8 @@ pub(crate) struct Conditions(BTreeMap<String, ConditionResult>);
 struct ConditionResult {
     /// The result, or `None` if an error was reported for the condition.
     holds: Option<bool>,
+    /// The evaluation error to report wherever the condition is used.
+    error: Option<WithdrawnError>,
     /// All parameters that the condition depends on.
     parameters: BTreeSet<String>,
 }
@@ -44,6 +49,30 @@ pub(crate) trait ConditionResolver<'t> {
         at: NodeRef<'t>,
         folder: &mut Folder<'_, 't, '_>,
     ) -> Result<bool, Reported>;
+
+    fn is_defined(&self, name: &str) -> bool;
+}
+
+/// Checks the names in a skipped operand without evaluating the conditions, which may refer back to
+/// the condition that is being evaluated.
+struct SkippedOperand<'r, 't>(&'r mut dyn ConditionResolver<'t>);
+
+impl<'t> ConditionResolver<'t> for SkippedOperand<'_, 't> {
+    fn resolve_condition(
+        &mut self,
+        name: &str,
+        at: NodeRef<'t>,
+        folder: &mut Folder<'_, 't, '_>,
+    ) -> Result<bool, Reported> {
+        match self.is_defined(name) {
+            true => Ok(false),
+            false => self.0.resolve_condition(name, at, folder),
+        }
+    }
+
+    fn is_defined(&self, name: &str) -> bool {
+        self.0.is_defined(name)
+    }
 }
 
 /// Resolves names against conditions that are already evaluated.
@@ -62,6 +91,10 @@ impl<'t> ConditionResolver<'t> for EvaluatedConditions<'_> {
                     .uses
                     .parameters
                     .extend(decision.parameters.iter().cloned());
+                if let Some(error) = &decision.error {
+                    let reported = folder.reporter.collector.restore(error);
+                    return Err(folder.mark_lazy(reported));
+                }
                 decision.holds.ok_or(Reported)
             }
             None => Err(unknown(
@@ -72,6 +105,10 @@ impl<'t> ConditionResolver<'t> for EvaluatedConditions<'_> {
             )),
         }
     }
+
+    fn is_defined(&self, name: &str) -> bool {
+        self.0.0.contains_key(name)
+    }
 }
 
 fn unknown<'w>(
@@ -81,7 +118,8 @@ fn unknown<'w>(
     folder: &mut Folder<'_, '_, '_>,
 ) -> Reported {
     let path = folder.place.text();
-    folder.reporter.unknown(at, path, "condition", name, known)
+    let reported = folder.reporter.unknown(at, path, "condition", name, known);
+    folder.mark_lazy(reported)
 }
 
 /// Evaluates all conditions in `section`. `folder.conditions` must be `None`.
@@ -120,23 +158,30 @@ struct ConditionEvaluator<'t> {
 }
 
 impl<'t> ConditionEvaluator<'t> {
-    fn decide(&mut self, entry: Entry<'t>, folder: &mut Folder<'_, 't, '_>) -> Option<bool> {
+    fn decide(&mut self, entry: Entry<'t>, folder: &mut Folder<'_, 't, '_>) {
         let outer_uses = std::mem::take(&mut folder.uses);
         let outer_place = std::mem::replace(
             &mut folder.place,
             FieldPath::at(&["conditions", entry.name()]),
         );
         self.in_progress.push(entry.name());
-        let holds = holds(entry.value, folder, self).ok();
+        let (holds, errors) = folder.catch_lazy(|folder| holds(entry.value, folder, self).ok());
+        for error in &errors {
+            let consequence = "the condition cannot be used";
+            folder.reporter.collector.downgrade(error, consequence);
+        }
         self.in_progress.pop();
         folder.place = outer_place;
         let Uses { parameters, .. } = std::mem::replace(&mut folder.uses, outer_uses);
         folder.uses.parameters.extend(parameters.iter().cloned());
         self.decided.0.insert(
             entry.name().to_owned(),
-            ConditionResult { holds, parameters },
+            ConditionResult {
+                holds,
+                error: errors.into_iter().next(),
+                parameters,
+            },
         );
-        holds
     }
 }
 
@@ -155,7 +200,7 @@ impl<'t> ConditionResolver<'t> for ConditionEvaluator<'t> {
         };
         if let Some(start) = self.in_progress.iter().position(|open| *open == name) {
             let cycle = self.in_progress[start..].join(" → ");
-            return Err(folder.error(at, format!("conditions form a cycle: {cycle} → {name}")));
+            return Err(folder.lazy_error(at, format!("conditions form a cycle: {cycle} → {name}")));
         }
         if self.in_progress.len() >= MAX_REFERENCE_DEPTH {
             return Err(folder.error(
@@ -165,7 +210,12 @@ impl<'t> ConditionResolver<'t> for ConditionEvaluator<'t> {
                 ),
             ));
         }
-        self.decide(entry, folder).ok_or(Reported)
+        self.decide(entry, folder);
+        EvaluatedConditions(&self.decided).resolve_condition(name, at, folder)
+    }
+
+    fn is_defined(&self, name: &str) -> bool {
+        self.entries.contains_key(name)
     }
 }
 
@@ -211,8 +261,8 @@ fn function_holds<'t>(
 ) -> Result<bool, Reported> {
     match entry.name() {
         "not" => holds(entry.value, folder, names).map(|holds| !holds),
-        "and" => evaluate_operands(entry, folder, names).map(|all| all.iter().all(|holds| *holds)),
-        "or" => evaluate_operands(entry, folder, names).map(|all| all.iter().any(|holds| *holds)),
+        "and" => short_circuit(entry, false, folder, names),
+        "or" => short_circuit(entry, true, folder, names),
         "equals" => {
             let pair: Vec<NodeRef<'t>> = entry.value.items().into_iter().flatten().collect();
             let [a, b] = pair.as_slice() else {
@@ -226,7 +276,7 @@ fn function_holds<'t>(
             match condition_value(node, entry, folder)? {
                 Value::Bool(flag) => Ok(flag),
                 Value::Text(name) => names.resolve_condition(&name, entry.value, folder),
-                other => Err(folder.error(
+                other => Err(folder.lazy_error(
                     entry.value,
                     format!(
                         "a condition must evaluate to true or false, not {}",
@@ -280,11 +330,13 @@ fn equals_operand<'t>(
     Ok(value)
 }
 
-fn evaluate_operands<'t>(
+/// Evaluates `and` or `or`, whose result is known as soon as an operand equals `decisive`.
+fn short_circuit<'t>(
     entry: Entry<'t>,
+    decisive: bool,
     folder: &mut Folder<'_, 't, '_>,
     names: &mut dyn ConditionResolver<'t>,
-) -> Result<Vec<bool>, Reported> {
+) -> Result<bool, Reported> {
     let conditions: Vec<NodeRef<'t>> = entry.value.items().into_iter().flatten().collect();
     if conditions.len() < 2 {
         return Err(folder.error(
@@ -292,9 +344,18 @@ fn evaluate_operands<'t>(
             format!("{} takes a list of two or more conditions", entry.name()),
         ));
     }
-    let decided: Vec<Result<bool, Reported>> = conditions
-        .into_iter()
-        .map(|node| holds(node, folder, names))
-        .collect();
-    decided.into_iter().collect()
+    let mut result = Ok(!decisive);
+    for node in conditions {
+        if result != Ok(decisive) {
+            result = result.and(holds(node, folder, names));
+            continue;
+        }
+        let (_, errors) =
+            folder.catch_lazy(|folder| holds(node, folder, &mut SkippedOperand(&mut *names)));
+        for error in &errors {
+            let consequence = "an earlier operand decides the result, so this operand is skipped";
+            folder.reporter.collector.downgrade(error, consequence);
+        }
+    }
+    result
 }

@@ -1,20 +1,24 @@
 //! Compiles the `outputs` section.
+//!
+//! Heat evaluates an output only when the output is read. An evaluation error is therefore a
+//! warning at submission, and becomes the output's error.
 
-use anneal_definition::problem::{Collector, SourceId};
+use anneal_definition::problem::{Collector, SourceId, WithdrawnError};
 use anneal_definition::value::Value;
-use anneal_definition::{CompiledOutput, body, budget};
+use anneal_definition::{CompiledOutput, Problem, ProblemCode, body, budget};
 
 use crate::compile::condition::{Conditions, EvaluatedConditions, holds};
 use crate::compile::fold::{Folder, Scope, Uses};
 use crate::compile::nested::references_bytes;
 use crate::field_path::{FieldPath, Step};
+use crate::function;
 use crate::literal::Reporter;
 use crate::tree::{Entry, NodeKind};
 
 const KEYS: &[&str] = &["description", "value", "condition"];
 
 /// Compiles an output and adds the parameters and files that it uses to `uses`. Returns `None`
-/// after reporting an error.
+/// after reporting an error. `is_fatal` selects the evaluation errors that reject the template.
 pub(crate) fn compile<'a>(
     entry: Entry<'_>,
     scope: Scope<'a>,
@@ -22,6 +26,7 @@ pub(crate) fn compile<'a>(
     collector: &mut Collector,
     source: SourceId,
     uses: &mut Uses,
+    is_fatal: &dyn Fn(&Problem) -> bool,
 ) -> Option<CompiledOutput> {
     let mut folder = Folder {
         scope,
@@ -48,18 +53,21 @@ pub(crate) fn compile<'a>(
         match key.name() {
             "description" => {
                 let path = folder.place.text();
-                description = folder.reporter.text(key.value, path).map(str::to_owned);
+                description = folder
+                    .reporter
+                    .documentation(key.value, path)
+                    .map(str::to_owned);
             }
             "value" => value = Some(key.value),
             "condition" if key.value.kind() == NodeKind::Null => {}
             "condition" => {
                 enabled = holds(key.value, &mut folder, &mut EvaluatedConditions(conditions))
             }
-            other => {
+            _ => {
                 let path = folder.place.text();
                 folder
                     .reporter
-                    .unknown(key.key, path, "key", other, KEYS.iter().copied());
+                    .ignored(key.key, path, "key", KEYS.iter().copied());
             }
         }
         folder.place.leave();
@@ -70,9 +78,17 @@ pub(crate) fn compile<'a>(
     };
     folder.place.enter(Step::Key("value"));
     let folded = match enabled {
-        Ok(true) => folder
-            .fold(value, None)
-            .map(|value| value.unwrap_or(Value::Null)),
+        Ok(true) => {
+            let (folded, errors) = folder.catch_lazy(|folder| folder.fold(value, None));
+            match defer_errors(&errors, is_fatal, folder.reporter.collector) {
+                Some(failure) => {
+                    folder.uses.references.clear();
+                    folder.scan_disabled(value, None);
+                    Ok(failure)
+                }
+                None => folded.map(Option::unwrap_or_default),
+            }
+        }
         Ok(false) => {
             folder.scan_disabled(value, None);
             Ok(Value::Null)
@@ -102,4 +118,31 @@ pub(crate) fn compile<'a>(
         body,
         references,
     })
+}
+
+/// Reports evaluation errors as warnings, and returns a value that fails with the first error.
+/// Returns `None` if there are no errors, or if they reject the template.
+fn defer_errors(
+    errors: &[WithdrawnError],
+    is_fatal: &dyn Fn(&Problem) -> bool,
+    collector: &mut Collector,
+) -> Option<Value> {
+    let first = &errors.first()?.problem;
+    if errors.iter().any(|error| is_fatal(&error.problem)) {
+        for error in errors {
+            collector.restore(error);
+        }
+        return None;
+    }
+    for error in errors {
+        collector.downgrade(error, "the output has no value");
+    }
+    let message = match (first.code, first.arguments.get("name")) {
+        // Clients match on Heat's wording.
+        (ProblemCode::UnknownParameter, Some(name)) => {
+            format!("The Parameter ({name}) was not provided.")
+        }
+        _ => first.message.clone(),
+    };
+    Some(function::failure(message))
 }

@@ -152,7 +152,7 @@ fn conflicting_merge_strategies_are_reported() {
     ])
     .unwrap_err();
     let expected = "\
-env.yaml:1:43: parameter_merge_strategies.b: unknown merge strategy \"mrege\"; did you mean merge?
+env.yaml:1:43: warning: parameter_merge_strategies.b: unknown merge strategy \"mrege\" is ignored; did you mean merge?
 env.yaml:2:25: parameter_defaults.a: the merge strategy for this parameter conflicts with an earlier environment
 ";
     assert_eq!(error, expected);

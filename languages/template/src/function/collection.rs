@@ -6,12 +6,20 @@ use anneal_definition::Limits;
 use anneal_definition::value::{Entries, Value, json_text, number_text};
 
 use super::ResultSize;
-use crate::coercion::python_eq;
+use crate::coercion::{is_falsy, python_eq};
 
 pub(super) fn check_list(arguments: &Value) -> Result<(), String> {
     match arguments {
         Value::List(_) => Ok(()),
         other => Err(format!("expected a list, found {}", other.describe_type())),
+    }
+}
+
+/// Also accepts the empty string that `get_param` returns for a missing path.
+pub(super) fn check_merge(arguments: &Value) -> Result<(), String> {
+    match arguments {
+        Value::Text(text) if text.is_empty() => Ok(()),
+        other => check_list(other),
     }
 }
 
@@ -25,6 +33,7 @@ pub(super) fn check_pair(arguments: &Value) -> Result<(), String> {
 fn items(arguments: Value) -> Result<(Vec<Value>, bool), String> {
     match arguments {
         Value::List(items) => Ok((items, false)),
+        Value::Text(text) if text.is_empty() => Ok((Vec::new(), false)),
         Value::Sensitive(inner) => items(*inner).map(|(items, _)| (items, true)),
         other => Err(format!("expected a list, found {}", other.describe_type())),
     }
@@ -167,9 +176,8 @@ pub(super) fn filter(arguments: &Value) -> Result<Value, String> {
     let (values, list) = as_pair(arguments)?;
     let items = match list {
         Value::List(items) => items,
-        Value::Null => return Ok(Value::Null),
-        // `get_param` returns an empty string for a path that does not exist.
-        Value::Text(text) if text.is_empty() => return Ok(list.clone()),
+        // Heat accepts any empty value, such as the result of `get_param` for a missing path.
+        empty if is_falsy(empty) => return Ok(empty.clone()),
         other => {
             return Err(format!(
                 "expected a list to filter, found {}",
@@ -179,8 +187,7 @@ pub(super) fn filter(arguments: &Value) -> Result<Value, String> {
     };
     let excluded: &[Value] = match values {
         Value::List(excluded) => excluded,
-        Value::Null => &[],
-        Value::Text(text) if text.is_empty() => &[],
+        empty if is_falsy(empty) => &[],
         other => {
             return Err(format!(
                 "expected a list of values to remove, found {}",

@@ -19,7 +19,7 @@ use anneal_definition::budget::{self, ChargeResult};
 use anneal_definition::value::{Callee, Value};
 use anneal_definition::{Limits, body};
 
-pub(crate) use path::{defer_coercion, select, select_parameter};
+pub(crate) use path::{defer_coercion, failure, failure_message, select, select_parameter};
 use text::Strictness;
 
 /// Generates [`Function`] and [`TABLE`] from one row per function: the variant, the name used in
@@ -71,7 +71,7 @@ functions! {
     ListJoin = "list_join", check: text::check_join, compute: Some(|given, limits| text::join(&given, limits));
     StrSplit = "str_split", check: text::check_split, compute: Some(|given, limits| text::split(&given, limits));
     MakeUrl = "make_url", check: make_url::check, compute: Some(|given, _| make_url::make_url(&given));
-    MapMerge = "map_merge", check: collection::check_list, compute: Some(|given, _| collection::map_merge(given));
+    MapMerge = "map_merge", check: collection::check_merge, compute: Some(|given, _| collection::map_merge(given));
     MapReplace = "map_replace", check: collection::check_pair, compute: Some(|given, limits| collection::map_replace(&given, limits));
     ListConcat = "list_concat", check: collection::check_list,
         compute: Some(|given, limits| collection::list_concat(given, false, limits));
@@ -199,6 +199,13 @@ pub(crate) fn replacement_hint(name: &str) -> Option<&'static str> {
             .starts_with("Fn::")
             .then_some("neither Heat nor HOT supports it"),
     }
+}
+
+/// Returns whether Heat rejects the CloudFormation function `name` in HOT. Heat reads the other
+/// functions as ordinary map keys, because no HOT version had them.
+pub(crate) fn is_removed(name: &str) -> bool {
+    CFN_REPLACEMENTS.iter().any(|(old, _)| *old == name)
+        && !["Fn::GetAtt", "Fn::If"].contains(&name)
 }
 
 /// Returns the intended function name if `name` is almost certainly a typo. The match is

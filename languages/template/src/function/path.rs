@@ -5,6 +5,9 @@ use anneal_definition::value::{Entries, Value};
 use super::Function;
 use crate::parameter::{self, KINDS, ParameterKind};
 
+/// The argument that holds the message of a [`failure`].
+const ERROR: &str = "error";
+
 /// Returns the value at `path`, or null if the path does not exist (`get_attr` semantics).
 pub(crate) fn select(value: &Value, path: &[Value]) -> Value {
     walk(value, path).unwrap_or(Value::Null)
@@ -28,6 +31,30 @@ pub(crate) fn get_deferred_param(parts: &Value) -> Result<Value, String> {
         },
         Value::List(parts) if !parts.is_empty() => Ok(select_parameter(&parts[0], &parts[1..])),
         _ => Err("expected a value and a path".to_owned()),
+    }
+}
+
+/// Returns a call whose evaluation fails with `message`. The call is a form of `get_param`, so that
+/// earlier releases can decode it.
+pub(crate) fn failure(message: String) -> Value {
+    let arguments = Entries::from_iter([(ERROR.to_owned(), Value::Text(message))]);
+    Value::call(Function::GetParam, Value::Map(arguments))
+}
+
+/// Returns the message of a call that [`failure`] built.
+pub(crate) fn failure_message(value: &Value) -> Option<&str> {
+    let Value::Call(call) = value else {
+        return None;
+    };
+    match (
+        call.function.name == Function::GetParam.name(),
+        &call.arguments,
+    ) {
+        (true, Value::Map(arguments)) => match arguments.get(ERROR)? {
+            Value::Text(message) => Some(message),
+            _ => None,
+        },
+        _ => None,
     }
 }
 

@@ -3,6 +3,8 @@
 use anneal_definition::value::{Entries, Value, json_text, number_text};
 use anneal_definition::{Exhausted, Limits, budget};
 
+use crate::coercion::is_falsy;
+
 /// Maximum number of bytes that `str_replace` may scan (template length times placeholder count).
 /// Corresponds to a few seconds of CPU time.
 const MAX_SCANNED_BYTES: usize = 1 << 33;
@@ -211,9 +213,9 @@ pub(super) fn check_join(arguments: &Value) -> Result<(), String> {
     }
     for list in lists {
         match list.unmarked().0 {
-            Value::List(_) | Value::Null | Value::Call(_) | Value::Unknown => {}
-            // `get_param` returns an empty string for a path that does not exist.
-            Value::Text(text) if text.is_empty() => {}
+            Value::List(_) | Value::Call(_) | Value::Unknown => {}
+            // Heat skips any empty value, such as the result of `get_param` for a missing path.
+            empty if is_falsy(empty) => {}
             other => {
                 return Err(format!(
                     "expected a list to join, found {}",
@@ -271,7 +273,8 @@ pub(super) fn check_split(arguments: &Value) -> Result<(), String> {
     let Value::List(items) = arguments else {
         return Err(usage_error());
     };
-    if !(2..=3).contains(&items.len()) {
+    // Heat ignores any arguments after the index.
+    if items.len() < 2 {
         return Err(usage_error());
     }
     match items[0].unmarked().0 {

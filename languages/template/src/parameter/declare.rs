@@ -3,7 +3,7 @@
 use anneal_definition::pattern::Pattern;
 use anneal_definition::{Constraint, budget};
 
-use super::{Declaration, KINDS, ParameterConstraint, ParameterKind};
+use super::{Declaration, KINDS, PSEUDO_PARAMETERS, ParameterConstraint, ParameterKind};
 use crate::literal::Reporter;
 use crate::misread::Misread;
 use crate::tree::{Entry, NodeKind, NodeRef};
@@ -19,10 +19,11 @@ const KEYS: &[&str] = &[
     "immutable",
     "tags",
 ];
+/// The constraint keys. If a list item has several, Heat applies only the first in this order.
 const CONSTRAINTS: &[&str] = &[
-    "length",
-    "range",
     "modulo",
+    "range",
+    "length",
     "allowed_values",
     "allowed_pattern",
     "custom_constraint",
@@ -77,7 +78,7 @@ fn declaration(entry: Entry<'_>, reporter: &mut Reporter<'_>) -> Option<Declarat
                 declared.kind = parse_kind(value, &path, reporter)?;
             }
             "label" | "description" => {
-                reporter.text(value, path);
+                reporter.documentation(value, path);
             }
             "default" if value.kind() == NodeKind::Null => {}
             "default" => {
@@ -87,8 +88,8 @@ fn declaration(entry: Entry<'_>, reporter: &mut Reporter<'_>) -> Option<Declarat
             }
             // A null attribute is treated as absent.
             "hidden" | "immutable" | "tags" | "constraints" if value.kind() == NodeKind::Null => {}
-            "hidden" => declared.hidden = reporter.flag(value, path)?,
-            "immutable" => declared.immutable = reporter.flag(value, path)?,
+            "hidden" => declared.hidden = reporter.flag(value, path),
+            "immutable" => declared.immutable = reporter.flag(value, path),
             "tags" => check_tags(value, path, reporter),
             "constraints" => declared.constraints = constraints(value, &path, reporter),
             other => {
@@ -162,7 +163,7 @@ fn check_tags(value: NodeRef<'_>, path: String, reporter: &mut Reporter<'_>) {
         .items()
         .is_some_and(|mut tags| tags.all(|tag| tag.text().is_some()));
     if !is_valid {
-        reporter.error(value, path, "must be a list of strings");
+        reporter.warning(value, path, "expected a list of strings");
     }
 }
 
@@ -199,44 +200,37 @@ fn constraint(
         return None;
     };
     let mut description = None;
-    let mut found = None;
+    let mut constraints = Vec::new();
     for entry in entries {
-        match entry.name() {
-            "description" => {
-                description = reporter.text(entry.value, path.as_str()).map(str::to_owned)
-            }
-            name if found.is_some() && CONSTRAINTS.contains(&name) => {
-                reporter.error(
-                    entry.key,
-                    path.as_str(),
-                    "a list item may contain only one constraint; put each constraint in its \
-                     own item",
-                );
-                return None;
-            }
-            name => {
-                found = Some(parse_named_constraint(
-                    name,
-                    entry,
-                    &format!("{path}.{name}"),
-                    reporter,
-                )?)
-            }
+        let name = entry.name();
+        if name == "description" {
+            description = reporter.documentation(entry.value, path.as_str());
+        } else if let Some(rank) = CONSTRAINTS.iter().position(|known| *known == name) {
+            constraints.push((rank, entry));
+        } else {
+            let (path, known) = (format!("{path}.{name}"), CONSTRAINTS.iter().copied());
+            reporter.unknown(entry.key, path, "constraint", name, known);
+            return None;
         }
     }
-    if found.is_none() {
-        reporter.error(
-            item,
-            path,
-            format!(
-                "missing constraint; expected one of: {}",
-                CONSTRAINTS.join(", ")
-            ),
+    constraints.sort_by_key(|(rank, _)| *rank);
+    let [(_, entry), ignored @ ..] = constraints.as_slice() else {
+        let expected = CONSTRAINTS.join(", ");
+        let message = format!("missing constraint; expected one of: {expected}");
+        reporter.error(item, path, message);
+        return None;
+    };
+    let name = entry.name();
+    for (_, other) in ignored {
+        let message = format!(
+            "{} is ignored, because the item also has {name}; put each constraint in its own item",
+            other.name()
         );
+        reporter.warning(other.key, path.as_str(), message);
     }
-    found.map(|constraint| ParameterConstraint {
-        constraint,
-        description,
+    Some(ParameterConstraint {
+        constraint: parse_named_constraint(name, *entry, &format!("{path}.{name}"), reporter)?,
+        description: description.map(str::to_owned),
         position: item.position(),
     })
 }
@@ -296,19 +290,9 @@ fn parse_named_constraint(
             }
             Some(Constraint::AllowedPattern(pattern.to_owned()))
         }
-        "custom_constraint" => {
+        _ => {
             let name = reporter.text(value, path)?;
             Some(Constraint::Custom(name.to_owned()))
-        }
-        other => {
-            reporter.unknown(
-                entry.key,
-                path,
-                "constraint",
-                other,
-                CONSTRAINTS.iter().copied(),
-            );
-            None
         }
     }
 }
@@ -335,6 +319,7 @@ fn parse_number_pair(
             return None;
         };
         let number = match entry.value.kind() {
+            NodeKind::Null => continue,
             NodeKind::Text => crate::coercion::parse_number(entry.value.raw_text()),
             _ => entry.value.number(),
         };
@@ -423,7 +408,7 @@ pub(crate) fn check_groups(
             let path = format!("{path}.{}", entry.name());
             match (entry.name(), entry.value.items()) {
                 ("label" | "description", _) => {
-                    reporter.text(entry.value, path);
+                    reporter.documentation(entry.value, path);
                 }
                 ("parameters", Some(names)) => {
                     listed = true;
@@ -439,14 +424,9 @@ pub(crate) fn check_groups(
                         format!("must be a list, not {}", entry.value.describe_type()),
                     );
                 }
-                (other, _) => {
-                    reporter.unknown(
-                        entry.key,
-                        path,
-                        "key",
-                        other,
-                        ["label", "description", "parameters"].into_iter(),
-                    );
+                _ => {
+                    let known = ["label", "description", "parameters"].into_iter();
+                    reporter.ignored(entry.key, path, "key", known);
                 }
             }
         }
@@ -466,7 +446,8 @@ fn check_member<'t>(
     let Some(keyword) = reporter.text(name, path) else {
         return;
     };
-    if !declared.iter().any(|parameter| parameter.name == keyword) {
+    let is_declared = declared.iter().any(|parameter| parameter.name == keyword);
+    if !is_declared && !PSEUDO_PARAMETERS.contains(&keyword) {
         reporter.unknown_as(
             ProblemCode::UnknownParameter,
             name,

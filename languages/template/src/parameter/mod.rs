@@ -7,6 +7,7 @@ mod resolve;
 use anneal_definition::{Constraint, Position};
 use serde_json::Value as Json;
 
+use crate::coercion::python_str;
 use crate::misread::{ExpectedType, Misread};
 use crate::tree::Entry;
 
@@ -31,6 +32,23 @@ pub(crate) enum ParameterKind {
 }
 
 impl ParameterKind {
+    /// Converts the property of a parent resource to the value that Heat passes to a parameter of
+    /// this type. Null becomes the type's empty value.
+    pub(crate) fn convert_property(self, property: Json) -> Json {
+        match (self, property) {
+            (Self::String, Json::Null) => "".into(),
+            (Self::Number, Json::Null) => 0.into(),
+            (Self::Boolean, Json::Null) => false.into(),
+            (Self::Json, Json::Null) => Json::Object(Default::default()),
+            (Self::CommaDelimitedList, Json::Null) => Json::Array(Vec::new()),
+            (Self::CommaDelimitedList, Json::Array(items)) => {
+                let items = items.into_iter().enumerate();
+                items.flat_map(flatten_list_item).collect()
+            }
+            (_, other) => other,
+        }
+    }
+
     /// Returns the kind of YAML scalar that this type expects, or `None` if every spelling is
     /// acceptable.
     fn expected_scalar(self) -> Option<ExpectedType> {
@@ -49,6 +67,18 @@ impl ParameterKind {
         let surprises =
             move |found: &&Misread| expected.is_some_and(|expected| found.surprises(expected));
         misread.iter().filter(surprises)
+    }
+}
+
+/// Converts an item of a list property. A map becomes the items that `Fn::MemberListToMap` reads.
+fn flatten_list_item((index, item): (usize, Json)) -> Vec<Json> {
+    match item {
+        Json::Null => vec!["".into()],
+        Json::Object(entries) => entries
+            .iter()
+            .map(|(key, value)| format!(".member.{index}.{key}={}", python_str(value)).into())
+            .collect(),
+        other => vec![other],
     }
 }
 

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::problem::{Collector, SourceId};
-use anneal_definition::value::{Value, json_weight, number_text};
+use anneal_definition::value::{Value, json_weight};
 use anneal_definition::{
     Constraint, CustomCheck, ParameterValue, ParameterValues, Position, text_constraints,
 };
 use serde_json::Value as Json;
 
 use super::{Declaration, KINDS, ParameterKind};
-use crate::coercion::{parse_bool, parse_number};
+use crate::coercion::{parse_bool, parse_number, python_str};
 use crate::constraint;
 use crate::misread::Misread;
 use crate::scalar::{self, Scalar};
@@ -130,7 +130,7 @@ impl Parameters {
 pub(crate) fn coerce_to_type(value: &Value, type_name: &str) -> Result<Value, String> {
     let kind = KINDS.iter().find(|(known, _)| *known == type_name);
     let (_, kind) = kind.ok_or_else(|| format!("unknown parameter type {type_name:?}"))?;
-    coerce(&value.to_json(), *kind)
+    coerce(&kind.convert_property(value.to_json()), *kind)
         .map_err(|expected| format!("the parameter value is not {expected}"))
 }
 
@@ -280,6 +280,14 @@ impl<'g> SelectedValue<'g> {
             let path = format!("parameters.{}", declaration.name);
             collector.warning(self.source, found.position, path, message);
         }
+        if declaration.kind == ParameterKind::String
+            && (self.json.is_array() || self.json.is_object())
+        {
+            let message = "a list or map is converted to a string in Python syntax, as in Heat; \
+                quote the value, or use the type json or comma_delimited_list";
+            let path = format!("parameters.{}", declaration.name);
+            collector.warning(self.source, self.position, path, message);
+        }
         let is_list = declaration.kind == ParameterKind::CommaDelimitedList;
         let text = self.json.as_str().filter(|_| is_list).unwrap_or_default();
         if text.split(',').any(|item| item != item.trim()) {
@@ -413,24 +421,18 @@ pub(super) fn coerce(json: &Json, kind: ParameterKind) -> Result<Value, &'static
         budget::probe_values_in(text).map_err(|_| "small enough to be parsed")?;
     }
     match kind {
-        ParameterKind::String => match json {
-            Json::String(text) => Ok(Value::Text(text.clone())),
-            Json::Number(number) => Ok(Value::Text(number_text(number))),
-            Json::Bool(flag) => Ok(Value::Text(if *flag { "True" } else { "False" }.to_owned())),
-            _ => Err("a string"),
-        },
+        ParameterKind::String => Ok(Value::Text(python_str(json))),
         ParameterKind::Number => match json {
-            Json::Number(number) => Ok(Value::Number(number.clone())),
+            // A boolean is a number in Python.
+            Json::Number(_) | Json::Bool(_) => Ok(Value::from_json(json)),
             Json::String(text) => exact_number(text),
             _ => Err("a number"),
         },
         ParameterKind::Boolean => boolean(json).map(Value::Bool).ok_or("a boolean"),
         ParameterKind::CommaDelimitedList => match json {
-            Json::Array(items) => items
-                .iter()
-                .map(list_item)
-                .collect::<Option<_>>()
-                .map(Value::List),
+            Json::Array(items) => Some(Value::List(
+                items.iter().map(python_str).map(Value::Text).collect(),
+            )),
             Json::String(text) if text.is_empty() => Some(Value::List(Vec::new())),
             Json::String(text) => Some(Value::List(
                 text.split(',')
@@ -441,7 +443,6 @@ pub(super) fn coerce(json: &Json, kind: ParameterKind) -> Result<Value, &'static
         }
         .ok_or("a list or a comma-separated string"),
         ParameterKind::Json => match json {
-            Json::Array(_) | Json::Object(_) => Ok(Value::from_json(json)),
             // Heat accepts an empty string, which `get_param` returns for a path that does not
             // exist.
             Json::String(text) if text.is_empty() => Ok(Value::Text(String::new())),
@@ -450,10 +451,11 @@ pub(super) fn coerce(json: &Json, kind: ParameterKind) -> Result<Value, &'static
                     "JSON whose integers fit in 64 bits; quote larger integers to preserve \
                      their digits",
                 ),
-                Ok(parsed @ (Json::Array(_) | Json::Object(_))) => Ok(Value::from_json(&parsed)),
-                _ => Err("a JSON map or list"),
+                // A stored value is coerced again later, which would change a string or null.
+                Ok(Json::String(_) | Json::Null) | Err(_) => Err("a JSON map or list"),
+                Ok(parsed) => Ok(Value::from_json(&parsed)),
             },
-            _ => Err("a JSON map or list"),
+            _ => Ok(Value::from_json(json)),
         },
     }
 }
@@ -482,15 +484,6 @@ fn has_oversized_integer(json: &str) -> bool {
     let unquoted = plain.split('"').step_by(2);
     let mut words = unquoted.flat_map(|part| part.split(is_between));
     words.any(|word| scalar::resolve(word) == Scalar::Int && scalar::parse_int(word).is_none())
-}
-
-fn list_item(json: &Json) -> Option<Value> {
-    match json {
-        Json::String(text) => Some(Value::Text(text.clone())),
-        Json::Number(number) => Some(Value::Text(number_text(number))),
-        Json::Bool(flag) => Some(Value::Text(if *flag { "True" } else { "False" }.to_owned())),
-        _ => None,
-    }
 }
 
 fn boolean(json: &Json) -> Option<bool> {

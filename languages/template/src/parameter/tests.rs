@@ -91,8 +91,8 @@ fn values_are_coerced_to_declared_type() {
     for (kind, invalid) in [
         ("number", json!("x")),
         ("boolean", json!("x")),
-        ("json", json!("5")),
-        ("string", json!([])),
+        ("json", json!("{")),
+        ("comma_delimited_list", json!({})),
     ] {
         assert!(value(kind, invalid).is_err(), "{kind}");
     }

@@ -334,6 +334,10 @@ impl<'a> PatchedStack<'a> {
     ) -> (Vec<CompiledOutput>, Uses) {
         let mut uses = Uses::default();
         let mut outputs = Vec::new();
+        let is_removed = |problem: &anneal_definition::Problem| {
+            let name = problem.arguments.get("name");
+            name.is_some_and(|name| document.removed.contains_key(name.as_str()))
+        };
         let stored_outputs = old.into_iter().filter_map(|node| node.entries()).flatten();
         for entry in stored_outputs.filter(|entry| !document.outputs.contains_key(entry.name())) {
             let scope = Scope {
@@ -348,6 +352,7 @@ impl<'a> PatchedStack<'a> {
                 collector,
                 self.stored,
                 &mut uses,
+                &is_removed,
             ));
         }
         for entry in document
@@ -367,6 +372,7 @@ impl<'a> PatchedStack<'a> {
                 collector,
                 self.source,
                 &mut uses,
+                &is_removed,
             ));
         }
         outputs.sort_by(|a, b| a.name.cmp(&b.name));

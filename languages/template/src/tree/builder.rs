@@ -184,9 +184,9 @@ impl<'l> TreeBuilder<'l> {
                     .last_mut()
                     .expect("a key should have an enclosing map");
                 if std::mem::replace(&mut open.has_merge_key, true) {
-                    let message = "duplicate key \"<<\"; to merge several maps, write <<: [*first, \
-                     *second], where earlier maps take precedence";
-                    self.add_error(position, message.to_owned());
+                    let message = "duplicate key \"<<\"; the later map takes precedence, unlike in \
+                     <<: [*first, *second]";
+                    self.add_warning(position, message.to_owned());
                 }
             }
             self.push_key_text(text, resolved, position)?;
@@ -441,7 +441,7 @@ impl<'l> TreeBuilder<'l> {
         let index = open.index;
         let content = self.tree.nodes.split_off(index + 1);
         let mut own: Vec<(usize, usize)> = Vec::new();
-        let mut merged: Vec<(usize, usize)> = Vec::new();
+        let mut merge_values = Vec::new();
         let span = |at: usize| match content[at].kind {
             NodeKind::List | NodeKind::Map => content[at].second as usize + 1,
             _ => 1,
@@ -452,11 +452,15 @@ impl<'l> TreeBuilder<'l> {
             let (value, end) = (at + 1, at + 1 + span(at + 1));
             let name = &self.tree.text[key.first as usize..(key.first + key.second) as usize];
             if name == "<<" {
-                merge_sources(&content, value, &span, &mut merged)?;
+                merge_values.push(value);
             } else {
                 own.push((at, end));
             }
             at = end;
+        }
+        let mut merged: Vec<(usize, usize)> = Vec::new();
+        for value in merge_values.into_iter().rev() {
+            merge_sources(&content, value, &span, &mut merged)?;
         }
         let name_of = |at: usize| {
             let key = &content[at];

@@ -105,7 +105,7 @@ impl Tree {
         }
     }
 
-    /// Returns the errors that did not stop parsing, such as duplicate keys. At most
+    /// Returns the errors that did not stop parsing. At most
     /// `Limits::problems` are recorded.
     pub(crate) fn errors(&self) -> &[SyntaxError] {
         &self.errors

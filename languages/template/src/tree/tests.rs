@@ -141,31 +141,22 @@ fn anchor_stays_valid_after_enclosing_map_is_merged() {
 }
 
 #[test]
-fn duplicate_merge_key_is_rejected() {
-    let text = "x: &x {a: 1}\ny: &y {a: 2}\nz:\n  <<: *x\n  <<: *y\n";
-    let error = parse_and_render(text).unwrap_err();
-    assert!(
-        error.starts_with("5:3: duplicate key \"<<\"; to merge several maps, write <<: ["),
-        "{error}"
-    );
-}
-
-#[test]
-fn duplicate_key_is_reported_at_its_position() {
-    assert_eq!(
-        parse_and_render("a: 1\nb: 2\na: 3\n").unwrap_err(),
-        "3:1: duplicate key \"a\"; first defined on line 1"
-    );
-    let many: String = (0..20).map(|n| format!("k{}: {n}\n", n % 19)).collect();
-    assert_eq!(
-        parse_and_render(&many).unwrap_err(),
-        "20:1: duplicate key \"k0\"; first defined on line 1"
-    );
-    assert!(
-        parse_and_render("{\"a\": 1, \"a\": 2}")
-            .unwrap_err()
-            .ends_with("duplicate key \"a\"")
-    );
+fn last_duplicate_key_wins_with_a_warning() {
+    let many: String = (0..10).map(|n| format!("k{}: {n}\n", n % 9)).collect();
+    for (text, expected, line) in [
+        (
+            "a: &x [1]\nb: 2\na: {c: 3}\nd: *x\n",
+            "{a:{c:3},b:2,d:[1]}",
+            3,
+        ),
+        ("{\"a\": 1, \"a\": 2, \"a\": 3}", "{a:3}", 1),
+        ("<<: {a: 1, b: 1}\n<<: {a: 2}\n", "{a:2,b:1}", 2),
+        (&many, "{k0:9,k1:1,k2:2,k3:3,k4:4,k5:5,k6:6,k7:7,k8:8}", 10),
+    ] {
+        let tree = read(text).unwrap();
+        assert_eq!(render(tree.root()), expected);
+        assert_eq!(tree.warnings()[0].position.line, line, "{text}");
+    }
 }
 
 #[test]
@@ -200,10 +191,9 @@ fn duplicate_key_with_same_value_is_removed_with_warning() {
         "{a: [[1], 2], a: [[1, 2]]}",
         "{a: {b: 1}, a: {c: 1}}",
     ] {
+        let tree = read(other).unwrap();
         assert!(
-            parse_and_render(other)
-                .unwrap_err()
-                .contains("duplicate key"),
+            tree.warnings()[0].message.ends_with("is ignored"),
             "{other}"
         );
     }

@@ -15,4 +15,3 @@ resources:
     properties:
       template: { heat_template_version: 2021-04-16, parameters: { size: { type: number } } }
       parameters: { sise: 3 }
-  instances: { type: OS::Heat::InstanceGroup }

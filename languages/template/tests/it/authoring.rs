@@ -276,7 +276,7 @@ resources: {}
         output(template),
         json!(["web", {"a": "-", "it": "is -"}, "one two", "-"])
     );
-    let wrong = "outputs:\n  a:\n    value: [\n  x\n]\n  b: {value: 1}\n  c: {valu: 2}\n";
+    let wrong = "outputs:\n  a:\n    value: [\n  x\n]\n  b: {value: 1}\n  c: {condition: 2}\n";
     let messages = errors(wrong, &[]);
     assert_eq!(messages.len(), 2, "{messages:?}");
     assert!(

@@ -8,5 +8,6 @@ mod golden;
 mod hostile;
 mod hostile_text;
 mod laws;
+mod leniency;
 mod patterns;
 mod settings;

@@ -79,6 +79,29 @@ fn real_world_patterns_match_as_in_heat() {
     }
 }
 
+#[test]
+fn syntax_that_only_python_has_is_translated() {
+    for (pattern, accepted, rejected) in [
+        (r"\w+(?=[.-]\w)*\.\w+", "corp.example", "corp"),
+        ("(?=b)+.", "b", "a"),
+        ("(?:^)?a()*(?:){2}", "a", "aa"),
+        ("a{,2}b{,}", "aab", "aaab"),
+        ("{a}x{}y{1, 2}z{", "{a}x{}y{1, 2}z{", "{a}xyz"),
+        (r"\101\0[\1-\7\b]", "A\0\u{8}", "A0b"),
+        (r"\é\_\ ", "é_ ", "é_"),
+        ("a(?#note)+", "aa", "a(?#note)"),
+        ("(?x) a [ #] b  # note", "a b", "ab"),
+        (r"(?a)\w[\d][^\W]", "a1_", "é1_"),
+        ("(?P<q><)?a(?(q)>)", "<a>", "<a"),
+        (r"(a)\1[0]", "aa0", "a0"),
+        (r"^[\w.-]{1,255}$", "é.b-c", "a b"),
+    ] {
+        assert_eq!(pattern_errors(pattern, accepted), "", "{pattern}");
+        let errors = pattern_errors(pattern, rejected);
+        assert!(errors.contains("does not satisfy"), "{pattern}: {errors}");
+    }
+}
+
 /// Heat rejects this input because it considers only the first match, which does not span the whole
 /// input.
 #[test]

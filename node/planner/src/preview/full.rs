@@ -81,6 +81,8 @@ struct ResourceDeclaration {
     /// Compiled definition, or `None` if the resource has no definition of its own.
     body: Option<Bytes>,
     requires: Vec<String>,
+    /// Whether the resource is a nested template or group that no condition disables.
+    nests: bool,
     /// Action to report for a nested stack, which the planner does not cover.
     action: &'static str,
 }
@@ -121,8 +123,7 @@ impl PreviewDetails {
                 .any(|other| other.starts_with(&prefix));
             let declared_type = declaration.source["type"].as_str().unwrap_or_default();
             let is_placeholder = declaration.body.is_none() || declaration.type_name == NESTED_TYPE;
-            let is_nested_stack =
-                is_placeholder && (has_children || compiler.frontend.nests(declared_type));
+            let is_nested_stack = is_placeholder && (has_children || declaration.nests);
             if is_nested_stack {
                 let entry = v1::PreviewResource {
                     name: name.clone(),
@@ -160,7 +161,7 @@ impl PreviewDetails {
         self,
         replica: &Replica,
     ) -> Result<BTreeMap<String, ResourceDeclaration>, SubmitError> {
-        let mut declarations = BTreeMap::new();
+        let mut declarations: BTreeMap<String, ResourceDeclaration> = BTreeMap::new();
         let mut existing = Vec::new();
         if let Some(stack) = self.stack {
             each_desired(replica, stack, |name, desired| {
@@ -173,8 +174,10 @@ impl PreviewDetails {
             let references = stored.iter().flat_map(|stored| &stored.references);
             let references = references.map(|reference| reference.resource.to_string());
             let depends_on = desired.depends_on.iter().map(Text::to_string);
+            let (source, nests) = parse_fragment(&replica.blob(desired.fragment)?)?;
             let entry = ResourceDeclaration {
-                source: parse_fragment(&replica.blob(desired.fragment)?)?,
+                source,
+                nests,
                 requires: depends_on.chain(references).collect(),
                 type_name: stored
                     .as_ref()
@@ -194,16 +197,20 @@ impl PreviewDetails {
             let references = definition.into_iter().flat_map(|it| it.references.iter());
             let references = references.map(|reference| reference.resource.to_string());
             let depends_on = definition.into_iter().flat_map(|it| it.depends_on.iter());
+            let (source, nests) = parse_fragment(&set.fragment.bytes)?;
             let entry = ResourceDeclaration {
-                source: parse_fragment(&set.fragment.bytes)?,
+                source,
+                nests,
                 requires: depends_on.map(Text::to_string).chain(references).collect(),
                 type_name: definition
                     .map(|it| it.type_name.to_string())
                     .unwrap_or_default(),
                 body: definition.map(|it| it.body.clone()),
-                action: match declarations.contains_key(&*set.name) {
-                    true => "update",
-                    false => "create",
+                action: match declarations.get(&*set.name) {
+                    _ if !nests && definition.is_none() => "delete",
+                    None => "create",
+                    Some(old) if old.body.is_some() && old.type_name != NESTED_TYPE => "replace",
+                    Some(_) => "update",
                 },
             };
             declarations.insert(set.name.to_string(), entry);
@@ -212,9 +219,11 @@ impl PreviewDetails {
     }
 }
 
-fn parse_fragment(fragment: &[u8]) -> Result<Json, SubmitError> {
+/// Returns a resource's source, and whether the resource expands to other resources.
+fn parse_fragment(fragment: &[u8]) -> Result<(Json, bool), SubmitError> {
     let fragment = read_fragment(fragment)?;
-    Ok(serde_json::from_str(&fragment.text).unwrap_or_default())
+    let source = serde_json::from_str(&fragment.text).unwrap_or_default();
+    Ok((source, fragment.nests))
 }
 
 /// Returns every property of the type, with defaults for omitted ones. Unknown values are null, and

@@ -4,6 +4,8 @@
 //! Providers are called only if the submission is otherwise valid. Only changed resources and
 //! parameters are checked, and each value is checked once.
 
+mod unknown;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
     fmt,
@@ -11,9 +13,7 @@ use std::{
     time::Duration,
 };
 
-use anneal_definition::{
-    self as template, CustomCheck, Evaluator, Frontend, Limits, ParameterValues,
-};
+use anneal_definition::{CustomCheck, Evaluator, Frontend, Limits, ParameterValues};
 use anneal_definition::{ProblemCode, ProblemMessage};
 use anneal_proto::v1;
 use anneal_provider::{
@@ -77,6 +77,8 @@ pub struct ConstraintChecks {
     queued: HashSet<(usize, String, String)>,
     /// Whether checks were dropped because of [`MAX_CHECKS`].
     is_truncated: bool,
+    /// The constraints that no provider checks, each with its first declaration.
+    unsupported: BTreeMap<String, v1::Problem>,
 }
 
 #[derive(Clone)]
@@ -119,7 +121,7 @@ impl ConstraintChecks {
     /// the template's name, and `values` holds all parameter values, including provider secrets.
     ///
     /// # Errors
-    /// Returns [`SubmitError::Invalid`] if a parameter uses a constraint that no provider supports.
+    /// Returns [`SubmitError::Invalid`] if a parameter uses a misspelled constraint.
     pub(crate) fn for_change(
         compiler: &Compiler,
         document: &str,
@@ -129,11 +131,16 @@ impl ConstraintChecks {
     ) -> Result<Self, SubmitError> {
         let (registry, checkers) = (&*compiler.registry, &compiler.checkers);
         let mut checks = Self::default();
-        let unknown = parameters
-            .iter()
-            .filter(|it| !checkers.0.contains_key(it.constraint.as_str()));
-        let problems: Vec<v1::Problem> =
-            unknown.map(|it| unknown_constraint(checkers, it)).collect();
+        let mut problems = Vec::new();
+        let unknown = parameters.iter();
+        for check in unknown.filter(|it| !checkers.0.contains_key(it.constraint.as_str())) {
+            if unknown::is_misspelled(checkers, &check.constraint) {
+                problems.push(unknown::error(checkers, check));
+            } else {
+                let entry = checks.unsupported.entry(check.constraint.clone());
+                entry.or_insert_with(|| error::problem_to_proto(&check.declared));
+            }
+        }
         if !problems.is_empty() {
             let total = problems.len();
             return Err(InvalidTemplate { problems, total }.into());
@@ -307,6 +314,13 @@ impl ConstraintChecks {
             .buffered(MAX_CONCURRENT_CHECKS);
         while let Some((check, result)) = given.next().await {
             results.add(check, result);
+        }
+        for (constraint, location) in self.unsupported {
+            let entry = results
+                .inconclusive
+                .entry("no provider supports them".to_owned());
+            let (_, constraints) = entry.or_insert_with(|| (location, BTreeSet::new()));
+            constraints.insert(constraint);
         }
         if self.is_truncated {
             let reason = format!("more than {MAX_CHECKS} distinct values");
@@ -500,24 +514,6 @@ fn has_custom_constraint(schema: &PropertySchema) -> bool {
             }
             Some(Nested::EachOf(_)) | None => false,
         }
-}
-
-fn unknown_constraint(checkers: &ConstraintCheckers, check: &CustomCheck) -> v1::Problem {
-    let checked = checkers.0.keys().copied();
-    let known: BTreeSet<&str> = checked.chain(template::text_constraints()).collect();
-    let known: Vec<&str> = known.into_iter().collect();
-    let nearest = anneal_provider::nearest(&check.constraint, known.iter().copied());
-    v1::Problem {
-        message: format!(
-            "unknown custom constraint {:?}; expected one of: {}",
-            check.constraint,
-            known.join(", ")
-        ),
-        suggestion: nearest.unwrap_or_default().to_owned(),
-        code: ProblemCode::UnknownConstraint.to_string(),
-        arguments: [("name".to_owned(), check.constraint.clone())].into(),
-        ..error::problem_to_proto(&check.declared)
-    }
 }
 
 fn warning(detail: &str, location: v1::Problem, constraints: &BTreeSet<String>) -> v1::Problem {

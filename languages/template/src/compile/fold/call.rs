@@ -97,13 +97,13 @@ impl<'t> Folder<'_, 't, '_> {
         if function.interpolates_params() {
             self.warn_about_params(entry.value);
         }
-        let result = if arguments.is_pending() {
-            function::validate_arguments(function, &arguments)
-                .map(|()| Value::call(function, arguments))
-        } else {
-            function::apply(function, arguments, self.scope.limits)
-        };
-        result.map_err(|message| self.error(entry.key, message))
+        function::validate_arguments(function, &arguments)
+            .map_err(|message| self.error(entry.key, message))?;
+        if arguments.is_pending() {
+            return Ok(Value::call(function, arguments));
+        }
+        function::apply(function, arguments, self.scope.limits)
+            .map_err(|message| self.lazy_error(entry.key, message))
     }
 
     /// Folds a function's arguments. Arguments that become part of the result are folded with the
@@ -222,11 +222,14 @@ impl<'t> Folder<'_, 't, '_> {
                 "if takes [condition, value if true, value if false?]",
             ));
         }
-        let chosen = if holds(branches[0], self, &mut EvaluatedConditions(conditions))? {
-            1
-        } else {
-            2
+        let lazy_errors = self.uses.lazy_errors;
+        let is_true = match branches[0].kind() {
+            NodeKind::Null => Ok(true),
+            _ => holds(branches[0], self, &mut EvaluatedConditions(conditions)),
         };
+        // Heat evaluates the condition while it parses the template, so errors are never lazy.
+        self.uses.lazy_errors = lazy_errors;
+        let chosen = if is_true? { 1 } else { 2 };
         // Scan the branch that is not taken, because a later parameter change may select it.
         if let Some(other) = branches.get(3 - chosen) {
             self.scan_disabled(*other, schema);
@@ -350,12 +353,6 @@ impl<'t> Folder<'_, 't, '_> {
                 ));
             }
         };
-        if path.iter().any(Value::is_pending) {
-            return Err(self.error(
-                entry.value,
-                "the path of get_param must not depend on resources",
-            ));
-        }
         match name {
             parameter::STACK_NAME => return Ok(Value::Text(self.scope.stack_name.to_owned())),
             parameter::PROJECT_ID => return Ok(Value::Text(self.scope.namespace.to_owned())),
@@ -375,14 +372,11 @@ impl<'t> Folder<'_, 't, '_> {
                 .parameters
                 .names()
                 .chain(parameter::PSEUDO_PARAMETERS.iter().copied());
-            return Err(self.reporter.unknown_as(
-                ProblemCode::UnknownParameter,
-                entry.value,
-                at,
-                "parameter",
-                name,
-                known,
-            ));
+            let code = ProblemCode::UnknownParameter;
+            let reported =
+                self.reporter
+                    .unknown_as(code, entry.value, at, "parameter", name, known);
+            return Err(self.mark_lazy(reported));
         };
         self.uses.parameters.insert(name.to_owned());
         // The parameter's own error has already been reported.
@@ -401,16 +395,15 @@ impl<'t> Folder<'_, 't, '_> {
                     Err(self.error(entry.value, message))
                 }
                 None if path.is_empty() => Ok(value.clone()),
-                None => {
-                    let path = path.iter().cloned();
-                    let parts = std::iter::once(value.clone()).chain(path).collect();
-                    Ok(Value::call(Function::GetParam, Value::List(parts)))
-                }
+                None => Ok(deferred_lookup(value.clone(), path)),
             };
         }
         let value = Value::from_json(&parameter.value).marked(parameter.hidden);
         if path.is_empty() {
             return Ok(value);
+        }
+        if path.iter().any(Value::is_pending) {
+            return Ok(deferred_lookup(value, path));
         }
         // The whole value was copied, but the caller only charges for the selected part.
         budget::spend_bytes(value.weight())
@@ -447,4 +440,10 @@ impl<'t> Folder<'_, 't, '_> {
         }
         Ok(())
     }
+}
+
+/// Returns a call that selects `path` from a parameter's value once both are known.
+fn deferred_lookup(value: Value, path: &[Value]) -> Value {
+    let parts = std::iter::once(value).chain(path.iter().cloned());
+    Value::call(Function::GetParam, Value::List(parts.collect()))
 }

@@ -9,7 +9,7 @@ mod reference;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::problem::{Reported, nearest};
+use anneal_definition::problem::{Reported, WithdrawnError, nearest};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     FileContent, Files, Limits, Nested, PropertySchema, Reference, TypeSchema,
@@ -71,6 +71,8 @@ pub(crate) struct Uses {
     /// Total size of the maps produced so far by `get_attr` calls without an attribute name, in
     /// bytes.
     attribute_bytes: usize,
+    /// Number of errors so far that Heat detects only when the value is needed.
+    lazy_errors: usize,
 }
 
 impl Uses {
@@ -107,6 +109,32 @@ impl<'t> Folder<'_, 't, '_> {
     ) -> Reported {
         let path = self.place.text();
         self.reporter.error(node, path, message)
+    }
+
+    /// Marks the error that was just reported as one that Heat detects only when the value is
+    /// needed, such as an unknown parameter.
+    pub(crate) fn mark_lazy(&mut self, reported: Reported) -> Reported {
+        self.uses.lazy_errors += 1;
+        reported
+    }
+
+    /// Reports an error and marks it with [`Self::mark_lazy`].
+    pub(crate) fn lazy_error(&mut self, node: NodeRef<'_>, message: String) -> Reported {
+        let reported = self.error(node, message);
+        self.mark_lazy(reported)
+    }
+
+    /// Runs `fold` for a value that may never be needed. If all errors are marked with
+    /// [`Self::mark_lazy`], they are withdrawn and returned.
+    pub(crate) fn catch_lazy<T>(
+        &mut self,
+        fold: impl FnOnce(&mut Self) -> T,
+    ) -> (T, Vec<WithdrawnError>) {
+        let checkpoint = self.reporter.collector.checkpoint();
+        let outer = std::mem::take(&mut self.uses.lazy_errors);
+        let result = fold(self);
+        let count = std::mem::replace(&mut self.uses.lazy_errors, outer);
+        (result, self.reporter.collector.withdraw(checkpoint, count))
     }
 
     /// Folds a node. Returns `None` if an `if` without an else branch removes the value. `schema`
@@ -245,7 +273,8 @@ impl<'t> Folder<'_, 't, '_> {
         failed.map_or(Ok(Some(Value::Map(entries))), Err)
     }
 
-    /// Rejects a single-key map whose key is a misspelt or unsupported function name.
+    /// Reports a single-key map whose key is a misspelt or unsupported function name. Heat reads
+    /// such a map as data, so this is only a warning where a map is valid.
     fn check_name(
         &mut self,
         entry: Entry<'t>,
@@ -258,12 +287,6 @@ impl<'t> Folder<'_, 't, '_> {
         {
             return Ok(());
         }
-        if let Some(instead) = function::replacement_hint(name)
-            && (name.starts_with("Fn::") || entry.value.text().is_some())
-        {
-            let message = format!("{name} is a CloudFormation function; {instead}");
-            return Err(self.error(entry.key, message));
-        }
         let takes_map = schema.is_none_or(|schema| {
             schema.kinds.is_empty()
                 || schema.kinds.iter().any(|kind| {
@@ -273,15 +296,28 @@ impl<'t> Folder<'_, 't, '_> {
                     )
                 })
         });
-        if function::suggest_for_typo(name).is_none()
-            && (takes_map || nearest(name, Function::names()).is_none())
+        let path = || self.place.text();
+        if let Some(instead) = function::replacement_hint(name)
+            && (name.starts_with("Fn::") || entry.value.text().is_some())
         {
-            return Ok(());
+            let message = format!("{name} is a CloudFormation function; {instead}");
+            if !takes_map || function::is_removed(name) {
+                return Err(self.error(entry.key, message));
+            }
+            let message = format!("{message}; the map is used as data");
+            self.reporter.warning(entry.key, path(), message);
+        } else if !takes_map && nearest(name, Function::names()).is_some() {
+            let known = Function::names();
+            return Err(self
+                .reporter
+                .unknown(entry.key, path(), "function", name, known));
+        } else if let Some(function) = function::suggest_for_typo(name) {
+            let message = format!(
+                "{name:?} is not a function, so the map is used as data; did you mean {function}?"
+            );
+            self.reporter.warning(entry.key, path(), message);
         }
-        let path = self.place.text();
-        Err(self
-            .reporter
-            .unknown(entry.key, path, "function", name, Function::names()))
+        Ok(())
     }
 }
 

@@ -6,7 +6,7 @@ use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Reference, TypeSchema};
 
 use super::{Folder, Neighbour};
-use crate::compile::nested::MEMBER_PREFIX;
+use crate::compile::nested::{CompositeKind, MEMBER_PREFIX};
 use crate::function::{self, Function};
 use crate::tree::Entry;
 use anneal_definition::ProblemCode;
@@ -40,7 +40,13 @@ impl<'a, 't> Folder<'a, 't, '_> {
                 ),
             ));
         };
-        let schema = self.neighbour(&resource, entry)?.schema();
+        let neighbour = self
+            .neighbour(&resource, entry)
+            .map_err(|reported| match self.constant {
+                Some(_) => reported,
+                None => self.mark_lazy(reported),
+            });
+        let schema = neighbour?.schema();
         if schema.is_some_and(|schema| schema.no_reference_id) {
             let message = format!(
                 "{resource} has no id for get_resource to return; use an attribute instead, \
@@ -79,6 +85,15 @@ impl<'a, 't> Folder<'a, 't, '_> {
             nest.join_attribute_name(&mut parts);
         }
         if let Some(Value::Text(attribute)) = parts.get(1) {
+            let has_attribute =
+                |it: &TypeSchema| it.any_attribute || it.attributes.contains_key(attribute);
+            // In Heat, every type has the attribute `show`, which may be null.
+            if attribute == "show" && !neighbour.schema().is_none_or(has_attribute) {
+                let message = format!("the attribute \"show\" of {resource:?} is always null");
+                self.reporter
+                    .warning(entry.value, self.place.text(), message);
+                return Ok(Value::Null);
+            }
             self.check_attribute(&resource, attribute, &neighbour, entry)?;
         }
         let resource = self.scope.level.qualified_name(&resource);
@@ -110,7 +125,10 @@ impl<'a, 't> Folder<'a, 't, '_> {
         let (GET_RESOURCE, Value::Text(resource)) = (call.function.name, &call.arguments) else {
             return value;
         };
-        let Neighbour::Typed(schema) = self.scope.neighbours.neighbour(resource) else {
+        // The name is qualified, and may belong to an outer template if a parameter supplied it.
+        let own = resource.strip_prefix(self.scope.level.path);
+        let Some(Neighbour::Typed(schema)) = own.map(|name| self.scope.neighbours.neighbour(name))
+        else {
             return value;
         };
         if !schema.attributes.contains_key(attribute) {
@@ -147,13 +165,13 @@ impl<'a, 't> Folder<'a, 't, '_> {
                     .nth(1)
                     .unwrap_or(entry.value);
                 let known = schema.attributes.keys().map(String::as_str);
-                Err(self.reporter.unknown(
-                    at,
-                    path,
-                    &format!("attribute of {resource:?}:"),
-                    attribute,
-                    known,
-                ))
+                let category = format!("attribute of {resource:?}:");
+                let reported = self.reporter.unknown(at, path, &category, attribute, known);
+                Err(match neighbour {
+                    // Heat lets an update remove an output that the parent's outputs refer to.
+                    Neighbour::Composite(CompositeKind::Template(_)) => self.mark_lazy(reported),
+                    _ => reported,
+                })
             }
             _ => Ok(()),
         }

@@ -1,6 +1,8 @@
 //! Loads templates that are used as resource types. A template's parameters become the type's
 //! properties, and its outputs become the attributes.
 
+mod failed_output;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -9,8 +11,10 @@ use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
-    AttributeSchema, Files, Kind, Position, PropertySchema, SourceText, TypeSchema, body,
+    AttributeSchema, Files, Kind, Position, ProblemCode, ProblemMessage, PropertySchema,
+    SourceText, TypeSchema, body,
 };
+use serde_json::Value as Json;
 
 use super::cost::NAME_BYTES;
 use crate::compile::fold::Scope;
@@ -168,6 +172,10 @@ impl TemplateCache {
             // A parameter that `parameter_defaults` supplies need not be given as a property.
             for (name, property) in &mut loaded.schema.properties {
                 property.required &= defaults.get(name).is_none_or(|it| it.value.is_null());
+                // A null property selects the default, if there is one.
+                property
+                    .null
+                    .take_if(|_| !property.required || property.default.is_some());
             }
             Rc::new(loaded)
         });
@@ -232,8 +240,15 @@ impl LoadedTemplate {
     /// Checks that the template can stand in for the resource type that it overrides, by providing
     /// the type's required properties and its attributes. Returns Heat's error message for the
     /// first missing item.
-    pub(crate) fn check_facade(&self, type_name: &str, facade: &TypeSchema) -> Option<String> {
-        let required = facade.properties.iter().filter(|(_, it)| it.required);
+    pub(crate) fn check_facade(
+        &self,
+        type_name: &str,
+        facade: &TypeSchema,
+    ) -> Option<ProblemMessage> {
+        let required = facade
+            .properties
+            .iter()
+            .filter(|(_, it)| it.required && it.default.is_none());
         let mut properties = required.map(|(name, _)| ("Required property", name));
         let mut attributes = facade.attributes.keys().map(|name| ("Attribute", name));
         let is_declared = |name: &String| self.schema.properties.contains_key(name);
@@ -243,9 +258,8 @@ impl LoadedTemplate {
         let lacking = properties.find(|(_, name)| !is_declared(name));
         let (category, name) =
             lacking.or_else(|| attributes.find(|(_, name)| !has_attribute(name)))?;
-        Some(format!(
-            "{category} {name} for facade {type_name} missing in provider"
-        ))
+        let text = format!("{category} {name} for facade {type_name} missing in provider");
+        Some(ProblemCode::FacadeMismatch.message(text).with("name", name))
     }
 
     /// Returns whether the template declares hidden parameters.
@@ -289,7 +303,7 @@ impl LoadedTemplate {
                 Some(mut value) => {
                     declaration.hidden |= value.strip();
                     let value = SuppliedValue {
-                        value: value.to_json(),
+                        value: declaration.kind.convert_property(value.to_json()),
                         source,
                         position: Some(position),
                         misread: Vec::new(),
@@ -371,6 +385,7 @@ fn schema(declared: &[Declaration], sections: &Sections<'_>) -> TypeSchema {
         };
         let schema = PropertySchema {
             secret: declaration.hidden,
+            null: Some(declaration.kind.convert_property(Json::Null)),
             default: declaration.default.as_ref().map(|(value, _)| value.clone()),
             ..PropertySchema::of(kind).required()
         };

@@ -214,6 +214,11 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
             Some(schema) => {
                 let mut coercer = Coercer::default();
                 let fitted = coercer.coerce(value, schema, false);
+                if coercer.has_truncated {
+                    let path = self.folder.place.text();
+                    let message = "an integer is required, so the fraction is dropped";
+                    self.folder.reporter.warning(at, path, message);
+                }
                 for violation in coercer.violations {
                     self.report_violation(violation, at);
                 }

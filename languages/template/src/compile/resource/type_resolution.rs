@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use anneal_definition::ProblemCode;
+use anneal_definition::{ProblemCode, ProblemMessage};
 
-use super::{INSTANCE_GROUP, ResolvedType, ResourceCompiler, ResourceKind, defined};
+use super::{ResolvedType, ResourceCompiler, ResourceKind, defined};
 use crate::compile::fold::Scope;
-use crate::compile::nested::{CompositeKind, include_cycle};
+use crate::compile::nested::{CompositeKind, Group, LoadedTemplate, include_cycle};
 use crate::compile::provider::provider_of;
 use crate::environment::is_template_file;
 use crate::files;
@@ -22,7 +22,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         scope: Scope<'_>,
     ) -> ResourceKind<'a> {
         let registry = &self.context.environment.registry;
-        if let (true, Some(known)) = (registry.is_empty(), self.types.get(type_name)) {
+        if let (true, Some(known)) = (registry.is_empty(), self.types.get(type_name))
+            && Group::named(type_name).is_none()
+        {
             return defined(known.clone());
         }
         let own = resource.strip_prefix(scope.level.path).unwrap_or(resource);
@@ -41,7 +43,15 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             Ok(resolved) => resolved,
             Err(message) => return report(message),
         };
-        if let Some(schema) = self.context.catalog.resource_type(&resolved) {
+        // Heat's default environment still maps Neutron's former name.
+        let resolved = match resolved.strip_prefix("OS::Quantum::") {
+            Some(name) if !is_template_file(name) => format!("OS::Neutron::{name}"),
+            _ => resolved,
+        };
+        let (deployed, previous) = (self.context.deployed, self.context.previous);
+        let is_expanded = Group::named(&resolved).is_some_and(Group::is_deployment)
+            && deployed.expands_deployments(resource, previous);
+        if !is_expanded && let Some(schema) = self.context.catalog.resource_type(&resolved) {
             let found: ResolvedType<'a> = match self.types.get(&resolved) {
                 Some(known) => known.clone(),
                 None => (Arc::from(resolved.as_str()), Some(schema)),
@@ -52,12 +62,6 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         if let Some(nest) = CompositeKind::named(&resolved) {
             return ResourceKind::Composite(nest);
         }
-        if resolved == INSTANCE_GROUP {
-            return report(format!(
-                "{resolved} requires AWS::AutoScaling::LaunchConfiguration, which is not \
-                 supported; use OS::Heat::AutoScalingGroup, which defines its members inline"
-            ));
-        }
         if is_template_file(&resolved) {
             let defaults = &self.context.environment.defaults;
             return match self
@@ -65,15 +69,24 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 .load(&resolved, defaults, scope, self.collector)
             {
                 Ok(Some(loaded)) => {
-                    let facade = self.context.catalog.resource_type(type_name);
-                    match facade.and_then(|facade| loaded.check_facade(type_name, facade)) {
-                        Some(message) => {
-                            let (source, position) = (self.source, node.position());
-                            self.collector.error(source, position, path(), message);
-                            ResourceKind::Invalid
+                    let general = registry.resolve_excluding("", type_name, is_enclosing);
+                    let overridden = general.ok().filter(|general| *general != resolved);
+                    let facade = overridden.as_deref().unwrap_or(type_name);
+                    let (source, position) = (self.source, node.position());
+                    match self.check_facade(&loaded, type_name, facade, scope) {
+                        // Earlier releases did not check this case, and their stacks must compile.
+                        Some(message)
+                            if overridden.is_some() && self.context.previous.is_some() =>
+                        {
+                            self.collector.warning(source, position, path(), message);
                         }
-                        None => ResourceKind::Composite(CompositeKind::Template(loaded)),
+                        Some(message) => {
+                            self.collector.error(source, position, path(), message);
+                            return ResourceKind::Invalid;
+                        }
+                        None => {}
                     }
+                    ResourceKind::Composite(CompositeKind::Template(loaded))
                 }
                 Ok(None) => ResourceKind::Invalid,
                 Err(message) => {
@@ -124,6 +137,26 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             known,
         );
         ResourceKind::Invalid
+    }
+
+    /// Checks that `template` can stand in for `facade`, which is the resource type or template
+    /// that `type_name` would otherwise resolve to.
+    fn check_facade(
+        &mut self,
+        template: &LoadedTemplate,
+        type_name: &str,
+        facade: &str,
+        scope: Scope<'_>,
+    ) -> Option<ProblemMessage> {
+        if let Some(schema) = self.context.catalog.resource_type(facade) {
+            return template.check_facade(type_name, schema);
+        }
+        if facade == type_name || !is_template_file(facade) {
+            return None;
+        }
+        let defaults = &self.context.environment.defaults;
+        let facade = self.templates.load(facade, defaults, scope, self.collector);
+        template.check_facade(type_name, &facade.ok()??.schema)
     }
 }
 

@@ -1,5 +1,6 @@
-//! Checks the keys of a completed mapping, and reports and removes duplicates.
+//! Resolves the duplicate keys of a completed mapping. As in Heat, the last value wins.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use anneal_definition::lookup::LookupTable;
@@ -35,63 +36,64 @@ impl<'l> TreeBuilder<'l> {
                 }
             }
         }
-        self.report_duplicate_keys(open, &duplicates)
+        if duplicates.is_empty() {
+            return Ok(());
+        }
+        self.warn_about_duplicates(&duplicates);
+        self.remove_duplicates(open, &duplicates)
     }
 
     /// Reports duplicate keys, given as the node indices of the first and a later occurrence.
-    ///
-    /// A duplicate with an identical value is removed with a warning. A conflicting duplicate is an
-    /// error, but stays in the tree so that other problems can still be found.
-    fn report_duplicate_keys(
-        &mut self,
-        open: &OpenCollection,
-        duplicates: &[(u32, u32)],
-    ) -> Result<(), SyntaxError> {
-        let mut redundant = Vec::new();
+    fn warn_about_duplicates(&mut self, duplicates: &[(u32, u32)]) {
+        let mut latest = BTreeMap::new();
         for (first, later) in duplicates {
+            let earlier = latest.insert(*first, *later).unwrap_or(*first);
             let node = |index: u32| NodeRef {
                 tree: &self.tree,
                 index,
             };
-            let (first, key) = (node(*first), node(*later));
-            let (line, position) = (first.position().line, key.position());
-            let mut message = format!("duplicate key {:?}", key.raw_text());
-            let value = node(later + 1);
-            if value.content_eq(node(first.index() + 1)) {
-                let end = value.index() + value.span();
-                redundant.push(*later as usize..end as usize);
-                message.push_str(" with the same value; remove one of the entries");
-                self.add_warning(position, message);
-            } else {
-                if line != position.line {
-                    message.push_str(&format!("; first defined on line {line}"));
+            let (name, position) = (node(*later).raw_text(), node(*later).position());
+            let message = match node(later + 1).content_eq(node(earlier + 1)) {
+                true => {
+                    format!("duplicate key {name:?} with the same value; remove one of the entries")
                 }
-                self.add_error(position, message);
-            }
+                false => format!(
+                    "duplicate key {name:?}; the earlier value on line {} is ignored",
+                    node(earlier).position().line
+                ),
+            };
+            self.add_warning(position, message);
         }
-        self.remove_entries(open, &redundant)
     }
 
-    /// Removes entries from the map that just ended. The node ranges must be in ascending order.
-    fn remove_entries(
+    /// Moves the last entry for each duplicate key to the position of the first entry, as a Python
+    /// dictionary does, and removes the other entries.
+    fn remove_duplicates(
         &mut self,
         open: &OpenCollection,
-        entries: &[Range<usize>],
+        duplicates: &[(u32, u32)],
     ) -> Result<(), SyntaxError> {
-        let Some(start) = entries.first().map(|first| first.start) else {
-            return Ok(());
-        };
         self.detach_anchors(open)?;
-        let rest = self.tree.nodes.split_off(start);
-        let mut from = 0;
-        for removed in entries {
-            let retained = &rest[from..removed.start - start];
-            self.tree.nodes.extend_from_slice(retained);
-            from = removed.end - start;
+        let last: BTreeMap<u32, u32> = duplicates.iter().copied().collect();
+        let later: BTreeSet<u32> = duplicates.iter().map(|(_, later)| *later).collect();
+        let node = |index: u32| NodeRef {
+            tree: &self.tree,
+            index,
+        };
+        let start = open.index + 1;
+        let keys = node(open.index as u32).entries().into_iter().flatten();
+        let retained: Vec<Range<usize>> = keys
+            .map(|entry| entry.key.index())
+            .filter(|key| !later.contains(key))
+            .map(|key| last.get(&key).copied().unwrap_or(key))
+            .map(|key| key as usize - start..(key + 1 + node(key + 1).span()) as usize - start)
+            .collect();
+        let content = self.tree.nodes.split_off(start);
+        let count = retained.len() as u32;
+        for range in retained {
+            self.tree.nodes.extend_from_slice(&content[range]);
         }
-        self.tree.nodes.extend_from_slice(&rest[from..]);
-        let children = self.tree.nodes[open.index].first;
-        self.seal(open.index, children - entries.len() as u32);
+        self.seal(open.index, count);
         Ok(())
     }
 }

@@ -178,6 +178,26 @@ resources:
 }
 
 #[tokio::test]
+async fn constraints_that_no_provider_supports_are_a_warning() {
+    let cloud = Arc::new(FakeCloud::new());
+    let template = "
+parameters:
+  lease:
+    type: string
+    default: a
+    constraints:
+      - custom_constraint: blazar.reservation
+      - custom_constraint: timezone
+";
+    let found = diagnostics(&cloud, template, Duration::ZERO).await;
+    let expected = "could not be checked (blazar.reservation, timezone): no provider supports them";
+    assert!(
+        found.len() == 1 && found[0].ends_with(expected),
+        "{found:?}"
+    );
+}
+
+#[tokio::test]
 async fn unknown_constraint_error_lists_known_constraints() {
     let cloud = Arc::new(FakeCloud::new());
     let template = "

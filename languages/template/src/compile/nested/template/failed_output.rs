@@ -1,0 +1,55 @@
+//! Handles references to an output of a nested template that cannot be evaluated.
+//!
+//! A composite fails if one of its referenced attributes fails. To keep the stack working, an
+//! output that references a failed output fails itself, and no longer references the composite.
+
+use anneal_definition::value::Value;
+use anneal_definition::{CompiledOutput, Reference, body};
+
+use crate::compile::nested::expand::ExpandedResources;
+use crate::compile::nested::join::CompositeContents;
+use crate::function::{failure, failure_message};
+
+impl ExpandedResources {
+    /// Returns the error of the nested output that `reference` reads, if that output failed.
+    fn output_error(&self, reference: &Reference) -> Option<String> {
+        let CompositeContents::Outputs(outputs) =
+            &self.composites.get(&reference.resource)?.contents
+        else {
+            return None;
+        };
+        let output = reference.attribute.as_deref()?;
+        let message = match outputs.get(output)? {
+            // The attribute `outputs` of an `OS::Heat::Stack` holds all outputs.
+            Value::Map(all) => all.values().find_map(failure_message),
+            value => failure_message(value),
+        }?;
+        let resource = reference.resource.rsplit('/').next()?;
+        Some(format!("Error in {resource} output {output}: {message}"))
+    }
+
+    /// Makes each of `outputs` fail if it references a nested output that failed.
+    pub(crate) fn propagate_output_errors(&self, outputs: &mut [CompiledOutput]) {
+        for output in outputs {
+            if let Some(message) = output
+                .references
+                .iter()
+                .find_map(|it| self.output_error(it))
+            {
+                output.body = body::encode_output(&failure(message));
+                output.references.clear();
+            }
+        }
+    }
+
+    /// Returns the index of the first resource that needs a failed nested output, and the error.
+    pub(crate) fn find_needed_output_error(&self) -> Option<(usize, String)> {
+        self.resources
+            .iter()
+            .enumerate()
+            .find_map(|(index, resource)| {
+                let mut references = resource.definition.as_ref()?.references.iter();
+                Some((index, references.find_map(|it| self.output_error(it))?))
+            })
+    }
+}
