@@ -1,7 +1,7 @@
 //! Maps the properties of an alarm to the fields of Aodh's API, and back.
 
-use anneal_provider::Values;
 use anneal_provider::value::as_text;
+use anneal_provider::{SIGNAL_PATH, Values};
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::url_encode;
@@ -48,6 +48,15 @@ fn is_top_level(field: &str) -> bool {
 fn items<'a>(properties: &'a Values, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
     let list = properties.get(name).and_then(Value::as_array);
     list.into_iter().flatten()
+}
+
+/// Removes the `trust+` prefix from an Anneal signal URL, which contains its own token. For such a
+/// prefix Aodh creates a trust, which Keystone refuses if Anneal itself acts through a trust.
+fn without_needless_trust(action: String) -> String {
+    match action.strip_prefix("trust+") {
+        Some(url) if url.contains(&format!("{SIGNAL_PATH}/")) => url.to_owned(),
+        _ => action,
+    }
 }
 
 impl AlarmFields {
@@ -105,6 +114,7 @@ impl AlarmFields {
         let field = field_of(property);
         if let Some((actions, queues)) = ACTION_LISTS.iter().find(|(name, _)| *name == field) {
             let urls = items(properties, actions).filter_map(as_text);
+            let urls = urls.map(without_needless_trust);
             let queues = items(properties, queues).filter_map(as_text);
             let queues = queues.map(|it| format!("trust+zaqar://?queue_name={}", url_encode(&it)));
             return Some(urls.filter(|url| !url.is_empty()).chain(queues).collect());

@@ -150,3 +150,19 @@ async fn suspension_disables_an_alarm_and_resuming_restores_the_declared_state()
     let named = errors(&cloud, EVENT, json!({ "ok_actions": ["policy"] })).await;
     assert!(named.contains("signal_url"), "{named}");
 }
+
+#[tokio::test]
+async fn trust_prefix_is_removed_only_from_signal_urls() {
+    let Some(cloud) = cloud_with(EVENT).await else {
+        return;
+    };
+    let (signal, other) = (
+        "http://127.0.0.1:9/v1/signal/t",
+        "trust+http://127.0.0.1:9/a",
+    );
+    let declared = json!({ "enabled": false, "alarm_actions": [format!("trust+{signal}"), other] });
+    let alarm = Resource::create(&cloud, "a", EVENT, declared).await;
+    let shown = alarm.attribute("show").await;
+    assert_eq!(shown["alarm_actions"], json!([signal, other]));
+    alarm.delete().await;
+}
