@@ -117,6 +117,16 @@ pub enum Feature {
     /// Stateful objects are deleted or replaced only with consent, and suspicious drift repairs are
     /// held. Resources can be read-only and can ignore changes to properties.
     ConsentRequired,
+    /// Hooks on a nested template or group cover its contents. An unchanged submission that reaches
+    /// a hook or replaces an object stays in progress until the stack converges again.
+    /// `restricted_actions` also forbids the replacement that a change of type requires.
+    CompositeHooks,
+    /// A delete can wait for a signal, and a suspension can take several revisions. Software
+    /// deployments need both to run on `DELETE` and `SUSPEND`.
+    LifecycleDeployments,
+    /// Members of groups can have names other than numbers, and nested stacks can be updated
+    /// directly.
+    NamedGroupMembers,
 }
 
 impl Feature {
@@ -160,7 +170,10 @@ impl Feature {
             | Self::IdsAreScoped
             | Self::ChunksSpareRetained
             | Self::ExternalTextIsEscaped
-            | Self::ConsentRequired => 2,
+            | Self::ConsentRequired
+            | Self::CompositeHooks
+            | Self::LifecycleDeployments
+            | Self::NamedGroupMembers => 2,
         }
     }
 }
@@ -346,8 +359,13 @@ fn downgrade_replacement_order(kind: &mut CommandKind) {
 fn downgrade_consent(kind: &mut CommandKind) {
     if let CommandKind::Report { items } = kind {
         for item in items {
-            if let ActionResult::NeedsReplace { is_repair, .. } = &mut item.result {
-                *is_repair = false;
+            if let ActionResult::NeedsReplace {
+                is_repair,
+                is_requested,
+                ..
+            } = &mut item.result
+            {
+                (*is_repair, *is_requested) = (false, false);
             }
         }
     }

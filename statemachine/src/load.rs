@@ -39,15 +39,14 @@ pub(crate) fn load(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result
     if let Some(change) = applied.rows.into_iter().next() {
         return Err(LoadError::NotAtRest(change.key));
     }
-    let declared = state
-        .stacks
-        .values()
-        .map(|stack| state.count_declared(stack, stack.declared));
-    let declared: Vec<DeclaredCounts> = declared.collect();
-    for (stack, declared) in state.stacks.values_mut().zip(declared) {
+    let declared = state.stacks.values().map(|stack| {
+        let converged = state.is_revision_settled(stack) && stack.unwanted == 0;
+        (state.count_declared(stack, stack.declared), converged)
+    });
+    let declared: Vec<(DeclaredCounts, bool)> = declared.collect();
+    for (stack, (declared, converged)) in state.stacks.values_mut().zip(declared) {
         stack.declared = declared;
-        stack.converged =
-            stack.settled() && !stack.row.deleting && stack.row.owns_name && stack.unwanted == 0;
+        stack.converged = converged;
     }
     Ok(state)
 }

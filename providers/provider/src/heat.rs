@@ -1,10 +1,13 @@
 //! The built-in Heat types that need no cloud. These types have no external object, so they cannot
 //! drift or leak.
 
+mod access_policy;
 mod config;
 mod delay;
+mod deployed_server;
 mod deployment;
 mod group;
+mod launch_config;
 mod nested;
 mod none;
 mod random_string;
@@ -18,6 +21,7 @@ pub use config::ConfigProvider;
 pub use delay::DelayProvider;
 pub use deployment::DeploymentProvider;
 pub(crate) use group::groups;
+pub use launch_config::LaunchConfigProvider;
 pub(crate) use nested::NESTED;
 pub use nested::NestedProvider;
 pub use none::NoneProvider;
@@ -46,12 +50,15 @@ pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
         Arc::new(NoneProvider::default()),
         Arc::new(NestedProvider::default()),
         Arc::new(ScalingPolicyProvider::default()),
+        Arc::new(LaunchConfigProvider::default()),
         Arc::new(ValueProvider::default()),
         Arc::new(RandomStringProvider::default()),
         Arc::new(TestResourceProvider::default()),
         Arc::new(DelayProvider::default()),
         Arc::new(ConfigProvider::default()),
         Arc::new(DeploymentProvider::default()),
+        Arc::new(deployed_server::DeployedServerProvider::default()),
+        Arc::new(access_policy::AccessPolicyProvider::default()),
         Arc::new(WaitHandleProvider::default()),
         Arc::new(WaitConditionProvider::default()),
     ]

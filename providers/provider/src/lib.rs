@@ -6,6 +6,7 @@
 
 #![warn(missing_docs)]
 
+pub mod agent;
 mod aliases;
 mod call;
 mod command;
@@ -57,8 +58,8 @@ pub use failure::{Failure, FailureClass, FailureEffect, MESSAGE_MAX_BYTES};
 pub use files::{DirectoryProvider, FileProvider};
 pub use handover::{HandoverRequest, HandoverStep};
 pub use heat::{
-    ConfigProvider, DelayProvider, DeploymentProvider, NestedProvider, NoneProvider,
-    RandomStringProvider, ScalingPolicyProvider, TestResourceProvider, ValueProvider,
+    ConfigProvider, DelayProvider, DeploymentProvider, LaunchConfigProvider, NestedProvider,
+    NoneProvider, RandomStringProvider, ScalingPolicyProvider, TestResourceProvider, ValueProvider,
     WaitConditionProvider, WaitHandleProvider,
 };
 pub use hidden_modes::companion_main;
@@ -77,9 +78,10 @@ pub use process::ProcessProvider;
 pub use provider::Provider;
 pub use registry::{DuplicateTypeError, Registry};
 pub use request::{
-    ActionKind, Aim, Applied, ApplyRequest, ConstraintCheck, Diagnostic, Found, ImportRequest,
-    LookUpRequest, ObjectState, Observed, PartialProperties, Plan, PlanRequest, PlannedAction,
-    Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal, Values,
+    ActionKind, Aim, Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic,
+    Found, ImportRequest, LookUpRequest, ObjectState, Observed, PartialProperties, Plan,
+    PlanRequest, PlannedAction, Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal,
+    Values,
 };
 pub use schema::{
     AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,

@@ -13,8 +13,8 @@ use crate::ignore::{AcceptRequest, Accepted};
 use crate::log_file::{Logs, LogsRequest};
 use crate::path::PropertyPath;
 use crate::request::{
-    Applied, ApplyRequest, ConstraintCheck, Diagnostic, ImportRequest, LookUpRequest, ObjectState,
-    Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
+    Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic, ImportRequest,
+    LookUpRequest, ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
 use crate::schema::TypeSchema;
 
@@ -89,6 +89,16 @@ pub trait Provider: Send + Sync {
     /// [`Failure`], whose `verdict` states whether the call may have had side effects.
     async fn apply(&self, ctx: &CallContext, request: ApplyRequest<'_>)
     -> Result<Applied, Failure>;
+
+    /// Continues a delete that returned [`Applied::Waits`], after a signal has arrived or the
+    /// timeout has elapsed. Returns `Waits` again to keep waiting, with a new timeout.
+    async fn continue_delete(
+        &self,
+        _ctx: &CallContext,
+        _request: ContinueDeleteRequest<'_>,
+    ) -> Result<Applied, Failure> {
+        Ok(Applied::Deleted)
+    }
 
     /// Reads the current state of an instance whose physical id is known.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure>;

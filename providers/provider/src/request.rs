@@ -163,6 +163,33 @@ impl<'a> ApplyRequest<'a> {
     }
 }
 
+/// A request to continue a delete whose previous call returned [`Applied::Waits`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ContinueDeleteRequest<'a> {
+    /// The resource type.
+    pub type_name: &'a str,
+    /// The state that the previous call returned.
+    pub prior: Prior<'a>,
+    /// All signals sent to the instance, oldest first.
+    pub signals: &'a [Signal],
+    /// The servers in the instance's [`DEPLOYMENTS`](crate::agent::DEPLOYMENTS) attribute that do not
+    /// exist, and therefore cannot send a signal.
+    pub missing_servers: &'a [String],
+}
+
+impl<'a> ContinueDeleteRequest<'a> {
+    /// Creates a request in which no server is missing.
+    pub fn new(type_name: &'a str, prior: Prior<'a>, signals: &'a [Signal]) -> Self {
+        Self {
+            type_name,
+            prior,
+            signals,
+            missing_servers: &[],
+        }
+    }
+}
+
 /// The identity and attributes of an object, as reported by its provider.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ObjectState {
@@ -195,7 +222,8 @@ pub enum Applied {
     Done(ObjectState),
     /// The object was created or updated, but the action completes only after a signal. The engine
     /// sends an update when a signal arrives or the timeout elapses, and no engine capacity is used
-    /// in the meantime. Only valid for types without an external object.
+    /// in the meantime. Only valid for types without an external object. A delete can wait too,
+    /// and is resumed with [`Provider::continue_delete`](crate::Provider::continue_delete).
     Waits {
         /// The state of the object so far.
         made: ObjectState,

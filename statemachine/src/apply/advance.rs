@@ -157,7 +157,7 @@ impl ApplyContext<'_> {
             let Some(stack) = self.state.stacks.get(&id) else {
                 continue;
             };
-            let settled = stack.settled() && !stack.row.deleting && stack.row.owns_name;
+            let settled = self.state.is_revision_settled(stack);
             if settled && stack.row.settled_revision != stack.row.revision {
                 let row = self.edit_stack(id);
                 row.settled_revision = row.revision;

@@ -22,6 +22,7 @@ impl ApplyContext<'_> {
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
             self.clear_retry_state(RetrySubject::Instance(instance));
+            self.reset_delete_wait(instance);
             self.retry_held(instance);
             let row = &self.state.instance(instance).row;
             if row.on_hold && row.traits.can_probe && row.is_unknown() {

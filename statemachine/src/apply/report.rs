@@ -111,6 +111,11 @@ impl ApplyContext<'_> {
             (Action::Create | Action::Update, ActionResult::Done(done)) => {
                 self.on_applied(id, assignment, done)
             }
+            (Action::Delete, ActionResult::Done(done))
+                if done.signal_wait.is_some() && self.state.has(Feature::LifecycleDeployments) =>
+            {
+                self.on_delete_waits(id, assignment, done)
+            }
             (Action::Delete, ActionResult::Done(done)) => self.on_deleted(id, done.remark),
             (Action::Delete, ActionResult::Gone) => self.on_deleted(id, None),
             (Action::Update, ActionResult::Gone) => self.on_gone(id),
@@ -119,12 +124,15 @@ impl ApplyContext<'_> {
                 ActionResult::NeedsReplace {
                     reason: replace_reason,
                     is_repair,
+                    is_requested,
                     may_share_name,
                     cascade,
                 },
             ) => {
                 if is_repair {
                     self.attribute_to_drift(id);
+                } else if is_requested {
+                    self.attribute_to_submission(id, assignment.definition);
                 }
                 self.on_needs_replace(id, assignment, &replace_reason, may_share_name, &cascade);
             }

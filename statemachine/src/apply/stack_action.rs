@@ -1,6 +1,7 @@
 //! Tracks the last stack-level action, its result, and recently deleted stacks.
 //!
-//! This information is only reported to users. The convergence rules never read it.
+//! The convergence rules never read this information. It is reported to users, and shows whether a
+//! suspension is unfinished.
 
 use crate::command::StackAction;
 use crate::context::ApplyContext;
@@ -96,7 +97,8 @@ impl ApplyContext<'_> {
             }
             return completes;
         }
-        if in_progress && is_stuck(stack) {
+        let awaits_leader = self.state.is_suspension_step_due(stack) && !stack.row.paused;
+        if in_progress && !awaits_leader && is_stuck(stack) {
             self.end_action(id, StackActionResult::Failed);
             self.emit(Some(id), EventKind::Stuck, Message::Stuck);
         }

@@ -480,6 +480,7 @@ impl ApplyContext<'_> {
             .remove(&id)
             .expect("the instance exists");
         let row = &instance.row;
+        self.state.targets.remove(id, &row.outputs);
         for definition in row.definitions().into_iter().flatten() {
             self.drop_definition(definition);
         }

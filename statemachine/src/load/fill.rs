@@ -300,6 +300,7 @@ fn insert_instance(
     for required in &row.requires {
         state.required_by.insert((*required, id));
     }
+    state.targets.insert(id, &row.outputs);
     let sources = row
         .signal_wait
         .iter()

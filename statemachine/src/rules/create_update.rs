@@ -5,7 +5,8 @@ use crate::id::{InstanceId, ResourceId};
 use crate::outcome::{HoldReason, WaitReason};
 use crate::row::Action;
 use crate::rules::Readiness;
-use crate::rules::failure::retry_readiness;
+use crate::rules::current::is_type_change_restricted;
+use crate::rules::failure::{failed_without_retry, retry_readiness};
 use crate::rules::hold::hold_reason;
 use crate::rules::hook::hook_readiness;
 use crate::rules::placement::required_host;
@@ -29,6 +30,9 @@ pub(crate) fn apply_readiness(
     }
     if let Some(wait) = dependency_wait(state, id, covered) {
         return Readiness::Blocked(wait);
+    }
+    if is_type_change_restricted(state, id) {
+        return Readiness::Blocked(failed_without_retry(1));
     }
     let held = resource.current.filter(|current| state.wanted(*current));
     let held = held.and_then(|current| hold_reason(state, current));

@@ -12,6 +12,7 @@ use crate::rules::Readiness;
 use crate::rules::failure::retry_readiness;
 use crate::rules::hold::hold_reason;
 use crate::rules::hook::hook_readiness;
+use crate::rules::signal::delete_signal_readiness;
 use crate::state::State;
 use crate::state::displacement::name_claimant;
 
@@ -44,6 +45,9 @@ pub(crate) fn delete_readiness(
         && let Some(at_hook) = hook_readiness(state, resource, Action::Delete)
     {
         return at_hook;
+    }
+    if let Some(readiness) = delete_signal_readiness(state, id) {
+        return readiness;
     }
     let Some(retry_state) = &instance.retry_state else {
         return Readiness::Now(Action::Delete);

@@ -201,9 +201,12 @@ impl ApplyContext<'_> {
         };
         let remaining = limit - batch.len();
         for subject in batch {
-            if let RetrySubject::Resource(id) = subject {
-                self.replan_replacement(id);
-                self.reset_signal_wait(id);
+            match subject {
+                RetrySubject::Resource(id) => {
+                    self.replan_replacement(id);
+                    self.reset_signal_wait(id);
+                }
+                RetrySubject::Instance(id) => self.reset_delete_wait(id),
             }
             self.clear_retry_state(subject);
         }

@@ -1,7 +1,8 @@
 //! Handles actions that complete only after an external signal.
 //!
 //! The wait does not occupy an engine. Instead, an update is scheduled when a signal arrives or the
-//! wait times out. This module does not interpret signal payloads.
+//! wait times out, or a delete if a delete started the wait. This module does not interpret signal
+//! payloads.
 
 use crate::command::{ErrorClass, SignalWait, StackAction};
 use crate::context::ApplyContext;
@@ -24,14 +25,32 @@ fn current_signal_wait(state: &State, id: ResourceId) -> Option<&SignalWaitRow> 
 
 /// Returns whether the resource has received a signal that has not been processed yet.
 pub(crate) fn is_signalled(state: &State, id: ResourceId) -> bool {
-    current_signal_wait(state, id).is_some_and(|awaits| {
-        let last =
-            |source: &InstanceId| state.signals.get(source).map_or(0, |signals| signals.last);
-        awaits
-            .sources
-            .iter()
-            .any(|source| last(source) > awaits.processed_through)
-    })
+    current_signal_wait(state, id).is_some_and(|awaits| has_new_signal(state, awaits))
+}
+
+fn has_new_signal(state: &State, awaits: &SignalWaitRow) -> bool {
+    let last = |source: &InstanceId| state.signals.get(source).map_or(0, |signals| signals.last);
+    let mut sources = awaits.sources.iter();
+    sources.any(|source| last(source) > awaits.processed_through)
+}
+
+/// Returns the wait that the instance's delete has started, if any.
+pub(crate) fn delete_wait(state: &State, id: InstanceId) -> Option<&SignalWaitRow> {
+    let awaits = state.instance(id).row.signal_wait.as_deref();
+    awaits.filter(|awaits| awaits.action == Action::Delete)
+}
+
+/// Returns the readiness of a delete that is waiting for a signal. Returns `None` if the delete is
+/// not waiting, or has failed and has received no signal since.
+pub(crate) fn delete_signal_readiness(state: &State, id: InstanceId) -> Option<Readiness> {
+    let awaits = delete_wait(state, id)?;
+    if has_new_signal(state, awaits) {
+        return Some(Readiness::Now(Action::Delete));
+    }
+    let from_ms = awaits.until_ms.unwrap_or(u64::MAX);
+    let reason = WaitReason::Signal { until_ms: None };
+    let has_failed = state.instance(id).retry_state.is_some();
+    (!has_failed).then_some(Readiness::Later(Action::Delete, from_ms, reason))
 }
 
 /// Returns the readiness of a resource that is waiting for a signal, or `None` if the resource can
@@ -109,6 +128,37 @@ impl ApplyContext<'_> {
             self.count_failure(owner, FailedAttempt::new(ErrorClass::Transient, message));
         } else {
             self.clear_retry_state(owner);
+        }
+    }
+
+    /// Starts or continues waiting for the signal that completes a delete. The timeout only
+    /// schedules the next provider call, which finds out whether the signal can still arrive.
+    pub(crate) fn await_delete_signal(
+        &mut self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        requested: SignalWait,
+    ) {
+        if delete_wait(self.state, id).is_none() {
+            self.emit_instance(id, EventKind::AwaitsSignal, Message::SignalExpected);
+            self.set_event_action(Some((StackAction::Delete, None)));
+        }
+        let now_ms = self.stamp.state_ms;
+        let awaits = SignalWaitRow {
+            fingerprint: Digest::default(),
+            sources: [id].into(),
+            processed_through: assignment.token.0,
+            until_ms: requested.timeout_ms.map(|ms| now_ms.saturating_add(ms)),
+            action: Action::Delete,
+        };
+        self.set_signal_wait(id, Some(awaits));
+        self.clear_retry_state(RetrySubject::Instance(id));
+    }
+
+    /// Ends the wait of a delete, so that a retry starts the delete from the beginning.
+    pub(crate) fn reset_delete_wait(&mut self, id: InstanceId) {
+        if delete_wait(self.state, id).is_some() {
+            self.set_signal_wait(id, None);
         }
     }
 

@@ -15,9 +15,11 @@ mod signals;
 pub(crate) mod stack;
 mod table;
 mod tally;
+mod targets;
 pub(crate) mod work;
 
 use crate::access;
+use crate::command::StackAction;
 use crate::digest::Digest;
 use crate::id::{InstanceId, RequestId, ResourceId, StackId, Text};
 use crate::level::Feature;
@@ -73,6 +75,8 @@ pub(crate) struct State {
     pub(crate) signals: BTreeMap<InstanceId, Signals>,
     /// Instances that are waiting for a signal, as `(signal recipient, waiting instance)`.
     pub(crate) signal_waiters: BTreeSet<(InstanceId, InstanceId)>,
+    /// Instances that address another object by its physical id.
+    pub(crate) targets: targets::TargetIndex,
     /// Records of recently deleted stacks.
     pub(crate) deleted_stacks: BTreeMap<StackId, DeletedStackRow>,
     /// The log entries that have an audit record.
@@ -97,6 +101,26 @@ impl State {
     /// Returns whether the cluster's feature level enables `feature`.
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.cluster.feature_level >= feature.since()
+    }
+
+    /// Returns whether the stack is being suspended in steps and the last step is still to come.
+    /// Only the revision of the last step sets the `suspended` option.
+    pub(crate) fn is_suspending(&self, stack: &Stack) -> bool {
+        let action = stack.row.last_action.map(|last| last.action);
+        action == Some(StackAction::Suspend)
+            && !stack.row.options.suspended
+            && self.has(Feature::LifecycleDeployments)
+    }
+
+    /// Returns whether a step of a suspension has finished, so that the leader must propose the
+    /// next step.
+    pub(crate) fn is_suspension_step_due(&self, stack: &Stack) -> bool {
+        self.is_suspending(stack) && stack.settled()
+    }
+
+    /// Returns whether all resources of a live stack are settled, and no revision has to follow.
+    pub(crate) fn is_revision_settled(&self, stack: &Stack) -> bool {
+        stack.settled() && !stack.row.deleting && stack.row.owns_name && !self.is_suspending(stack)
     }
 
     pub(crate) fn resource(&self, id: ResourceId) -> &Resource {

@@ -1,11 +1,35 @@
-//! Queries that find other instances with the same physical id. Engines use them before importing
-//! or deleting an object.
+//! Queries that find instances by physical id. Engines use them before importing or deleting an
+//! object.
 
 use crate::StateMachine;
 use crate::command::IdScope;
+use crate::digest::Digest;
 use crate::id::InstanceId;
 
 impl StateMachine {
+    /// Returns the instances of a type without host binding that hold `physical_id` in any scope.
+    pub fn instances_with_id(
+        &self,
+        type_name: &str,
+        physical_id: &str,
+    ) -> impl Iterator<Item = InstanceId> + use<'_> {
+        let index = &self.state.physical_ids;
+        index.holders(type_name, None, physical_id, IdScope::default())
+    }
+
+    /// Returns the instances, in any namespace, that address the object whose physical id has the
+    /// value digest `target`.
+    pub fn instances_targeting(&self, target: Digest) -> impl Iterator<Item = InstanceId> {
+        self.state.targets.instances(target)
+    }
+
+    /// Returns the namespace of an instance's stack.
+    pub fn namespace_of(&self, instance: InstanceId) -> Option<&str> {
+        let row = &self.state.instances.get(&instance)?.row;
+        let stack = self.state.resource(row.resource).row.stack;
+        Some(&self.state.stack(stack).row.namespace)
+    }
+
     /// Returns the other instances that hold `physical_id` in a scope that overlaps `scope`,
     /// considering only those with the same type and host as `instance`. An instance without a
     /// scope comes first.

@@ -10,6 +10,7 @@ use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::delete_readiness;
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
+use crate::rules::signal::delete_wait;
 use crate::state::Stack;
 use crate::state::work::Work;
 use crate::view::Chunk;
@@ -186,7 +187,10 @@ impl StateMachine {
             Readiness::Later(action, from_ms, _) => (action, from_ms),
             Readiness::Blocked(_) | Readiness::Idle => return None,
         };
-        Some(self.work_view(work, action, target, not_before_ms))
+        let mut view = self.work_view(work, action, target, not_before_ms);
+        // A waiting delete usually keeps waiting, so the deletes after it would only be declined.
+        view.chunkable &= !matches!(work, Work::Delete(id) if delete_wait(state, id).is_some());
+        Some(view)
     }
 
     /// Returns the target of a create or update, or `None` if the resource is not desired or its

@@ -1,5 +1,7 @@
 //! Resource phases, per-phase counts and stack statuses.
 
+use crate::StateMachine;
+use crate::id::StackId;
 use crate::state::{Stack, State};
 
 /// The overall status of a stack.
@@ -30,6 +32,20 @@ impl Status {
             Status::Deleting => "deleting",
             Status::Deleted => "deleted",
         }
+    }
+}
+
+impl StateMachine {
+    /// Returns whether a stack is being suspended in steps and the last step is still to come.
+    pub fn is_suspending(&self, id: StackId) -> bool {
+        let stack = self.state.stacks.get(&id);
+        stack.is_some_and(|stack| self.state.is_suspending(stack))
+    }
+
+    /// Returns whether the leader must propose the next step of a stack's suspension.
+    pub fn is_suspension_step_due(&self, id: StackId) -> bool {
+        let stack = self.state.stacks.get(&id);
+        stack.is_some_and(|stack| self.state.is_suspension_step_due(stack))
     }
 }
 
@@ -68,7 +84,7 @@ pub(crate) fn can_progress(state: &State, stack: &Stack) -> bool {
             let reachable = |lane: &crate::state::stack::Lane| {
                 lane.count > lane.failed && state.reachable(&lane.type_name, lane.host.as_deref())
             };
-            stack.lanes.iter().any(reachable)
+            stack.lanes.iter().any(reachable) || state.is_suspension_step_due(stack)
         }
     }
 }

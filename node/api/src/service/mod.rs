@@ -11,6 +11,7 @@ mod backup;
 mod check;
 mod cluster;
 mod coded;
+mod deployments;
 mod events;
 mod explain;
 mod export;

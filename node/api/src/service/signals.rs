@@ -1,8 +1,7 @@
 //! The `Signals` service: external systems send signals to resources, and agents read resource
 //! metadata.
 
-use anneal_definition::nested::SCALING_POLICY;
-use anneal_heat::deployment_stack_prefix;
+use anneal_definition::nested::is_scaling_policy;
 use anneal_planner::submit::{SubmitError, metadata, namespace, request_id};
 use anneal_proto::v1::{self, signals_client::SignalsClient, signals_server::Signals};
 use anneal_provider::{signalled_instance, token_digest};
@@ -12,7 +11,8 @@ use anneal_statemachine::{
     command::{CommandKind, Hook},
     digest::value_digest,
     id::{InstanceId, RequestId, Revision, StackId, Text},
-    row::Role,
+    row::Action,
+    view::InstanceView,
 };
 use anneal_store::attribution::{self, Attribution};
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api,
+    deployments::add_agent_metadata,
     explain::resource_not_found,
     forward::{CallRoute, route_call},
     reads::{begin_read, retry_if_stack_changed},
@@ -43,8 +44,6 @@ const ID_CHARACTERS: usize = 255;
 /// Body fields that can contain the signal id: `id` as in Heat, and `UniqueId` as sent by
 /// `cfn-signal`.
 const ID_KEYS: [&str; 2] = ["id", "UniqueId"];
-/// The deployment attribute that maps server ids to the configurations to apply.
-const DEPLOYMENTS: &str = "deployments";
 
 /// The resource instance that receives a signal.
 struct SignalTarget {
@@ -135,23 +134,6 @@ fn parse_signal(message: &v1::SignalRequest) -> Result<(Option<Text>, Bytes), St
     Ok((id.map(Into::into), canonical(&Value::Object(body))))
 }
 
-/// Returns the software deployments that Heat clients have created for a server outside of its
-/// stack.
-fn standalone_deployments(state: &StateMachine, server: InstanceId, id: &str) -> Vec<InstanceId> {
-    let prefix = deployment_stack_prefix(id);
-    let found =
-        SignalTarget::for_instance(state, server).and_then(|server| state.stack(server.stack));
-    let namespace = found.map(|stack| &stack.row.namespace).into_iter();
-    let stacks = namespace.flat_map(|namespace| state.stacks_after(namespace, &prefix));
-    let own = stacks.take_while(|id| {
-        let stack = state.stack(*id);
-        stack.is_some_and(|stack| stack.row.name.starts_with(&prefix))
-    });
-    let resources = own.flat_map(|stack| state.resources_after(stack, None));
-    let current = |id| Some(state.resource(id)?.current?.id);
-    resources.filter_map(current).collect()
-}
-
 #[tonic::async_trait]
 impl Signals for Api {
     async fn send(
@@ -218,10 +200,7 @@ impl Signals for Api {
             (id.to_string(), body)
         });
         fields.extend(body);
-        let deployments = self.deployments(instance).map_err(storage_error_status)?;
-        if !deployments.is_empty() {
-            fields.insert(DEPLOYMENTS.to_owned(), deployments.into());
-        }
+        add_agent_metadata(&self.replica, instance, &mut fields).map_err(storage_error_status)?;
         Ok(Response::new(v1::MetadataReply {
             json: Value::Object(fields).to_string(),
             changed_ms: changed_ms.unwrap_or_default(),
@@ -288,7 +267,7 @@ impl Api {
             ));
         }
         // Each signal to a scaling policy counts separately, so each gets a unique id.
-        let id = match *found.type_name == *SCALING_POLICY {
+        let id = match is_scaling_policy(&found.type_name) {
             true => Some(Text::from(random_signal_id(&request).to_string())),
             false => id,
         };
@@ -337,45 +316,6 @@ impl Api {
         Ok(shown.and_then(Result::ok).unwrap_or_default())
     }
 
-    /// Returns the configurations that a server's agent must apply, sorted by name. Each deployment
-    /// lists its configurations by server id.
-    fn deployments(&self, server: InstanceId) -> std::io::Result<Vec<Value>> {
-        let attribute = Text::from(DEPLOYMENTS);
-        let (id, deployments) = self
-            .replica
-            .read(|state| {
-                let id = state.instance(server)?.row.physical_id.clone()?;
-                let is_deployment = |other: &InstanceId| {
-                    let row = state.instance(*other).map(|other| other.row);
-                    row.is_some_and(|row| {
-                        let mut offers = row.outputs.iter();
-                        row.role == Role::Current
-                            && offers.any(|offer| offer.name.as_ref() == Some(&attribute))
-                    })
-                };
-                let others = standalone_deployments(state, server, &id).into_iter();
-                let deployments = state
-                    .dependent_instances(server)
-                    .chain(others)
-                    .filter(is_deployment);
-                Some((id, deployments.collect::<Vec<InstanceId>>()))
-            })
-            .unwrap_or_default();
-        let reader = self.replica.rows();
-        let rows = reader.newest();
-        let mut configs = Vec::new();
-        for deployment in deployments {
-            let Some(row) = rows.attribute(deployment, Some(&attribute))? else {
-                continue;
-            };
-            let by_server: Map<String, Value> =
-                serde_json::from_slice(&row.bytes).unwrap_or_default();
-            configs.extend(by_server.get(&*id).cloned());
-        }
-        configs.sort_by_key(|config| config["name"].as_str().unwrap_or_default().to_owned());
-        Ok(configs)
-    }
-
     /// Resolves the target of a signal from the token or, without a token, from the stack and
     /// resource names.
     fn find_signal_target(
@@ -398,8 +338,17 @@ impl Api {
                 .resource_named(stack, name)
                 .and_then(|id| state.resource(id));
             Some(resource.map(|resource| {
-                let current = resource.current?;
-                SignalTarget::for_instance(state, current.id)
+                // A replaced deployment can still be waiting for the result of its delete.
+                let mut instances = resource
+                    .current
+                    .into_iter()
+                    .chain(state.deposed(resource.id));
+                let is_waiting = |it: &InstanceView<'_>| {
+                    let awaits = it.row.signal_wait.as_deref();
+                    awaits.is_some_and(|awaits| it.wanted || awaits.action == Action::Delete)
+                };
+                let instance = instances.find(is_waiting).or(resource.current)?;
+                SignalTarget::for_instance(state, instance.id)
             }))
         });
         let found = found.ok_or_else(|| super::stacks::stack_not_found(stack))?;

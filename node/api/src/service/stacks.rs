@@ -207,7 +207,9 @@ impl Stacks for Api {
         let message = on_leader!(self, request, StacksClient, resume, forward_without_timeout);
         let target = parse_verb_target(&message)?;
         let now = self.replica.stack(&target.namespace, &target.name);
-        if now.is_some_and(|now| now.options.suspended) {
+        // Resuming also undoes an unfinished suspension, unless that suspension is only paused.
+        let is_suspending = |id| self.replica.read(|state| state.is_suspending(id));
+        if now.is_some_and(|now| now.options.suspended || (is_suspending(now.id) && !now.paused)) {
             let outcome = self.submitter.suspend(&target, false).await;
             return outcome.map(change_reply).map_err(to_status);
         }

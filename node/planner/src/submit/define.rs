@@ -285,7 +285,29 @@ pub(super) fn restrict_to_level(
             )));
         }
         definition.clear_consent_settings();
+        restrict_deployment(&resource.name, definition)?;
     }
+    Ok(())
+}
+
+/// Restricts a software deployment to the actions that a cluster below
+/// [`Feature::LifecycleDeployments`] can run.
+fn restrict_deployment(name: &str, definition: &mut Definition) -> Result<(), SubmitError> {
+    let kind = definition.type_name.strip_prefix("OS::Heat::");
+    if !kind.is_some_and(|kind| kind.contains("Deployment")) {
+        return Ok(());
+    }
+    let properties = template::body::properties(&definition.body).unwrap_or_default();
+    let mut actions = properties["actions"].as_array().into_iter().flatten();
+    let is_new = |it: &&Value| matches!(it.as_str(), Some("DELETE" | "SUSPEND" | "RESUME"));
+    if let Some(action) = actions.find(is_new) {
+        return Err(SubmitError::Argument(format!(
+            "resources.{name}.properties.actions: {action} requires a higher cluster feature \
+             level: run `anneal cluster upgrade` first"
+        )));
+    }
+    definition.body = template::body::with_suspended(&definition.body, false).into();
+    definition.digest = definition_digest(&definition.type_name, &definition.body);
     Ok(())
 }
 

@@ -1,13 +1,20 @@
 //! Suspends and resumes stacks by setting a flag in the definition of each resource that supports
 //! suspension. Engines then converge on those definitions as usual.
+//!
+//! Convergence updates a dependency first, but a software deployment that runs on `SUSPEND` needs
+//! its server to be running. Such deployments are therefore flagged in earlier revisions, dependents
+//! first, and the last revision flags the remaining resources.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use anneal_definition::body::with_suspended;
-use anneal_provider::Registry;
+use anneal_provider::{Registry, agent::RUNS_ON_SUSPEND};
 use anneal_statemachine::{
-    command::{Definition, Difference, StackAction, StackOptions},
+    command::{Consent, Definition, Difference, SetResource, StackAction, StackOptions},
     digest::{Digest, definition_digest},
+    id::{ResourceId, StackId, Text},
+    level::Feature,
+    view::Phase,
 };
 use anneal_store::replica::Replica;
 
@@ -27,12 +34,31 @@ pub(crate) fn set_suspended(registry: &Registry, definition: &mut Definition, su
     }
 }
 
+/// Returns the next step of the stack's suspension, if the previous step has finished.
+pub(crate) fn next_suspension_step(
+    registry: &Registry,
+    replica: &Replica,
+    current: &CurrentStack,
+) -> Result<Option<Difference>, SubmitError> {
+    if !replica.read(|state| state.is_suspension_step_due(current.id)) {
+        return Ok(None);
+    }
+    Ok(Some(Difference {
+        consent: Consent::Withheld,
+        ..suspension_difference(registry, replica, current, true)?
+    }))
+}
+
+/// Returns the revision that resumes the stack, or the next revision that suspends it.
 pub(crate) fn suspension_difference(
     registry: &Registry,
     replica: &Replica,
     current: &CurrentStack,
     suspended: bool,
 ) -> Result<Difference, SubmitError> {
+    // Engines of earlier releases would take the flag for a change, and run a deployment again.
+    let has_deployments =
+        replica.read(|state| state.feature_level()) >= Feature::LifecycleDeployments.since();
     let mut suspends: HashMap<Digest, bool> = HashMap::new();
     let mut affected = Vec::new();
     each_desired(replica, current.id, |name, desired| {
@@ -43,7 +69,7 @@ pub(crate) fn suspension_difference(
             replica.read(|state| {
                 let known = state.definition(digest);
                 let schema = known.and_then(|(type_name, _)| registry.schema(type_name));
-                schema.is_some_and(|schema| schema.suspends)
+                schema.is_some_and(|it| it.suspends && (has_deployments || !it.takes_signals))
             })
         });
         if can_suspend {
@@ -51,17 +77,31 @@ pub(crate) fn suspension_difference(
         }
     });
     let mut set = Vec::with_capacity(affected.len());
+    let mut pending = BTreeSet::new();
     for (name, desired) in affected {
+        let before = desired.definition;
         let mut resource = restore_resource(replica, name, desired)?;
         if let Some(definition) = &mut resource.definition {
             set_suspended(registry, definition, suspended);
+            let is_flagged = before == Some(definition.digest);
+            if suspended && has_deployments {
+                pending.extend(pending_deployment(
+                    replica,
+                    current.id,
+                    &resource.name,
+                    is_flagged,
+                ));
+            }
         }
         set.push(resource);
+    }
+    if !pending.is_empty() {
+        retain_last_dependents(replica, current.id, &mut set, &pending);
     }
     Ok(Difference {
         set: sort_by_dependencies(set),
         options: Some(StackOptions {
-            suspended,
+            suspended: suspended && pending.is_empty(),
             ..current.options.clone()
         }),
         action: Some(match suspended {
@@ -70,4 +110,40 @@ pub(crate) fn suspension_difference(
         }),
         ..Difference::default()
     })
+}
+
+/// Returns the id of the resource `name` if it is a deployment that has yet to run on `SUSPEND`.
+fn pending_deployment(
+    replica: &Replica,
+    stack: StackId,
+    name: &Text,
+    is_flagged: bool,
+) -> Option<ResourceId> {
+    replica.read(|state| {
+        let resource = state.resource(state.resource_named(stack, name)?)?;
+        let mut outputs = resource.current?.row.outputs.iter();
+        let runs = outputs.any(|output| output.name.as_deref() == Some(RUNS_ON_SUSPEND));
+        let is_done = is_flagged && resource.phase == Some(Phase::Settled);
+        (runs && !is_done).then_some(resource.id)
+    })
+}
+
+/// Reduces `set` to the `pending` deployments on which no other pending deployment depends, directly
+/// or transitively.
+fn retain_last_dependents(
+    replica: &Replica,
+    stack: StackId,
+    set: &mut Vec<SetResource>,
+    pending: &BTreeSet<ResourceId>,
+) {
+    let mut dependencies = BTreeSet::new();
+    let mut to_visit: Vec<ResourceId> = pending.iter().copied().collect();
+    while let Some(id) = to_visit.pop() {
+        let direct = replica.read(|state| state.requires(id).to_vec());
+        to_visit.extend(direct.into_iter().filter(|id| dependencies.insert(*id)));
+    }
+    set.retain(|resource| {
+        let id = replica.read(|state| state.resource_named(stack, &resource.name));
+        id.is_some_and(|id| pending.contains(&id) && !dependencies.contains(&id))
+    });
 }

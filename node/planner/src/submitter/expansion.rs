@@ -30,6 +30,7 @@ use crate::submit::{
     reader::{CurrentStack, StackReader as _},
     receive::cluster_author,
     scaling,
+    suspend::next_suspension_step,
     values::{SecretScope, StackValues},
 };
 
@@ -97,6 +98,9 @@ fn next_expansion(
     current: &CurrentStack,
     header: &v1::SubmitHeader,
 ) -> Result<Option<(Difference, String)>, SubmitError> {
+    if let Some(step) = next_suspension_step(&compiler.registry, replica, current)? {
+        return Ok(Some((step, "the suspension of the stack".to_owned())));
+    }
     let affected = replica.read(|state| {
         let name = RESOLVED_PREFIX.into();
         let users = state.users_of_parameter(current.id, &name);
@@ -144,7 +148,7 @@ fn next_expansion(
     }
     // As in Heat, ignore scaling signals while the stack is suspended. Suspended servers look idle,
     // so a monitor would otherwise scale the group down.
-    if current.options.suspended {
+    if current.options.suspended || replica.read(|state| state.is_suspending(current.id)) {
         return Ok(None);
     }
     let activity = StackActivity {

@@ -20,9 +20,15 @@ impl Submitter {
         suspended: bool,
     ) -> Result<SubmitOutcome, SubmitError> {
         self.linearize().await?;
-        if let Some(answer) = self.replayed_result(context.request) {
-            return answer;
-        }
+        self.deduplicated(context.request, self.suspend_once(context, suspended))
+            .await
+    }
+
+    async fn suspend_once(
+        &self,
+        context: &ChangeContext,
+        suspended: bool,
+    ) -> Result<SubmitOutcome, SubmitError> {
         if self.replica.read(|state| state.feature_level()) < Feature::StackOperations.since() {
             let message = "suspending stacks requires a higher cluster feature level: run `anneal cluster \
              upgrade` first";
@@ -33,7 +39,8 @@ impl Submitter {
             if current.deleting {
                 return Err(SubmitError::Deleting(context.name.clone()));
             }
-            if current.options.suspended == suspended {
+            let is_suspending = self.replica.read(|state| state.is_suspending(current.id));
+            if current.options.suspended == suspended && !is_suspending {
                 return Ok(self.unchanged_result(&current));
             }
             let base = current.revision;

@@ -1,5 +1,5 @@
 //! Recompiles stacks whose set of resources depends on a resource's attribute, once that value is
-//! known.
+//! known. Also advances suspensions that take several steps.
 //!
 //! This module only finds such stacks and retries. The compilation is done by `AutoReviser`.
 
@@ -31,10 +31,16 @@ pub(super) async fn run(
     let mut changes = replica.changes();
     let mut due = stacks_with_deferred_values(&replica);
     let mut unsettled: BTreeMap<StackId, Vec<ResourceId>> = BTreeMap::new();
+    let mut suspending = suspending_stacks(&replica);
     let mut backoffs: BTreeMap<StackId, Instant> = BTreeMap::new();
     loop {
         let now = Instant::now();
         backoffs.retain(|_, until| *until > now);
+        replica.read(|machine| {
+            suspending.retain(|stack| machine.is_suspending(*stack));
+            let steps = suspending.iter().copied();
+            due.extend(steps.filter(|stack| machine.is_suspension_step_due(*stack)));
+        });
         for stack in due.clone() {
             if backoffs.contains_key(&stack) {
                 continue;
@@ -63,6 +69,7 @@ pub(super) async fn run(
                     let relevant = changes.events.iter().filter(|event| may_trigger_expansion(event.kind));
                     let stacks: BTreeSet<StackId> = relevant.filter_map(|event| event.stack).collect();
                     replica.read(|machine| {
+                        suspending.extend(stacks.iter().copied().filter(|stack| machine.is_suspending(*stack)));
                         due.extend(stacks.into_iter().filter(|stack| has_deferred_values(machine, *stack)));
                         unsettled.retain(|stack, waiting| {
                             let settled = waiting.iter().any(|id| is_settled(machine, *id));
@@ -71,7 +78,10 @@ pub(super) async fn run(
                         });
                     });
                 }
-                Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => due = stacks_with_deferred_values(&replica),
+                Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => {
+                    due = stacks_with_deferred_values(&replica);
+                    suspending = suspending_stacks(&replica);
+                }
                 Err(broadcast::error::RecvError::Closed) => return Ok(()),
             }
         }
@@ -84,6 +94,13 @@ fn stacks_with_deferred_values(replica: &Replica) -> BTreeSet<StackId> {
         stacks
             .filter(|stack| has_deferred_values(machine, *stack))
             .collect()
+    })
+}
+
+fn suspending_stacks(replica: &Replica) -> BTreeSet<StackId> {
+    replica.read(|machine| {
+        let stacks = machine.stacks().map(|stack| stack.id);
+        stacks.filter(|id| machine.is_suspending(*id)).collect()
     })
 }
 

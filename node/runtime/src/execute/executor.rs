@@ -31,7 +31,7 @@ use super::preflight::{self, ActionSnapshot, ChunkProgress, DeclineReason};
 use super::progress::{CallProgress, WaitTracker};
 use super::request::{PreparedAction, ProviderEnv, ProviderRequest};
 use super::traced::TracedAction;
-use super::{cascade, handover, outcome, takeover};
+use super::{cascade, handover, outcome, servers, takeover};
 use crate::lease::Engine;
 
 /// State shared by all actions running on this engine.
@@ -86,6 +86,8 @@ impl Executor {
             let result = match self.prepare(action, chunk) {
                 PreparedStep::Dropped => None,
                 PreparedStep::Finished(result) => Some(result),
+                // A waiting delete reads its servers, which blocks.
+                PreparedStep::Call(request) if request.snapshot.continues_delete() => break,
                 PreparedStep::Call(request) => {
                     let ctx = self.context(&request, CancellationToken::new(), None);
                     if !ctx.may_act() {
@@ -173,7 +175,10 @@ impl Executor {
         failpoint::pass(Failpoint::CallBegins);
         let traced = TracedAction::begin(&request.snapshot);
         let started_at = Instant::now();
-        let response = handover::call(self, &ctx, &request, operation).await;
+        let response = match request.continued_delete() {
+            Some(delete) => servers::continue_delete(self, &ctx, &request, delete).await,
+            None => handover::call(self, &ctx, &request, operation).await,
+        };
         failpoint::pass(Failpoint::CallEnded);
         scopes.after_call(&request, &response);
         let elapsed = started_at.elapsed();
@@ -185,14 +190,22 @@ impl Executor {
             request.snapshot.assignment.instance,
         );
         let is_drift = request.is_replaced_for_drift(&ctx, &response).await;
+        let is_edit = request
+            .is_replaced_for_edit(&self.replica, &ctx, &response)
+            .await;
         let mut result = self.finish_step(
             request,
             response,
             chunk,
             progress.take_physical_id().as_deref(),
         );
-        if let ActionResult::NeedsReplace { is_repair, .. } = &mut result {
-            *is_repair = is_drift;
+        if let ActionResult::NeedsReplace {
+            is_repair,
+            is_requested,
+            ..
+        } = &mut result
+        {
+            (*is_repair, *is_requested) = (is_drift, is_edit);
         }
         let mut result = cascade::add_dependents(self, &ctx, subject, result).await;
         let labels = ActionLabels {
@@ -316,7 +329,12 @@ impl Executor {
         }
         // Read memory and storage at the same point in time, so that the stored values match the
         // instances in the snapshot.
-        self.replica.read_then(gather, finish)
+        match self.replica.read_then(gather, finish)? {
+            Ok(PreparedAction::Call(request)) => {
+                request.with_whole_value(&self.replica, chunk).map(Ok)
+            }
+            other => Ok(other),
+        }
     }
 
     fn context(

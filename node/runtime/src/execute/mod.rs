@@ -21,6 +21,7 @@ mod prior_state;
 mod progress;
 pub(crate) mod request;
 mod run;
+mod servers;
 mod signals;
 mod takeover;
 mod traced;

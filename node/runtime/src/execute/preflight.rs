@@ -87,12 +87,22 @@ pub(crate) struct ActionSnapshot {
     pub(crate) probes_local_call: bool,
 }
 
+impl ActionSnapshot {
+    /// Returns whether the action continues a delete that is waiting for signals.
+    pub(crate) fn continues_delete(&self) -> bool {
+        self.assignment.action == Action::Delete
+            && self.signal_wait.as_ref().is_some_and(|it| it.is_delete)
+    }
+}
+
 /// The signals that an instance is waiting for.
 #[derive(Clone, Debug)]
 pub(crate) struct AwaitedSignals {
     /// The instances whose signals are passed to the provider.
     pub(crate) sources: Box<[InstanceId]>,
     pub(crate) timed_out: bool,
+    /// Whether a delete started the wait.
+    pub(crate) is_delete: bool,
 }
 
 /// The state of the steps that preceded a lost create in its chunk.
@@ -167,6 +177,7 @@ pub(crate) fn check_and_snapshot(
         import: current.and(resource.import).cloned(),
         signal_wait: row.signal_wait.as_deref().map(|awaits| AwaitedSignals {
             sources: awaits.sources.clone(),
+            is_delete: awaits.action == Action::Delete,
             timed_out: awaits
                 .until_ms
                 .is_some_and(|until_ms| assignment.since_ms >= until_ms),

@@ -25,10 +25,12 @@ impl PriorState {
             Action::Create => Ok(Self::default()),
             // Deleting an inline type only removes its record, so the provider needs only the
             // private data.
-            Action::Delete if snapshot.traits.derived_id => Ok(Self {
-                private: rows.private(instance)?.unwrap_or_default(),
-                ..Self::default()
-            }),
+            Action::Delete if snapshot.traits.derived_id && !snapshot.continues_delete() => {
+                Ok(Self {
+                    private: rows.private(instance)?.unwrap_or_default(),
+                    ..Self::default()
+                })
+            }
             Action::Delete | Action::Update | Action::Probe => Self::load(rows, instance),
         }
     }

@@ -7,15 +7,16 @@
 mod evaluation;
 mod ignored;
 mod repair;
+mod whole;
 
 use std::path::Path;
 use std::sync::Arc;
 
 use anneal_definition::{Evaluator, body::external_id};
 use anneal_provider::{
-    ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ImportRequest, LookUpRequest,
-    PartialProperties, Prior, Progress, Provider, ReadRequest, ReceivedSignals, Registry, Seals,
-    Signal, Values as Properties, shown_id,
+    ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ContinueDeleteRequest,
+    ImportRequest, LookUpRequest, PartialProperties, Prior, Progress, Provider, ReadRequest,
+    ReceivedSignals, Registry, Seals, Signal, Values as Properties, shown_id,
 };
 use anneal_resource::{
     config::{self, ResolvedConfig},
@@ -373,6 +374,14 @@ impl ProviderRequest {
                 }),
             }),
         }
+    }
+
+    /// Returns the request that takes the place of [`Self::operation`] if the action continues a
+    /// waiting delete.
+    pub(super) fn continued_delete(&self) -> Option<ContinueDeleteRequest<'_>> {
+        let request =
+            ContinueDeleteRequest::new(&self.definition.type_name, self.prior(), &self.signals);
+        self.snapshot.continues_delete().then_some(request)
     }
 
     /// Returns the object to import. Also applies to a probe for an import whose outcome is

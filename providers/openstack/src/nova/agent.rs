@@ -6,16 +6,24 @@
 
 use anneal_provider::mime::Part;
 use anneal_provider::value::as_text;
-use anneal_provider::{CallContext, METADATA_PATH, Values, signal_token, token_digest};
+use anneal_provider::{CallContext, Failure, Values, agent, signal_token, token_digest};
 use serde_json::{Value, json};
 
-/// Name of the metadata key and of the attribute that hold the token's digest.
-pub(super) const DIGEST: &str = "anneal_agent";
+use crate::cloud::exchange::url_encode;
 
-/// The digest of an agent's token, and the user data part that configures the agent.
+/// Name of the metadata key and of the attribute that hold the token's digest.
+pub(super) const DIGEST: &str = agent::TOKEN_DIGEST;
+
+/// The files from which images read the agent's first configuration. Heat writes both.
+const CONFIG_FILES: [&str; 2] = [
+    "/var/lib/heat-cfntools/cfn-init-data",
+    "/var/lib/cloud/data/cfn-init-data",
+];
+
+/// The digest of an agent's token, and the part of the user data that configures the agent.
 pub(super) struct AgentConfig {
     pub(super) digest: String,
-    pub(super) part: Part,
+    pub(super) part: AgentPart,
 }
 
 impl AgentConfig {
@@ -27,34 +35,65 @@ impl AgentConfig {
             return None;
         }
         let token = signal_token(ctx);
-        let url = format!("{}{METADATA_PATH}/{token}", ctx.signal_url);
         Some(Self {
             digest: token_digest(&token),
-            part: Part::Text {
-                subtype: "cloud-boothook".to_owned(),
-                filename: Some("anneal-agent".to_owned()),
-                text: script(&url),
-            },
+            part: AgentPart::new(&ctx.signal_url, &token),
         })
     }
 }
 
-/// Returns a boot script that writes the metadata URL to the agent's first configuration file.
-fn script(url: &str) -> String {
-    let config = json!({
-        "os-collect-config": {
-            "collectors": ["heat_local", "ec2", "request", "local"],
-            "request": {"metadata_url": url},
-        },
-    });
-    format!(
-        "#!/bin/sh\n\
-         umask 077\n\
-         mkdir -p /var/lib/heat-cfntools\n\
-         cat > /var/lib/heat-cfntools/cfn-init-data <<'END'\n\
-         {config}\n\
-         END\n"
-    )
+/// The content of the agent's first configuration file.
+#[derive(Clone)]
+pub(super) struct AgentPart(Value);
+
+impl AgentPart {
+    pub(super) fn new(signal_url: &str, token: &str) -> Self {
+        let config = agent::config(signal_url, token, &["heat_local", "ec2"]);
+        Self(json!({ "os-collect-config": config }))
+    }
+
+    /// Returns a cloud-init boot script that writes the configuration files.
+    pub(super) fn to_boot_script(&self) -> Part {
+        let (config, files) = (&self.0, CONFIG_FILES.join(" "));
+        Part::Text {
+            subtype: "cloud-boothook".to_owned(),
+            filename: Some("anneal-agent".to_owned()),
+            text: format!(
+                "#!/bin/sh\n\
+                 umask 077\n\
+                 for file in {files}; do\n\
+                 mkdir -p \"${{file%/*}}\"\n\
+                 cat > \"$file\" <<'END'\n\
+                 {config}\n\
+                 END\n\
+                 done\n"
+            ),
+        }
+    }
+
+    /// Appends the configuration files to `storage.files` of an Ignition document.
+    pub(super) fn add_to_ignition(&self, document: &mut Values) -> Result<(), Failure> {
+        let invalid = |expected| Failure::refused(format!("`user_data`: Ignition's {expected}"));
+        let storage = document.entry("storage").or_insert_with(|| json!({}));
+        let storage = storage.as_object_mut();
+        let storage = storage.ok_or_else(|| invalid("`storage` must be a map"))?;
+        let files = storage.entry("files").or_insert_with(|| json!([]));
+        let files = files.as_array_mut();
+        let files = files.ok_or_else(|| invalid("`storage.files` must be a list"))?;
+        let source = format!("data:,{}", url_encode(&self.0.to_string()));
+        // Version 2 of Ignition requires `filesystem`, and version 3 ignores the key.
+        files.extend(CONFIG_FILES.map(|path| {
+            json!({
+                "filesystem": "root",
+                "path": path,
+                "user": {"name": "root"},
+                "group": {"name": "root"},
+                "mode": 0o640,
+                "contents": {"source": source, "verification": {}},
+            })
+        }));
+        Ok(())
+    }
 }
 
 /// Removes the token digest from a server's metadata.

@@ -2,19 +2,25 @@
 //!
 //! `HEAT_CFNTOOLS` and `SOFTWARE_CONFIG` wrap the declared data in a MIME message for cloud-init,
 //! without Heat's own tools. `SOFTWARE_CONFIG` adds a part that configures the server's
-//! [agent](super::agent).
+//! [agent](super::agent). An Ignition document stays JSON, and gets the agent's files instead.
 
 use anneal_provider::mime::{Part, message, raw_parts};
 use anneal_provider::value::as_text;
 use anneal_provider::{Failure, Values};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use serde_json::Value;
+
+use super::agent::AgentPart;
 
 /// Nova's size limit for base64-encoded user data.
 const MAX_BYTES: usize = 65_535;
 
 /// Returns the base64-encoded user data, including the agent's part, or `None` if both are absent.
-pub(super) fn encoded(properties: &Values, agent: Option<Part>) -> Result<Option<String>, Failure> {
+pub(super) fn encoded(
+    properties: &Values,
+    agent: Option<AgentPart>,
+) -> Result<Option<String>, Failure> {
     let given = properties
         .get("user_data")
         .and_then(as_text)
@@ -23,11 +29,10 @@ pub(super) fn encoded(properties: &Values, agent: Option<Part>) -> Result<Option
         return Ok(None);
     }
     let format = properties.get("user_data_format").and_then(as_text);
-    let text = match format.as_deref() {
-        Some("RAW") => given,
-        _ if agent.is_some() => {
-            message(&parts(&given).into_iter().chain(agent).collect::<Vec<_>>())
-        }
+    let text = match (format.as_deref(), agent) {
+        (Some("RAW"), _) => given,
+        (_, Some(agent)) => with_agent(&given, &agent)?,
+        (Some("SOFTWARE_CONFIG"), None) if ignition(&given).is_some() => given,
         // Pass a multipart message to cloud-init without wrapping it again.
         _ if is_multipart(&given) => with_version(given),
         _ => wrap_multipart(&given),
@@ -42,6 +47,23 @@ pub(super) fn encoded(properties: &Values, agent: Option<Part>) -> Result<Option
         return Err(Failure::refused(message));
     }
     Ok(Some(encoded))
+}
+
+fn with_agent(text: &str, agent: &AgentPart) -> Result<String, Failure> {
+    if let Some(mut document) = ignition(text) {
+        agent.add_to_ignition(&mut document)?;
+        return Ok(Value::Object(document).to_string());
+    }
+    let mut parts = parts(text);
+    parts.push(agent.to_boot_script());
+    Ok(message(&parts))
+}
+
+/// Parses `text` as an Ignition document, which is a JSON object with an `ignition.version`.
+fn ignition(text: &str) -> Option<Values> {
+    let document: Values = serde_json::from_str(text).ok()?;
+    let version = as_text(document.get("ignition")?.get("version")?)?;
+    (!version.is_empty()).then_some(document)
 }
 
 fn wrap_multipart(text: &str) -> String {
@@ -157,11 +179,7 @@ mod tests {
 
     #[test]
     fn agent_part_follows_declared_user_data() {
-        let hook = Part::Text {
-            subtype: "cloud-boothook".to_owned(),
-            filename: None,
-            text: "#!/bin/sh\ntrue\n".to_owned(),
-        };
+        let hook = AgentPart::new("http://cluster", "token");
         let parts = "Content-Type: multipart/mixed; boundary=\"x\"\n\n--x\nContent-Type: text/cloud-config\n\n{}\n--x--\n";
         for (given, first) in [
             ("", None),
@@ -184,6 +202,53 @@ mod tests {
                 "{sent}"
             );
             assert_eq!(found.len(), 1 + usize::from(first.is_some()), "{sent}");
+        }
+    }
+
+    fn sent_with_agent(user_data: &Value) -> Result<Vec<u8>, Failure> {
+        let properties =
+            json!({"user_data": user_data.to_string(), "user_data_format": "SOFTWARE_CONFIG"});
+        let agent = AgentPart::new("http://cluster", "token");
+        let encoded = encoded(properties.as_object().unwrap(), Some(agent))?;
+        Ok(BASE64.decode(encoded.unwrap()).unwrap())
+    }
+
+    #[test]
+    fn ignition_stays_json_and_gains_the_agent_files() {
+        let own = json!({"path": "/etc/motd"});
+        let given = json!({"ignition": {"version": "3.0.0"}, "storage": {"files": [own]}});
+        let document: Value = serde_json::from_slice(&sent_with_agent(&given).unwrap()).unwrap();
+        assert_eq!(document["ignition"], given["ignition"]);
+        let files = document["storage"]["files"].as_array().unwrap();
+        assert_eq!((files.len(), &files[0]), (3, &own));
+        assert_eq!(files[1]["path"], "/var/lib/heat-cfntools/cfn-init-data");
+        assert_eq!(files[2]["path"], "/var/lib/cloud/data/cfn-init-data");
+        let source = files[1]["contents"]["source"].as_str().unwrap();
+        assert!(source.starts_with("data:,%7B"), "{source}");
+        assert!(source.contains("metadata%2Ftoken"), "{source}");
+
+        let text = given.to_string();
+        let without_agent = json!({"user_data": text, "user_data_format": "SOFTWARE_CONFIG"});
+        assert_eq!(sent(without_agent), text);
+    }
+
+    #[test]
+    fn json_without_an_ignition_version_is_wrapped() {
+        for given in [json!({"ignition": {}}), json!({"ignition": 3}), json!([1])] {
+            let sent = String::from_utf8(sent_with_agent(&given).unwrap()).unwrap();
+            assert_eq!(raw_parts(&sent).unwrap().len(), 2, "{sent}");
+        }
+    }
+
+    #[test]
+    fn malformed_ignition_storage_is_rejected() {
+        for (storage, expected) in [
+            (json!([]), "`storage` must be a map"),
+            (json!({"files": {}}), "`storage.files` must be a list"),
+        ] {
+            let given = json!({"ignition": {"version": "3.0.0"}, "storage": storage});
+            let failure = sent_with_agent(&given).unwrap_err();
+            assert!(failure.message.contains(expected), "{failure}");
         }
     }
 

@@ -1,10 +1,10 @@
 //! Tests for software deployments, which pass a configuration to a server's agent and wait for its
 //! signal.
 
-use crate::support::{Call, Host, create, expect_done, prior, update, values};
+use crate::support::{Call, Host, create, delete, expect_done, prior, update, values};
 use anneal_provider::{
-    Applied, ApplyRequest, ConfigProvider, DeploymentProvider, Failure, ObjectState, Provider,
-    ReceivedSignals, Signal, Values,
+    Applied, ApplyRequest, ConfigProvider, ContinueDeleteRequest, DeploymentProvider, Failure,
+    ObjectState, Provider, ReceivedSignals, Signal, Values,
 };
 use serde_json::{Value, json};
 
@@ -143,9 +143,11 @@ async fn no_signal_completes_immediately_and_substitutes_structured_inputs() {
         .await
         .unwrap_err();
     assert_eq!(strict.message, "the input none has no value");
-    let never = values(json!({"server": "s-1", "actions": ["DELETE"]}));
+    let never = values(json!({"server": "s-1", "actions": ["DELETE", "REBOOT"]}));
     let never = provider.validate(DEPLOYMENT, &never, &[]).await;
-    assert_eq!(never[0].path.to_string(), "actions[0]");
+    assert_eq!(never[0].path.to_string(), "actions[1]");
+    assert_eq!(input(deployment, "deploy_signal_transport"), "NO_SIGNAL");
+    assert!(!deployment.to_string().contains("deploy_signal_id"));
 }
 
 #[tokio::test]
@@ -255,13 +257,11 @@ async fn create_only_deployment_keeps_outputs_and_reruns_only_after_failure() {
     let ready =
         expect_done(deliver_signals((&provider, &call), (DEPLOYMENT, &ann), &made, &good).await);
     let later = host.call("7", 20);
-    let again = expect_waiting(update(&provider, &later, DEPLOYMENT, &ready, &bob).await);
+    let ready = expect_done(update(&provider, &later, DEPLOYMENT, &ready, &bob).await);
     assert_eq!(
-        again.attributes["deployments"],
+        ready.attributes["deployments"],
         made.attributes["deployments"]
     );
-    let ready =
-        expect_done(deliver_signals((&provider, &later), (DEPLOYMENT, &bob), &again, &good).await);
     assert_eq!(ready.attributes["deploy_stdout"], "hi");
 
     // Retrying a failed deployment starts a new deployment.
@@ -272,4 +272,99 @@ async fn create_only_deployment_keeps_outputs_and_reruns_only_after_failure() {
         made.attributes["deployments"]["s-1"]["id"]
     );
     assert_eq!(input(deployment, "who"), "bob");
+}
+
+fn action(made: &ObjectState) -> Value {
+    input(&made.attributes["deployments"]["s-1"], "deploy_action")
+}
+
+#[tokio::test]
+async fn component_runs_for_the_actions_of_its_configs() {
+    let (host, provider) = (Host::new(), DeploymentProvider::default());
+    let configs = json!([{"tool": "script"}, {"tool": "script", "actions": ["SUSPEND", "DELETE"]}]);
+    let config = json!({"group": "component", "config": {"configs": configs}});
+    let mut wanted = values(json!({"config": config, "server": "s-1", "actions": ["RESUME"]}));
+    let call = host.call("7", 10);
+    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted).await);
+    let published = &made.attributes["deployments"]["s-1"]["config"]["configs"];
+    assert_eq!(published[0]["actions"], json!(["CREATE", "UPDATE"]));
+
+    // A suspension waits for the create, whose signal does not count for the next run.
+    wanted.insert("suspended".to_owned(), true.into());
+    let (call, mut signals) = (
+        host.call("7", 20),
+        vec![("1", 11, json!({"deploy_stdout": "hi"}))],
+    );
+    let (target, declared) = ((&provider, &call), (DEPLOYMENT, &wanted));
+    let made = expect_waiting(deliver_signals(target, declared, &made, &signals).await);
+    assert_eq!(action(&made), "SUSPEND");
+    expect_waiting(deliver_signals(target, declared, &made, &signals).await);
+    signals.push(("2", 21, json!({"deploy_stdout": "bye"})));
+    let made = expect_done(deliver_signals(target, declared, &made, &signals).await);
+    assert_eq!(made.attributes["deploy_stdout"], "hi");
+
+    wanted.remove("suspended");
+    let made = expect_done(update(&provider, &call, DEPLOYMENT, &made, &wanted).await);
+    let made = expect_waiting(delete(&provider, &call, DEPLOYMENT, &made).await);
+    assert_eq!(action(&made), "DELETE");
+}
+
+#[tokio::test]
+async fn group_delete_waits_only_for_servers_that_exist() {
+    let (host, provider) = (Host::new(), DeploymentProvider::default());
+    let call = host.call("7", 10);
+    let wanted = values(json!({"servers": {"a": "s-1", "b": "s-2"}, "actions": ["DELETE"]}));
+    let made = expect_done(create(&provider, &call, GROUP, &wanted).await);
+    let made = expect_waiting(delete(&provider, &call, GROUP, &made).await);
+    let signals = [Signal {
+        id: "a".to_owned(),
+        number: 11,
+        said: json!({}),
+    }];
+    let mut request = ContinueDeleteRequest::new(GROUP, prior(&made), &signals);
+    expect_waiting(provider.continue_delete(&call.ctx, request).await);
+    let missing = ["s-2".to_owned()];
+    request.missing_servers = &missing;
+    let deleted = provider.continue_delete(&call.ctx, request).await;
+    assert_eq!(deleted, Ok(Applied::Deleted));
+}
+
+#[tokio::test]
+async fn only_an_input_with_replace_on_change_replaces_the_deployment() {
+    let (host, provider) = (Host::new(), DeploymentProvider::default());
+    let call = host.call("7", 10);
+    let wanted = |disk: &str, port: u16| {
+        let inputs = json!([{"name": "disk", "replace_on_change": true}, {"name": "port"}]);
+        let given = json!({"disk": disk, "port": port});
+        values(json!({"config": {"inputs": inputs}, "server": "s-1", "input_values": given}))
+    };
+    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted("a", 1)).await);
+    expect_waiting(update(&provider, &call, DEPLOYMENT, &made, &wanted("a", 2)).await);
+    let replaced = update(&provider, &call, DEPLOYMENT, &made, &wanted("b", 1)).await;
+    assert!(matches!(replaced, Ok(Applied::NeedsReplace { .. })));
+}
+
+#[tokio::test]
+async fn deployment_stored_by_an_earlier_release_does_not_run_again() {
+    let (host, provider) = (Host::new(), DeploymentProvider::default());
+    let call = host.call("7", 10);
+    let mut wanted = values(json!({"config": "true", "server": "s-1"}));
+    let config = json!({"id": "old", "inputs": []});
+    let private = json!({
+        "made_of": anneal_provider::PropertyDigests::of(&wanted),
+        "token": "t", "base": "http://b", "servers": {"": "s-1"},
+        "to_do": {"": config}, "since": {"": 3}, "outputs": [],
+    });
+    let stored = ObjectState {
+        attributes: values(json!({"deploy_status_code": 0})),
+        private: private.to_string().into(),
+        ..ObjectState::named("d-1")
+    };
+    wanted.insert("suspended".to_owned(), true.into());
+    let full = json!({"config": "true", "group": "script"});
+    wanted.insert("config".to_owned(), full);
+    let made = expect_done(update(&provider, &call, DEPLOYMENT, &stored, &wanted).await);
+    assert_eq!(made.attributes["deployments"]["s-1"], config);
+    let deleted = delete(&provider, &call, DEPLOYMENT, &stored).await;
+    assert_eq!(deleted, Ok(Applied::Deleted));
 }

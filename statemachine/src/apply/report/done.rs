@@ -1,4 +1,4 @@
-//! Handles successful creates and updates.
+//! Handles successful creates and updates, and deletes that wait for a signal.
 
 use crate::command::{ErrorClass, Hook, ReportedObject, Value};
 use crate::context::ApplyContext;
@@ -88,6 +88,21 @@ impl ApplyContext<'_> {
             self.reach_hook_after(owner, hook);
         }
         self.clear_retry_state(RetrySubject::Instance(id));
+    }
+
+    /// Handles a delete that is not complete until a signal arrives.
+    pub(super) fn on_delete_waits(
+        &mut self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        done: ReportedObject,
+    ) {
+        self.edit(id, |row| {
+            row.assignment = None;
+            row.effect = None;
+        });
+        self.store_attributes(id, done.values, done.private);
+        self.await_delete_signal(id, assignment, done.signal_wait.unwrap_or_default());
     }
 
     /// Returns whether the action only reread a read-only resource and found the same values.
@@ -247,6 +262,8 @@ impl ApplyContext<'_> {
         }
         if outputs != before {
             self.record_output_change(id);
+            self.state.targets.remove(id, &before);
+            self.state.targets.insert(id, &outputs);
         }
         self.edit(id, |row| row.outputs = outputs);
     }

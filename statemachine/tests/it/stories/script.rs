@@ -180,8 +180,9 @@ fn resource(text: &str) -> SetResource {
 /// Parses the arguments of a change: resources, removals (`-name`), imports (`import=name=id`) and
 /// options (`on_failure=…`, `timeout=…`, `drift=…`).
 ///
-/// `automatic` marks an automatic revision that no user submitted, and `suspend` suspends the
-/// stack. `opt_in` allows destructive repairs. See [`consent::parse`] for the kinds of consent.
+/// `automatic` marks an automatic revision that no user submitted, `suspend` starts a suspension,
+/// and `suspended` marks its last step.
+/// `opt_in` allows destructive repairs. See [`consent::parse`] for the kinds of consent.
 pub(crate) fn difference(words: &[&str]) -> Difference {
     let mut difference = Difference::default();
     for word in words {
@@ -214,6 +215,10 @@ pub(crate) fn difference(words: &[&str]) -> Difference {
         } else if *word == "opt_in" {
             let options = difference.options.get_or_insert_with(StackOptions::default);
             options.allow_destructive_repair = true;
+        } else if *word == "suspended" {
+            let options = difference.options.get_or_insert_with(StackOptions::default);
+            options.suspended = true;
+            difference.action = Some(StackAction::Expand);
         } else if *word == "suspend" {
             difference.action = Some(StackAction::Suspend);
         } else if let Some(value) = word.strip_prefix("drift=") {

@@ -2,15 +2,18 @@
 //! are evaluated in the `outcome` module.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use super::schema::{NO_SIGNAL, TRANSPORT, is_structured};
 use crate::call::CallContext;
 use crate::failure::Failure;
 use crate::name::physical_name;
 use crate::read_values::{digest, given, optional_text};
 use crate::request::Values;
+use crate::schema::SUSPENDED;
 use crate::signal_token::SIGNAL_PATH;
-use crate::value::as_text;
+use crate::value::{as_boolean, as_text};
 
 /// Length of a config id. Agents use the id to skip configs that they have already run.
 const ID_CHARACTERS: usize = 32;
@@ -18,18 +21,42 @@ const ID_CHARACTERS: usize = 32;
 /// The input that holds the lifecycle action.
 const ACTION: &str = "deploy_action";
 
+/// The property in which the engine passes the full config if `config` holds only the config's text.
+const FULL_CONFIG: &str = "config.definition";
+
+/// The input, and the attribute, that holds the id of the server.
+pub(super) const SERVER_ID: &str = "deploy_server_id";
+
 /// The lifecycle action that triggered a deployment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum DeployAction {
     Create,
     Update,
+    Delete,
+    Suspend,
+    Resume,
 }
 
 impl DeployAction {
+    const ALL: [Self; 5] = [
+        Self::Create,
+        Self::Update,
+        Self::Delete,
+        Self::Suspend,
+        Self::Resume,
+    ];
+
+    pub(super) fn parse(value: &Value) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| value == it.as_str())
+    }
+
     pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Create => "CREATE",
             Self::Update => "UPDATE",
+            Self::Delete => "DELETE",
+            Self::Suspend => "SUSPEND",
+            Self::Resume => "RESUME",
         }
     }
 }
@@ -46,8 +73,13 @@ pub(super) fn action_of(server_config: &Value) -> DeployAction {
 }
 
 /// The part of a deployment's config that is the same for all servers.
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct DeploymentSpec {
     name: String,
+    actions: Vec<DeployAction>,
+    /// Whether the agent must signal the result.
+    pub(super) awaits_signal: bool,
+    /// The config's `id`, `group` and `options`.
     config: Map<String, Value>,
     body: Value,
     inputs: Vec<Value>,
@@ -58,33 +90,37 @@ pub(super) struct DeploymentSpec {
 impl DeploymentSpec {
     pub(super) fn parse(
         ctx: &CallContext,
-        properties: &Values,
-        structured: bool,
+        (type_name, properties): (&str, &Values),
     ) -> Result<Self, Failure> {
-        let config = match given(properties, "config") {
-            Some(Value::Object(config)) => config.clone(),
-            // `config` is an inline script instead of a config definition.
-            Some(other) => [("config".to_owned(), other.clone())].into_iter().collect(),
-            None => Map::new(),
-        };
-        let list = |name: &str| {
-            let items = config.get(name).and_then(Value::as_array);
-            items.cloned().unwrap_or_default()
-        };
-        let values = given(properties, "input_values").and_then(Value::as_object);
-        let values = values.cloned().unwrap_or_default();
-        let inputs = inputs(list("inputs"), &values);
-        let body = config.get("config").cloned().unwrap_or_else(|| "".into());
+        let mut config = config_of(properties);
+        let inputs = take_inputs(&mut config, properties);
+        let outputs = take_variables(&mut config, "outputs");
+        let mut body = config.remove("config").unwrap_or_else(|| "".into());
+        let is_component = config.get("group").is_some_and(|it| it == "component");
+        let component_actions = is_component.then(|| complete_component(&mut body));
+        // A config with an id comes from the deployments API, whose client chooses the action.
+        let component_actions = component_actions.filter(|_| !config.contains_key("id"));
+        let actions = component_actions.unwrap_or_else(|| {
+            parse_actions(given(properties, "actions").unwrap_or(&default_actions()))
+        });
+        // The agent uses the name as a file name, and the path of a nested resource has slashes.
+        let default_name = || physical_name(ctx).replace('/', "-");
         Ok(Self {
-            name: optional_text(properties, "name")?.unwrap_or_else(|| physical_name(ctx)),
-            body: match structured {
+            name: optional_text(properties, "name")?.unwrap_or_else(default_name),
+            actions,
+            awaits_signal: given(properties, TRANSPORT).is_none_or(|it| it != NO_SIGNAL),
+            body: match is_structured(type_name) {
                 true => substitute_inputs(body, properties, &inputs)?,
                 false => body,
             },
             inputs,
-            outputs: list("outputs"),
+            outputs,
             config,
         })
+    }
+
+    pub(super) fn runs_on(&self, action: DeployAction) -> bool {
+        self.actions.contains(&action)
     }
 
     /// Builds the config for a single server. `is_first` is set for the server's first deployment.
@@ -97,13 +133,15 @@ impl DeploymentSpec {
         server: (&str, &Value),
     ) -> Value {
         // Each action needs a new id, because an agent runs each id only once.
-        let seed = format!("{} {} {}", ctx.idempotency_key, ctx.fencing_token, server.0);
+        let (key, token) = (&ctx.idempotency_key, ctx.fencing_token);
+        let seed = format!("{key} {token} {} {}", action.as_str(), server.0);
         let id = self
             .config
             .get("id")
             .filter(|id| is_first && id.is_string());
         let id = id.cloned();
         let id = id.unwrap_or_else(|| digest(seed.as_bytes())[..ID_CHARACTERS].into());
+        let signals = Some(signals).filter(|_| self.awaits_signal);
         let standard = standard_inputs(ctx, action, signals, server);
         let inputs = merge_standard_inputs(self.inputs.clone(), standard);
         let setting = |name: &str| self.config.get(name).cloned();
@@ -119,8 +157,89 @@ impl DeploymentSpec {
     }
 }
 
-/// Returns the declared inputs with their values, followed by values that have no declaration.
-fn inputs(declared: Vec<Value>, values: &Values) -> Vec<Value> {
+/// Returns the properties that the template declares.
+pub(super) fn declared(properties: &Values) -> Values {
+    let mut declared = properties.clone();
+    declared.retain(|name, _| name != FULL_CONFIG && name != SUSPENDED);
+    declared
+}
+
+/// Returns the text that `get_resource` gives for a full config.
+pub(super) fn config_text(config: &Value) -> Option<String> {
+    let body = config.get("config")?;
+    let component = body
+        .get("configs")
+        .filter(|_| config["group"] == "component");
+    let body = component.unwrap_or(body);
+    Some(
+        body.as_str()
+            .map_or_else(|| body.to_string(), str::to_owned),
+    )
+}
+
+fn config_of(properties: &Values) -> Map<String, Value> {
+    match given(properties, FULL_CONFIG).or_else(|| given(properties, "config")) {
+        Some(Value::Object(config)) => config.clone(),
+        // `config` is an inline script instead of a config definition.
+        Some(other) => [("config".to_owned(), other.clone())].into_iter().collect(),
+        None => Map::new(),
+    }
+}
+
+fn default_actions() -> Value {
+    json!(["CREATE", "UPDATE"])
+}
+
+fn parse_actions(list: &Value) -> Vec<DeployAction> {
+    let names = list.as_array().into_iter().flatten();
+    names.filter_map(DeployAction::parse).collect()
+}
+
+/// Gives each config of a component the `actions` key that the agent requires, and returns the
+/// actions of all configs.
+fn complete_component(body: &mut Value) -> Vec<DeployAction> {
+    let configs = body.get_mut("configs").and_then(Value::as_array_mut);
+    let configs = configs.into_iter().flatten();
+    let mut all = Vec::new();
+    for config in configs.filter_map(Value::as_object_mut) {
+        let actions = config.entry("actions").or_insert(Value::Null);
+        if actions.is_null() {
+            *actions = default_actions();
+        }
+        all.extend(parse_actions(actions));
+    }
+    all
+}
+
+/// Removes the config's inputs or outputs, and returns each with the `type` that hooks expect.
+fn take_variables(config: &mut Map<String, Value>, key: &str) -> Vec<Value> {
+    let Some(Value::Array(mut variables)) = config.remove(key) else {
+        return Vec::new();
+    };
+    for variable in variables.iter_mut().filter_map(Value::as_object_mut) {
+        variable.entry("type").or_insert_with(|| "String".into());
+    }
+    variables
+}
+
+/// Returns whether an input that is declared with `replace_on_change` has a different value than in
+/// the config that the server last received.
+pub(super) fn has_replacing_input(properties: &Values, published: &Value) -> bool {
+    let previous = published["inputs"].as_array().into_iter().flatten();
+    let inputs = take_inputs(&mut config_of(properties), properties);
+    let replaces = |input: &&Value| as_boolean(&input["replace_on_change"]) == Some(true);
+    inputs.iter().filter(replaces).any(|input| {
+        let mut previous = previous.clone();
+        previous.any(|old| old["name"] == input["name"] && old["value"] != input["value"])
+    })
+}
+
+/// Removes the config's inputs and returns them with their values, followed by the values that have
+/// no declaration.
+fn take_inputs(config: &mut Map<String, Value>, properties: &Values) -> Vec<Value> {
+    let declared = take_variables(config, "inputs");
+    let values = given(properties, "input_values").and_then(Value::as_object);
+    let values = values.cloned().unwrap_or_default();
     let name_of = |input: &Value| input["name"].as_str().unwrap_or_default().to_owned();
     let undeclared = values.keys().filter(|name| {
         let mut declared = declared.iter();
@@ -152,11 +271,11 @@ fn merge_standard_inputs(mut inputs: Vec<Value>, mut standard: Vec<Value>) -> Ve
     inputs
 }
 
-/// Returns the standard `deploy_*` inputs that every deployment receives.
+/// Returns the standard `deploy_*` inputs. `signals` is `None` if the agent must not signal.
 fn standard_inputs(
     ctx: &CallContext,
     action: DeployAction,
-    (token, base): (&str, &str),
+    signals: Option<(&str, &str)>,
     (server_name, server): (&str, &Value),
 ) -> Vec<Value> {
     // In a group, the signal id identifies the server. Server names may contain any character, so
@@ -165,9 +284,9 @@ fn standard_inputs(
         "" => String::new(),
         name => format!(".{}", utf8_percent_encode(name, NON_ALPHANUMERIC)),
     };
-    let inputs = [
+    let mut inputs = vec![
         (
-            "deploy_server_id",
+            SERVER_ID,
             "ID of the server being deployed to",
             server.clone(),
         ),
@@ -189,21 +308,25 @@ fn standard_inputs(
         (
             "deploy_signal_transport",
             "How the server should signal to heat with the deployment output values.",
-            "CFN_SIGNAL".into(),
-        ),
-        (
-            "deploy_signal_id",
-            "ID of signal to use for signaling output values",
-            format!("{base}{SIGNAL_PATH}/{token}{id}").into(),
-        ),
-        (
-            "deploy_signal_verb",
-            "HTTP verb to use for signaling output values",
-            "POST".into(),
+            signals.map_or(NO_SIGNAL, |_| "CFN_SIGNAL").into(),
         ),
     ];
+    if let Some((token, base)) = signals {
+        inputs.extend([
+            (
+                "deploy_signal_id",
+                "ID of signal to use for signaling output values",
+                format!("{base}{SIGNAL_PATH}/{token}{id}").into(),
+            ),
+            (
+                "deploy_signal_verb",
+                "HTTP verb to use for signaling output values",
+                "POST".into(),
+            ),
+        ]);
+    }
     let input = |(name, description, value): (&str, &str, Value)| json!({"name": name, "description": description, "type": "String", "value": value});
-    inputs.map(input).into()
+    inputs.into_iter().map(input).collect()
 }
 
 /// Replaces the input references in a structured config with their values.

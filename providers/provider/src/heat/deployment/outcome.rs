@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-use super::DeploymentState;
+use super::state::Run;
 use crate::failure::Failure;
 use crate::request::{Signal, Values};
 use crate::value::as_text;
@@ -15,30 +15,30 @@ const STANDARD_OUTPUTS: [&str; 3] = ["deploy_stdout", "deploy_stderr", STATUS];
 /// signals are outstanding. Fails if any server reported a failure.
 pub(super) fn evaluate_signals(
     signals: &[Signal],
-    state: &DeploymentState,
+    run: &Run,
     group: bool,
 ) -> Result<Option<Values>, Failure> {
     let mut results: Vec<(&String, &Value)> = Vec::new();
     let mut failures = Vec::new();
-    for name in state.to_do.keys() {
-        let Some(signal) = latest_signal(signals, state, name, group) else {
+    for name in run.configs.keys() {
+        let Some(signal) = latest_signal(signals, run, name, group) else {
             continue;
         };
         let prefix = match name.as_str() {
             "" => String::new(),
             name => format!("{name}: "),
         };
-        let problems = problems(&signal.said, &state.outputs).into_iter();
+        let problems = problems(&signal.said, &run.outputs).into_iter();
         failures.extend(problems.map(|problem| format!("{prefix}{problem}")));
         results.push((name, &signal.said));
     }
     if !failures.is_empty() {
         return Err(Failure::refused(failures.join("; ")));
     }
-    if results.len() < state.to_do.len() {
+    if results.len() < run.configs.len() {
         return Ok(None);
     }
-    let declared = state
+    let declared = run
         .outputs
         .iter()
         .filter_map(|output| output["name"].as_str());
@@ -71,11 +71,11 @@ pub(super) fn evaluate_signals(
 /// Returns the latest signal that a server sent for its current config.
 fn latest_signal<'s>(
     signals: &'s [Signal],
-    state: &DeploymentState,
+    run: &Run,
     name: &str,
     group: bool,
 ) -> Option<&'s Signal> {
-    let since = state.since.get(name).copied().unwrap_or_default();
+    let since = run.since.get(name).copied().unwrap_or_default();
     let is_relevant = |signal: &&Signal| signal.number > since && (!group || signal.id == *name);
     // A later signal overrides earlier signals.
     signals
@@ -85,14 +85,9 @@ fn latest_signal<'s>(
 }
 
 /// Returns `true` if the server's latest signal reports a failure.
-pub(super) fn has_failed(
-    signals: &[Signal],
-    state: &DeploymentState,
-    name: &str,
-    group: bool,
-) -> bool {
-    let signal = latest_signal(signals, state, name, group);
-    signal.is_some_and(|signal| !problems(&signal.said, &state.outputs).is_empty())
+pub(super) fn has_failed(signals: &[Signal], run: &Run, name: &str, group: bool) -> bool {
+    let signal = latest_signal(signals, run, name, group);
+    signal.is_some_and(|signal| !problems(&signal.said, &run.outputs).is_empty())
 }
 
 /// Returns `true` if `attributes` belong to a deployment that completed on all servers.

@@ -1,0 +1,99 @@
+//! Collects the part of a server's metadata that its agent reads: the software deployments, and the
+//! agent's own configuration.
+
+use std::collections::BTreeSet;
+
+use anneal_heat::deployment_stack_prefix;
+use anneal_provider::agent::{CONFIG, DEPLOYMENTS, TOKEN_DIGEST};
+use anneal_resource::values::canonical;
+use anneal_statemachine::{
+    StateMachine,
+    digest::value_digest,
+    id::{InstanceId, Text},
+};
+use anneal_store::replica::{Replica, Rows};
+use serde_json::{Map, Value};
+
+/// The metadata key under which the agent finds its configuration.
+const CONFIG_KEY: &str = "os-collect-config";
+
+/// Adds the configs that the agent on `server` must apply to `metadata`, sorted by name.
+pub(super) fn add_agent_metadata(
+    replica: &Replica,
+    server: InstanceId,
+    metadata: &mut Map<String, Value>,
+) -> std::io::Result<()> {
+    let Some((id, deployments)) = replica.read(|state| deployments_of(state, server)) else {
+        return Ok(());
+    };
+    let has_agent = replica.read(|state| has_attribute(state, server, TOKEN_DIGEST));
+    let reader = replica.rows();
+    let rows = reader.newest();
+    let mut configs = Vec::new();
+    for deployment in deployments {
+        configs.extend(map_attribute(&rows, deployment, DEPLOYMENTS)?.remove(&*id));
+    }
+    configs.sort_by_key(|config| config["name"].as_str().unwrap_or_default().to_owned());
+    if has_agent || !configs.is_empty() {
+        metadata.insert(DEPLOYMENTS.to_owned(), configs.into());
+    }
+    let mut config = map_attribute(&rows, server, CONFIG)?;
+    if has_agent && !config.is_empty() {
+        // The template can declare further settings, such as the polling interval.
+        if let Some(Value::Object(declared)) = metadata.remove(CONFIG_KEY) {
+            config = declared.into_iter().chain(config).collect();
+        }
+        metadata.insert(CONFIG_KEY.to_owned(), config.into());
+    }
+    Ok(())
+}
+
+fn map_attribute(
+    rows: &Rows<'_>,
+    instance: InstanceId,
+    name: &str,
+) -> std::io::Result<Map<String, Value>> {
+    let row = rows.attribute(instance, Some(&Text::from(name)))?;
+    let map = row.and_then(|row| serde_json::from_slice(&row.bytes).ok());
+    Ok(map.unwrap_or_default())
+}
+
+fn has_attribute(state: &StateMachine, instance: InstanceId, name: &str) -> bool {
+    state.instance(instance).is_some_and(|instance| {
+        let mut outputs = instance.row.outputs.iter();
+        outputs.any(|output| output.name.as_deref() == Some(name))
+    })
+}
+
+/// Returns the server's physical id, and the deployments in its namespace that may target it. A
+/// replaced deployment counts until it is deleted, because it may have a config to run on `DELETE`.
+fn deployments_of(
+    state: &StateMachine,
+    server: InstanceId,
+) -> Option<(Text, BTreeSet<InstanceId>)> {
+    let id = state.instance(server)?.row.physical_id.clone()?;
+    let namespace = state.namespace_of(server)?;
+    let target = value_digest(&canonical(&Value::from(&*id)));
+    let targeting = state.instances_targeting(target);
+    let deployments = targeting
+        .filter(|other| state.namespace_of(*other) == Some(namespace))
+        // Deployments that an earlier release has stored are not indexed by their target.
+        .chain(state.dependent_instances(server))
+        .chain(standalone_deployments(state, namespace, &id))
+        .filter(|other| has_attribute(state, *other, DEPLOYMENTS))
+        .collect();
+    Some((id, deployments))
+}
+
+/// Returns the software deployments that Heat clients have created for a server outside of any
+/// template.
+fn standalone_deployments(state: &StateMachine, namespace: &str, id: &str) -> Vec<InstanceId> {
+    let prefix = deployment_stack_prefix(id);
+    let own = state.stacks_after(namespace, &prefix).take_while(|id| {
+        let stack = state.stack(*id);
+        stack.is_some_and(|stack| stack.row.name.starts_with(&prefix))
+    });
+    let resources = own.flat_map(|stack| state.resources_after(stack, None));
+    let current = |id| Some(state.resource(id)?.current?.id);
+    resources.filter_map(current).collect()
+}

@@ -1,0 +1,132 @@
+//! Finds the full config of a software deployment whose `config` evaluated to only the config's text.
+//!
+//! The compiler passes the full config if the property is a `get_resource` of the same template. A
+//! config that arrives through a parameter or an output of a nested template is just its reference
+//! id, so the engine looks for the resource with that id among the deployment's dependencies.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::Lookup;
+use anneal_resource::values::{ResolvedValues, StoredValue};
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::{ActionResult, Reference};
+use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::row::Action;
+use anneal_store::replica::{Replica, Rows};
+use serde_json::Value;
+
+use super::{PreparedAction, ProviderRequest};
+use crate::execute::outcome;
+use crate::execute::preflight::ChunkProgress;
+
+/// A dependency that may be the config, and its instance unless the current chunk creates it.
+type Candidate = (Text, Option<InstanceId>);
+
+impl ProviderRequest {
+    /// Adds the property `PROPERTY.ATTRIBUTE` if a property that takes an attribute of a resource
+    /// holds only that resource's reference id.
+    pub(crate) fn with_whole_value(
+        mut self: Box<Self>,
+        replica: &Replica,
+        progress: &ChunkProgress,
+    ) -> std::io::Result<PreparedAction> {
+        let Some((property, attribute)) = self.incomplete_property() else {
+            return Ok(PreparedAction::Call(self));
+        };
+        let id = &self.properties[&property];
+        let found = replica.read_then(
+            |machine| self.candidates(machine, &attribute),
+            |candidates, rows| values_for(rows, progress, &candidates, (id, &attribute)),
+        )?;
+        if found.len() > 1 {
+            return Ok(PreparedAction::Finished(ambiguous(&property, &found)));
+        }
+        let whole = found
+            .into_iter()
+            .map(|(_, value)| (format!("{property}.{attribute}"), value));
+        self.properties.extend(whole);
+        Ok(PreparedAction::Call(self))
+    }
+
+    fn incomplete_property(&self) -> Option<(String, String)> {
+        let applies = matches!(
+            self.snapshot.assignment.action,
+            Action::Create | Action::Update
+        );
+        let schema = self.registry.schema(&self.definition.type_name);
+        let schema = schema.filter(|schema| applies && schema.takes_signals)?;
+        schema.properties.iter().find_map(|property| {
+            let attribute = property.whole.as_ref()?;
+            let is_id = self.properties.get(&property.name)?.is_string();
+            is_id.then(|| (property.name.clone(), attribute.clone()))
+        })
+    }
+
+    /// Returns the dependencies whose type has `attribute`. The search only passes through resources
+    /// that forward values, such as nested stacks.
+    fn candidates(&self, machine: &StateMachine, attribute: &str) -> Vec<Candidate> {
+        let mut to_visit = machine.requires(self.snapshot.assignment.resource).to_vec();
+        let mut seen: BTreeSet<_> = to_visit.iter().copied().collect();
+        let mut candidates = Vec::new();
+        while let Some(id) = to_visit.pop() {
+            let Some(resource) = machine.resource(id) else {
+                continue;
+            };
+            let schema = resource.type_name.and_then(|it| self.registry.schema(it));
+            let Some(schema) = schema.filter(|it| it.has_no_outside && !it.takes_signals) else {
+                continue;
+            };
+            if schema.attributes.iter().any(|it| it.name == attribute) {
+                candidates.push((resource.name.clone(), resource.current.map(|it| it.id)));
+            } else {
+                to_visit.extend(machine.requires(id).iter().filter(|id| seen.insert(**id)));
+            }
+        }
+        candidates
+    }
+}
+
+/// Returns the distinct values of `attribute` among the candidates whose reference id is `id`.
+fn values_for(
+    rows: &Rows<'_>,
+    progress: &ChunkProgress,
+    candidates: &[Candidate],
+    (id, attribute): (&Value, &str),
+) -> std::io::Result<Vec<(Text, Value)>> {
+    let mut found: Vec<(Text, Value)> = Vec::new();
+    for (name, instance) in candidates {
+        let references = [None, Some(Text::from(attribute))].map(|attribute| Reference {
+            resource: name.clone(),
+            attribute,
+        });
+        let read = |reference: &Reference| match instance {
+            Some(instance) => rows.attribute(*instance, reference.attribute.as_ref()),
+            None => Ok(None),
+        };
+        let stored = [read(&references[0])?, read(&references[1])?];
+        let values =
+            ResolvedValues::collect(String::new(), &references, &progress.produced, |it| {
+                let row = stored[usize::from(it.attribute.is_some())].clone();
+                Some(row.map(StoredValue::from))
+            });
+        let values = values.unwrap_or_default();
+        if values
+            .reference_id(name)
+            .is_some_and(|known| known.value == *id)
+            && let Some(whole) = values.attribute(name, attribute)
+            && found.iter().all(|(_, other)| *other != whole.value)
+        {
+            found.push((name.clone(), whole.value));
+        }
+    }
+    Ok(found)
+}
+
+fn ambiguous(property: &str, found: &[(Text, Value)]) -> ActionResult {
+    let names: Vec<&str> = found.iter().map(|(name, _)| &**name).collect();
+    outcome::permanent_failure(format!(
+        "`{property}` could refer to any of {}, which have the same text but different settings: \
+         make their texts differ",
+        names.join(", ")
+    ))
+}

@@ -1,0 +1,118 @@
+//! `OS::Heat::AccessPolicy`: lists the resources whose metadata a stack's CloudFormation users may
+//! read. Anneal has no such users and gives every agent a token for its own server, so the policy
+//! grants nothing.
+
+use async_trait::async_trait;
+
+use super::{id_of, last_reported_state, mark_internal};
+use crate::call::CallContext;
+use crate::compare::{Comparison, PropertyDigests};
+use crate::failure::Failure;
+use crate::provider::Provider;
+use crate::read_values::{from_private, to_private};
+use crate::request::{
+    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+    ReadRequest, Values,
+};
+use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
+
+/// The provider of `OS::Heat::AccessPolicy`.
+pub(super) struct AccessPolicyProvider {
+    schemas: [TypeSchema; 1],
+}
+
+impl Default for AccessPolicyProvider {
+    fn default() -> Self {
+        let mut schema = TypeSchema::new(
+            "OS::Heat::AccessPolicy",
+            "Lists the resources that a stack's CloudFormation users may read. Grants no access \
+             in Anneal.",
+        );
+        let description = "The names of resources in the same template.";
+        schema.properties = vec![
+            PropertySchema::new("AllowedResources", &[Kind::List], description)
+                .required()
+                .on_change(OnChange::Replace),
+        ];
+        schema.known_elsewhere = true;
+        mark_internal(&mut schema);
+        Self { schemas: [schema] }
+    }
+}
+
+/// Returns the value of `get_resource`, which is the resource's name in its own template.
+fn reference_id(ctx: &CallContext) -> Option<String> {
+    ctx.resource.rsplit('/').next().map(str::to_owned)
+}
+
+fn policy(ctx: &CallContext, physical_id: String, properties: &Values) -> ObjectState {
+    ObjectState {
+        physical_id,
+        reference_id: reference_id(ctx),
+        private: to_private(&PropertyDigests::of(properties)),
+        ..ObjectState::default()
+    }
+}
+
+#[async_trait]
+impl Provider for AccessPolicyProvider {
+    fn schemas(&self) -> &[TypeSchema] {
+        &self.schemas
+    }
+
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        let Some(prior) = request.prior else {
+            return Ok(Plan::create());
+        };
+        let applied: PropertyDigests = from_private(prior.private).unwrap_or_default();
+        let mut comparison = Comparison::new(&request);
+        comparison.recorded(&applied, &self.schemas[0], request.properties, |_| {
+            OnChange::Replace
+        });
+        Ok(comparison.into_plan())
+    }
+
+    async fn apply(
+        &self,
+        ctx: &CallContext,
+        request: ApplyRequest<'_>,
+    ) -> Result<Applied, Failure> {
+        Ok(match request {
+            ApplyRequest::Create { properties, .. } => {
+                Applied::Done(policy(ctx, id_of(ctx, None), properties))
+            }
+            ApplyRequest::Update {
+                prior, properties, ..
+            } => {
+                let applied: PropertyDigests = from_private(prior.private).unwrap_or_default();
+                let because = applied.changes_forcing_replacement(&self.schemas[0], properties);
+                match because.is_empty() {
+                    true => Applied::Done(policy(ctx, id_of(ctx, Some(prior)), properties)),
+                    false => Applied::NeedsReplace { because },
+                }
+            }
+            ApplyRequest::Delete { .. } => Applied::Deleted,
+        })
+    }
+
+    async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
+        Ok(last_reported_state(request, reference_id(ctx)))
+    }
+
+    async fn look_up(
+        &self,
+        _ctx: &CallContext,
+        _request: LookUpRequest<'_>,
+    ) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
+    /// Imports the policy under a generated id, because Heat gives a policy no physical id.
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        Ok(policy(ctx, id_of(ctx, None), request.properties))
+    }
+}

@@ -1,0 +1,128 @@
+//! Runs a deployment for `SUSPEND`, `RESUME` and `DELETE`.
+
+use std::time::Duration;
+
+use super::derive::{DeployAction, DeploymentSpec};
+use super::outcome::evaluate_signals;
+use super::schema::is_group;
+use super::state::{DeploymentState, LifecycleRun, Run};
+use crate::call::CallContext;
+use crate::failure::Failure;
+use crate::heat::id_of;
+use crate::read_values::from_private;
+use crate::request::{Applied, ContinueDeleteRequest, Prior, Signal, Values};
+
+/// Interval at which a waiting delete checks that its server still exists. Each check costs two log
+/// entries and a read of the server.
+const SERVER_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Publishes the config for `action` to every server.
+fn start(
+    ctx: &CallContext,
+    state: &mut DeploymentState,
+    spec: &DeploymentSpec,
+    action: DeployAction,
+) {
+    let mut run = Run {
+        outputs: spec.outputs.clone(),
+        ..Run::default()
+    };
+    for (name, server) in &state.servers {
+        let address = state.signal_address();
+        let config = spec.server_config(ctx, (action, false), address, (name, server));
+        run.configs.insert(name.clone(), config);
+        run.since.insert(name.clone(), ctx.fencing_token);
+    }
+    let is_complete = !spec.awaits_signal || run.configs.is_empty();
+    state.lifecycle = Some(LifecycleRun {
+        action,
+        run,
+        is_complete,
+    });
+}
+
+/// The suspension that an update asks for.
+pub(super) struct SuspensionRequest<'a> {
+    pub(super) is_suspended: bool,
+    /// Whether the server is certain to be running until a `SUSPEND` run completes.
+    pub(super) is_ordered: bool,
+    /// The signals received so far. `None` if the deployment is not waiting, so that an unfinished
+    /// run must start again.
+    pub(super) signals: Option<&'a [Signal]>,
+    pub(super) is_group: bool,
+}
+
+/// Starts or continues the run that suspends or resumes the deployment. Returns `true` once the
+/// deployment is in the requested state.
+pub(super) fn follow_suspension(
+    ctx: &CallContext,
+    state: &mut DeploymentState,
+    spec: &DeploymentSpec,
+    request: &SuspensionRequest<'_>,
+) -> Result<bool, Failure> {
+    let (action, may_run) = match request.is_suspended {
+        true => (DeployAction::Suspend, request.is_ordered),
+        false => (DeployAction::Resume, true),
+    };
+    let unfinished = state.lifecycle.take_if(|it| !it.is_complete);
+    match (unfinished, request.signals) {
+        (None, _) if state.is_suspended == request.is_suspended => {}
+        (Some(mut current), Some(signals)) if current.action == action => {
+            let results = evaluate_signals(signals, &current.run, request.is_group)?;
+            current.is_complete = results.is_some();
+            state.lifecycle = Some(current);
+        }
+        _ if may_run && spec.runs_on(action) => start(ctx, state, spec, action),
+        _ => {}
+    }
+    let is_complete = state.lifecycle.as_ref().is_none_or(|it| it.is_complete);
+    if is_complete {
+        state.is_suspended = request.is_suspended;
+    }
+    Ok(is_complete)
+}
+
+/// Publishes the `DELETE` config, or completes the delete if no agent has to answer.
+pub(super) fn start_delete(ctx: &CallContext, prior: Prior<'_>) -> Applied {
+    let Some(mut state) = from_private::<DeploymentState>(prior.private) else {
+        return Applied::Deleted;
+    };
+    let Some(spec) = state.on_delete.clone().filter(|spec| spec.awaits_signal) else {
+        return Applied::Deleted;
+    };
+    start(ctx, &mut state, &spec, DeployAction::Delete);
+    Applied::Waits {
+        made: state.to_object(id_of(ctx, Some(prior)), Values::new()),
+        // The next call checks that the server exists.
+        longest: Some(Duration::ZERO),
+    }
+}
+
+/// Completes the delete once every server has signalled success or is gone.
+pub(super) fn continue_delete(
+    ctx: &CallContext,
+    request: ContinueDeleteRequest<'_>,
+) -> Result<Applied, Failure> {
+    let Some(state) = from_private::<DeploymentState>(request.prior.private) else {
+        return Ok(Applied::Deleted);
+    };
+    let mut awaited = state.lifecycle.clone().map(|it| it.run).unwrap_or_default();
+    for (name, server) in &state.servers {
+        let id = server.as_str().unwrap_or_default();
+        if id.is_empty() || request.missing_servers.iter().any(|missing| missing == id) {
+            awaited.configs.remove(name);
+            ctx.remark(&format!(
+                "did not wait for the DELETE config: server {id} is gone, or belongs to no stack \
+                 in this namespace"
+            ));
+        }
+    }
+    let results = evaluate_signals(request.signals, &awaited, is_group(request.type_name))?;
+    Ok(match results {
+        Some(_) => Applied::Deleted,
+        None => Applied::Waits {
+            made: state.to_object(id_of(ctx, Some(request.prior)), Values::new()),
+            longest: Some(SERVER_CHECK_INTERVAL),
+        },
+    })
+}

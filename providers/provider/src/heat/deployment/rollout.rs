@@ -1,0 +1,89 @@
+//! Runs a deployment for `CREATE` and `UPDATE`.
+
+use super::derive::{DeployAction, DeploymentSpec, action_of};
+use super::outcome::{evaluate_signals, has_failed};
+use super::state::DeploymentState;
+use crate::call::CallContext;
+use crate::failure::Failure;
+use crate::request::{Signal, Values};
+
+/// The state of a deployment before an update.
+pub(super) struct PreviousDeployment<'a> {
+    pub(super) state: &'a DeploymentState,
+    /// The signals received so far. `None` if the run is not waiting for signals.
+    pub(super) signals: Option<&'a [Signal]>,
+    /// The attributes, if the run completed without a failure.
+    pub(super) results: Option<&'a Values>,
+    /// Whether `servers` is the only changed property.
+    pub(super) only_servers_changed: bool,
+    pub(super) is_group: bool,
+}
+
+impl PreviousDeployment<'_> {
+    /// Returns `true` unless the server's deployment has failed. A pending deployment counts as OK.
+    fn is_ok(&self, name: &str) -> bool {
+        match (self.state.run.configs.contains_key(name), self.signals) {
+            (false, _) => true,
+            (true, Some(signals)) => !has_failed(signals, &self.state.run, name, self.is_group),
+            (true, None) => self.results.is_some(),
+        }
+    }
+
+    /// Returns the action for the server's next deployment. A failed deployment is retried with its
+    /// original action.
+    fn next_action(&self, name: &str) -> DeployAction {
+        let published = self.state.run.configs.get(name);
+        match published.filter(|_| !self.is_ok(name)) {
+            Some(config) => action_of(config),
+            None => DeployAction::Update,
+        }
+    }
+}
+
+/// Publishes a config for each server, except for servers whose config is unchanged. Returns the
+/// attributes if the run is complete, and `None` while signals are outstanding.
+pub(super) fn deploy(
+    ctx: &CallContext,
+    state: &mut DeploymentState,
+    spec: &DeploymentSpec,
+    before: Option<&PreviousDeployment<'_>>,
+) -> Result<Option<Values>, Failure> {
+    let mut run = before.map(|it| it.state.run.clone()).unwrap_or_default();
+    run.configs
+        .retain(|name, _| state.servers.contains_key(name));
+    run.since.retain(|name, _| state.servers.contains_key(name));
+    for (name, server) in &state.servers {
+        let earlier = before.filter(|before| before.state.servers.get(name) == Some(server));
+        let action = earlier.map_or(DeployAction::Create, |before| before.next_action(name));
+        let is_wanted = spec.runs_on(action);
+        if earlier.is_some_and(|it| it.is_ok(name) && (it.only_servers_changed || !is_wanted)) {
+            continue;
+        }
+        if !is_wanted {
+            run.configs.remove(name);
+            run.since.remove(name);
+            continue;
+        }
+        let (occasion, address) = ((action, earlier.is_none()), state.signal_address());
+        let config = spec.server_config(ctx, occasion, address, (name, server));
+        run.configs.insert(name.clone(), config);
+        run.since.insert(name.clone(), ctx.fencing_token);
+        run.outputs.clone_from(&spec.outputs);
+    }
+    state.run = run;
+    let unchanged = before.filter(|it| it.state.run == state.run);
+    if let Some(unchanged) = unchanged {
+        state.lifecycle.clone_from(&unchanged.state.lifecycle);
+        if let Some(results) = unchanged.results {
+            return Ok(Some(results.clone()));
+        }
+    }
+    if state.run.configs.is_empty() || !spec.awaits_signal {
+        return Ok(Some(Values::new()));
+    }
+    // Earlier signals still count for servers that were not redeployed.
+    match before.and_then(|before| Some((before.signals?, before.is_group))) {
+        Some((signals, is_group)) => evaluate_signals(signals, &state.run, is_group),
+        None => Ok(None),
+    }
+}

@@ -1,0 +1,146 @@
+//! The stored state of a deployment, and the attributes that expose the state to agents.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use super::derive::{DeployAction, DeploymentSpec, SERVER_ID, config_text, declared};
+use super::schema::is_group;
+use crate::agent::{DEPLOYMENTS, RUNS_ON_SUSPEND};
+use crate::call::CallContext;
+use crate::compare::PropertyDigests;
+use crate::failure::Failure;
+use crate::heat::single_attribute;
+use crate::read_values::{given, to_private};
+use crate::request::{ObjectState, Values};
+use crate::signal_token::signal_token;
+
+const SIGNAL_TOKEN: &str = "signal_token";
+
+/// The configs that were published to the agents, by server name. A deployment to a single server
+/// uses the empty name.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Run {
+    #[serde(rename = "to_do")]
+    pub(super) configs: Map<String, Value>,
+    /// The fencing token at which each server's config was published. Signals with lower numbers
+    /// refer to an earlier config.
+    pub(super) since: BTreeMap<String, u64>,
+    /// The outputs that the config declares.
+    pub(super) outputs: Vec<Value>,
+}
+
+/// A run for `SUSPEND`, `RESUME` or `DELETE`. Its result never changes the deployment's attributes,
+/// because that would update or replace the resources that use them.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct LifecycleRun {
+    pub(super) action: DeployAction,
+    pub(super) run: Run,
+    pub(super) is_complete: bool,
+}
+
+/// The state of a deployment, stored as private data between calls.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct DeploymentState {
+    #[serde(rename = "made_of")]
+    applied: PropertyDigests,
+    token: String,
+    #[serde(rename = "base")]
+    signal_url: String,
+    /// The server ids, by name.
+    pub(super) servers: Map<String, Value>,
+    /// The latest run for `CREATE` or `UPDATE`.
+    #[serde(flatten)]
+    pub(super) run: Run,
+    /// A later run for another action, which agents receive in place of `run`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lifecycle: Option<LifecycleRun>,
+    /// The config to run on `DELETE`. A delete request carries no properties.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) on_delete: Option<DeploymentSpec>,
+    #[serde(default)]
+    pub(super) runs_on_suspend: bool,
+    #[serde(default)]
+    pub(super) is_suspended: bool,
+}
+
+impl DeploymentState {
+    /// Returns the state for these properties, without any run. The signal token and the suspension
+    /// carry over from `previous`.
+    pub(super) fn new(
+        ctx: &CallContext,
+        (type_name, properties): (&str, &Values),
+        spec: &DeploymentSpec,
+        previous: Option<&Self>,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            applied: PropertyDigests::of(&declared(properties)),
+            token: previous.map_or_else(|| signal_token(ctx), |it| it.token.clone()),
+            signal_url: previous
+                .map_or_else(|| ctx.signal_url.to_string(), |it| it.signal_url.clone()),
+            servers: servers(type_name, properties)?,
+            run: Run::default(),
+            lifecycle: None,
+            on_delete: spec.runs_on(DeployAction::Delete).then(|| spec.clone()),
+            runs_on_suspend: spec.runs_on(DeployAction::Suspend),
+            is_suspended: previous.is_some_and(|it| it.is_suspended),
+        })
+    }
+
+    /// Returns the digests to compare `declared` with. Earlier releases gave a deployment in a nested
+    /// template only the text of its config, and receiving the full config is not a change.
+    pub(super) fn applied_for(&self, declared: &Values) -> PropertyDigests {
+        let mut applied = self.applied.clone();
+        if let Some(text) = given(declared, "config").and_then(config_text) {
+            applied.record("config", &single_attribute("config", text.into()));
+            match applied == self.applied {
+                true => applied.record("config", declared),
+                false => applied.clone_from(&self.applied),
+            }
+        }
+        applied
+    }
+
+    /// Returns the signal token and the base of the signal URL.
+    pub(super) fn signal_address(&self) -> (&str, &str) {
+        (&self.token, &self.signal_url)
+    }
+
+    /// Returns the object to report, with the agents' `results` as attributes.
+    pub(super) fn to_object(&self, physical_id: String, results: Values) -> ObjectState {
+        let run = self.lifecycle.as_ref().map_or(&self.run, |it| &it.run);
+        let configs = run.configs.iter().filter_map(|(name, config)| {
+            let server = self.servers.get(name)?.as_str()?;
+            Some((server.to_owned(), config.clone()))
+        });
+        let mut attributes = results;
+        attributes.insert(DEPLOYMENTS.to_owned(), Value::Object(configs.collect()));
+        attributes.insert(SIGNAL_TOKEN.to_owned(), self.token.clone().into());
+        // The member finds a server's deployments in other stacks through this attribute.
+        if let Some(server) = self.servers.get("") {
+            attributes.insert(SERVER_ID.to_owned(), server.clone());
+        }
+        match self.runs_on_suspend {
+            true => attributes.insert(RUNS_ON_SUSPEND.to_owned(), true.into()),
+            false => attributes.remove(RUNS_ON_SUSPEND),
+        };
+        ObjectState {
+            physical_id,
+            attributes,
+            secret_attributes: vec![SIGNAL_TOKEN.to_owned()],
+            private: to_private(self),
+            ..ObjectState::default()
+        }
+    }
+}
+
+fn servers(type_name: &str, properties: &Values) -> Result<Map<String, Value>, Failure> {
+    let missing = || Failure::refused("the deployment does not specify a server");
+    if is_group(type_name) {
+        let servers = given(properties, "servers").and_then(Value::as_object);
+        return servers.cloned().ok_or_else(missing);
+    }
+    let server = given(properties, "server").cloned().ok_or_else(missing)?;
+    Ok([(String::new(), server)].into_iter().collect())
+}

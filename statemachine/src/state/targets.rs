@@ -1,0 +1,36 @@
+//! An index of the instances that address another object by its physical id, as a software
+//! deployment addresses a server. The two instances may belong to different stacks.
+
+use crate::digest::Digest;
+use crate::id::InstanceId;
+use crate::row::Output;
+use std::collections::BTreeSet;
+
+/// The attribute in which a provider reports the physical id that an instance addresses.
+const TARGET_ATTRIBUTE: &str = "deploy_server_id";
+
+/// Instances by the digest of their [`TARGET_ATTRIBUTE`]. No convergence rule reads this index.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TargetIndex(BTreeSet<(Digest, InstanceId)>);
+
+fn target_of(outputs: &[Output]) -> Option<Digest> {
+    let is_target = |output: &&Output| output.name.as_deref() == Some(TARGET_ATTRIBUTE);
+    outputs.iter().find(is_target).map(|output| output.digest)
+}
+
+impl TargetIndex {
+    pub(crate) fn insert(&mut self, id: InstanceId, outputs: &[Output]) {
+        self.0.extend(target_of(outputs).map(|target| (target, id)));
+    }
+
+    pub(crate) fn remove(&mut self, id: InstanceId, outputs: &[Output]) {
+        if let Some(target) = target_of(outputs) {
+            self.0.remove(&(target, id));
+        }
+    }
+
+    pub(crate) fn instances(&self, target: Digest) -> impl Iterator<Item = InstanceId> {
+        let all = (target, InstanceId(0))..=(target, InstanceId(u64::MAX));
+        self.0.range(all).map(|(_, id)| *id)
+    }
+}
