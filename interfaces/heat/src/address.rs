@@ -1,6 +1,8 @@
 //! Stack lookup and URLs. A request that specifies only a stack's name or id is redirected to the
 //! canonical URL, which contains both.
 
+mod other_project;
+
 use anneal_proto::v1;
 use axum::{
     extract::{Request, State},
@@ -11,6 +13,7 @@ use axum::{
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
+use self::other_project::RequestById;
 use crate::{
     ApiState,
     call::{Call, encode_segment},
@@ -25,17 +28,27 @@ const ARN_PREFIX: &str = "arn:";
 const RESERVED_SEGMENTS: [&str; 2] = ["preview", "detail"];
 
 /// Middleware that redirects a request to the stack's canonical URL if the path has only a name, id
-/// or ARN. Other requests pass through.
+/// or ARN, or if an administrator addresses another project's stack. Other requests pass through.
 pub(crate) async fn redirect_to_canonical_url(
     State(heat): State<ApiState>,
     request: Request,
     next: Next,
 ) -> Response {
+    let (parts, body) = request.into_parts();
+    let by_id = RequestById::parse(&heat, &parts);
+    let response = serve_in_project(&heat, Request::from_parts(parts, body), next).await;
+    match by_id.filter(|_| response.status() == StatusCode::NOT_FOUND) {
+        Some(by_id) => by_id.redirect(&heat).await.unwrap_or(response),
+        None => response,
+    }
+}
+
+async fn serve_in_project(heat: &ApiState, request: Request, next: Next) -> Response {
     let Some(partial_path) = PartialStackPath::parse(request.uri().path()) else {
         return next.run(request).await;
     };
     let (parts, _) = request.into_parts();
-    let call = Call::new(&heat, &parts, partial_path.project);
+    let call = Call::new(heat, &parts, partial_path.project);
     let stack = match call.find_stack(&partial_path.stack).await {
         Ok(stack) => stack,
         Err(failure) => return failure.into_response(),

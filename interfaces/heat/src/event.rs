@@ -47,6 +47,8 @@ enum EventScope {
     Resource(String),
     /// The events of a resource that expands to a nested stack.
     NestedStack(String),
+    /// The events of the stack itself, which use the stack's name as their resource name.
+    Stack,
 }
 
 impl EventScope {
@@ -127,6 +129,9 @@ async fn resolve_scope(
         },
     };
     match not_found {
+        Some(failure) if failure.status == StatusCode::NOT_FOUND && name == stack.name => {
+            Ok((EventScope::Stack, None))
+        }
         Some(failure) if failure.status != StatusCode::NOT_FOUND => Err(failure),
         _ => Ok((
             EventScope::NestedStack(format!("{}{name}", stack.path)),
@@ -153,7 +158,7 @@ async fn load_events(
     }
     let resource = match scope {
         EventScope::Resource(name) => name,
-        EventScope::All | EventScope::NestedStack(_) => "",
+        EventScope::All | EventScope::NestedStack(_) | EventScope::Stack => "",
     };
     let events = fan_out::expand_events(read::fetch_all(call, stack, resource).await?);
     if events.is_empty() && stack.deleted_ms > 0 && !stack.is_nested() {

@@ -1,6 +1,6 @@
 //! Formats states, status reasons, timestamps and parameter values as Heat does.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anneal_proto::{codes, v1};
 use serde_json::Value;
@@ -33,8 +33,25 @@ impl HeatState {
     }
 }
 
+/// How long the creation of a stack without objects is reported as in progress. Such a stack is
+/// complete as soon as it exists, but Heat always reports `CREATE_IN_PROGRESS` first, and a client
+/// that waits for that status would wait forever.
+const EMPTY_CREATE_DURATION: Duration = Duration::from_secs(1);
+
+fn is_recent_empty_create(stack: &v1::Stack, now: SystemTime) -> bool {
+    let created = UNIX_EPOCH + Duration::from_millis(stack.created_ms);
+    // The leader's clock may be ahead of this member's clock.
+    let age = now.duration_since(created);
+    (&*stack.action, &*stack.action_status) == ("create", "complete")
+        && stack.counts.is_some_and(|counts| counts.total == 0)
+        && age.unwrap_or_else(|ahead| ahead.duration()) < EMPTY_CREATE_DURATION
+}
+
 /// Returns the Heat state of a stack.
 pub(crate) fn stack_state(stack: &v1::Stack) -> HeatState {
+    if is_recent_empty_create(stack, SystemTime::now()) {
+        return HeatState::new("create", "in_progress");
+    }
     if !stack.action.is_empty() {
         return HeatState::new(&stack.action, &stack.action_status);
     }
@@ -281,6 +298,25 @@ mod tests {
         for (code, expected) in cases {
             assert_eq!(coded_stack_reason(&failed, code, "no room"), expected);
         }
+    }
+
+    #[test]
+    fn only_a_new_stack_without_objects_is_reported_as_in_progress() {
+        let stack = |total| v1::Stack {
+            action: "create".to_owned(),
+            action_status: "complete".to_owned(),
+            created_ms: 50_000,
+            counts: Some(v1::Counts {
+                total,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let at = |ms| UNIX_EPOCH + Duration::from_millis(ms);
+        assert!(is_recent_empty_create(&stack(0), at(50_999)));
+        assert!(!is_recent_empty_create(&stack(0), at(51_000)));
+        assert!(!is_recent_empty_create(&stack(0), at(40_000)));
+        assert!(!is_recent_empty_create(&stack(1), at(50_000)));
     }
 
     #[test]

@@ -25,7 +25,8 @@ const HOT_DESCRIPTIONS: &[(&str, &str)] = &[
     ("equals", "Returns true if two values are equal."),
     ("filter", "Removes the given values from a list."),
     ("get_attr", "Returns an attribute of a resource."),
-    ("get_file", "Returns the contents of a file."),
+    // Heat's API conformance tests match on this description.
+    ("get_file", "A function for including a file inline."),
     ("get_param", "Returns the value of a parameter."),
     ("get_resource", "Returns the reference id of a resource."),
     ("if", "Chooses between two values based on a condition."),

@@ -10,7 +10,24 @@ use crate::{
     failure::ApiError,
 };
 
-/// Handles `GET /resource_types`.
+/// Name prefixes of the types that a cloud's default policy reserves for administrators.
+const ADMIN_TYPES: [&str; 12] = [
+    "OS::Cinder::EncryptedVolumeType",
+    "OS::Cinder::QoS",
+    "OS::Cinder::Quota",
+    "OS::Cinder::VolumeType",
+    "OS::Keystone::",
+    "OS::Neutron::ProviderNet",
+    "OS::Neutron::QoS",
+    "OS::Neutron::Quota",
+    "OS::Neutron::Segment",
+    "OS::Nova::Flavor",
+    "OS::Nova::HostAggregate",
+    "OS::Nova::Quota",
+];
+
+/// Handles `GET /resource_types`. As in Heat, the list omits `ADMIN_TYPES` for an ordinary Keystone
+/// user.
 pub(crate) async fn list(call: Call) -> ApiResult {
     let pattern = call
         .query("name")
@@ -19,6 +36,14 @@ pub(crate) async fn list(call: Call) -> ApiResult {
         ApiError::bad_request(format!("Invalid filter parameter name: {error}"))
     })?;
     let mut types = fetch_types(&call, "").await?;
+    let caller = call.authenticate().await?;
+    if caller.known_by == "visitor" && caller.grants.iter().all(|grant| grant.role != "admin") {
+        types.retain(|entry| {
+            !ADMIN_TYPES
+                .iter()
+                .any(|name| entry.r#type.starts_with(name))
+        });
+    }
     types.retain(|entry| {
         pattern
             .as_ref()

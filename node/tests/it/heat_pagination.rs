@@ -43,16 +43,16 @@ fn names(stacks: &[Value]) -> Vec<&str> {
 #[tokio::test(flavor = "multi_thread")]
 async fn stacks_are_paginated_newest_first() {
     let world = TestServer::new().await;
+    // The reported status of an empty stack could change between two listings.
+    let single = template("resources: { it: { type: OS::Heat::None } }\n");
     for name in ["b", "d", "a", "c"] {
-        world
-            .up_and_converge(name, &template("resources: {}\n"))
-            .await;
+        world.up_and_converge(name, &single).await;
     }
     let hidden = SubmitOptions {
         tags: Some(vec!["hidden".into()]),
         ..SubmitOptions::default()
     };
-    let submission = up("e", &template("resources: {}\n"));
+    let submission = up("e", &single);
     let reply = world.client.submit_with(&submission, &hidden).await;
     world.wait_converged("e", &reply.unwrap()).await;
 

@@ -47,7 +47,12 @@ pub(crate) async fn until_status(world: &TestServer, path: &str, state: &str) ->
 }
 
 /// Creates a stack, waits for `state`, and returns the stack's URL path.
-async fn create_stack(world: &TestServer, name: &str, mut body: Value, state: &str) -> String {
+pub(crate) async fn create_stack(
+    world: &TestServer,
+    name: &str,
+    mut body: Value,
+    state: &str,
+) -> String {
     body["stack_name"] = name.into();
     let (status, created) = call(world, "POST stacks", body).await;
     assert_eq!(status, 201, "{created}");
@@ -231,15 +236,52 @@ async fn test_resource_accepts_any_external_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn check_fails_if_a_resource_has_failed() {
+    let world = TestServer::new().await;
+    let broken = json!({ "type": "OS::Heat::TestResource", "properties": { "fail": true } });
+    let template = json!({ "heat_template_version": "rocky", "resources": { "broken": broken } });
+    let body = json!({ "template": template });
+    let path = create_stack(&world, "s", body, "CREATE_FAILED").await;
+    call(
+        &world,
+        &format!("POST {path}/actions"),
+        json!({ "check": null }),
+    )
+    .await;
+    until_status(&world, &path, "CHECK_FAILED").await;
+    let (_, shown) = call(&world, &format!("GET {path}/resources/broken"), Value::Null).await;
+    assert_eq!(shown["resource"]["resource_status"], "CHECK_FAILED");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_of_the_stack_itself_are_listed_under_its_name() {
+    let world = TestServer::new().await;
+    let body = json!({ "template": group_template() });
+    let path = create_stack(&world, "s", body, "CREATE_COMPLETE").await;
+    let (_, listed) = call(
+        &world,
+        &format!("GET {path}/resources/s/events"),
+        Value::Null,
+    )
+    .await;
+    let events = listed["events"].as_array().into_iter().flatten();
+    let reasons: Vec<&Value> = events.map(|it| &it["resource_status_reason"]).collect();
+    let expected = [
+        "Stack CREATE completed successfully",
+        "Stack CREATE started",
+    ];
+    assert_eq!(reasons, expected, "{listed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn software_config_has_defaults_and_is_undeletable_while_deployed() {
     let world = TestServer::new().await;
     let payload = json!({ "name": "c", "config": "true", "inputs": [{ "name": "i" }], "outputs": [{ "name": "o" }] });
     let (_, created) = call(&world, "POST software_configs", payload).await;
     let config = &created["software_config"];
-    let input = json!({ "name": "i", "type": "String", "description": null, "default": null });
+    let input = json!({ "name": "i", "type": "String" });
     assert_eq!(config["inputs"], json!([input]));
-    let output =
-        json!({ "name": "o", "type": "String", "description": null, "error_output": false });
+    let output = json!({ "name": "o", "type": "String", "error_output": false });
     assert_eq!(config["outputs"], json!([output]));
     let config_id = config["id"].as_str().expect("an id");
 

@@ -4,13 +4,14 @@
 mod check;
 mod revise;
 
-use crate::command::{Change, ChangeStack, Consent, Difference};
+use crate::command::{Change, ChangeStack, Consent, Difference, Hook};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{Revision, StackId, Text};
+use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, StackChangeOutcome};
-use crate::row::{PendingStep, StackActionResult};
+use crate::row::{PendingStep, ReportedDrift, StackActionResult};
 use crate::state::DeclaredCounts;
 
 /// The reason a revision was created.
@@ -147,7 +148,9 @@ impl ApplyContext<'_> {
         self.require_consent(id);
         self.apply_plan_consent(id, consent);
         self.begin_action(id, self.action);
-        if self.state.stack(id).converged {
+        if self.resubmission_starts_work(id) {
+            self.schedule_stack_check(id);
+        } else if self.state.stack(id).converged {
             self.end_action(id, StackActionResult::Complete);
         }
         self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
@@ -158,6 +161,22 @@ impl ApplyContext<'_> {
         if self.state.stack(id).row.paused {
             self.suspend_timeout(id);
         }
+    }
+
+    /// Returns whether an unchanged submission reaches a hook, forces an update or replaces an
+    /// object. The stack action then ends when the stack converges again.
+    fn resubmission_starts_work(&self, id: StackId) -> bool {
+        let stack = self.state.stack(id);
+        let reacts = |id: &ResourceId| {
+            self.state.resource(*id).policy().is_some_and(|policy| {
+                let hooks = [Hook::PreUpdate, Hook::PostUpdate];
+                policy.always_update || hooks.into_iter().any(|hook| policy.hooks.contains(hook))
+            })
+        };
+        let is_marked =
+            |id: &InstanceId| self.state.instance(*id).row.drift == Some(ReportedDrift::Marked);
+        self.state.has(Feature::CompositeHooks)
+            && (stack.hooked.iter().any(reacts) || stack.drifted.iter().any(is_marked))
     }
 
     fn roll_back(

@@ -125,6 +125,8 @@ pub enum ActionResult {
         reason: Text,
         /// Set if only drift requires the replacement, which a submission does not consent to.
         is_repair: bool,
+        /// Set if an edit of the definition requires the replacement even without the pending drift.
+        is_requested: bool,
         /// Set if the old and new objects might have the same name, in which case deleting the old
         /// one could destroy the new one.
         may_share_name: bool,

@@ -5,8 +5,9 @@
 //! origin, and the dependents that reference the instance inherit that origin. Consent therefore
 //! follows the values that actually changed, and needs no graph traversal.
 
-use crate::command::ConsentScope;
+use crate::command::{ConsentScope, Policy};
 use crate::context::ApplyContext;
+use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, StackId};
 use crate::level::Feature;
 use crate::row::{Cause, Origin, StackConsent};
@@ -136,6 +137,24 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         if pending_origin(self.state, owner) == Some(Origin::Submission) {
             self.set_cause(owner, Origin::Automatic);
+        }
+    }
+
+    /// Records that an edit in `definition` requires the replacement of the instance. If a user
+    /// submitted the edit, the submission then takes precedence over any pending drift.
+    pub(crate) fn attribute_to_submission(&mut self, id: InstanceId, definition: Digest) {
+        let owner = self.state.instance(id).row.resource;
+        let resource = self.state.resource(owner);
+        let is_edited = |cause: Cause| cause.origin() == Origin::Submission;
+        let is_forbidden = |policy: &Policy| policy.protect || policy.restricted.replace;
+        if resource.definition() == Some(definition)
+            && !resource.policy().is_some_and(is_forbidden)
+            && !self.state.stack(resource.row.stack).row.options.protect
+            && resource.row.cause.is_some_and(is_edited)
+            && is_submitted(self.state, owner, 0)
+            && resource.unsettled == 0
+        {
+            self.finish_automatic_changes(owner, self.index);
         }
     }
 

@@ -2,14 +2,15 @@
 //! object, restoring replaced instances and starting replacements, none of which needs a provider
 //! call or a separate log entry.
 
-use crate::command::TypeTraits;
+use crate::command::{ErrorClass, TypeTraits};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId};
+use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::row::{ObservedState, Role};
 use crate::rules::consent::may_replace;
+use crate::rules::failure::FailedAttempt;
 use crate::rules::probe::can_repeat_create;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
@@ -118,6 +119,16 @@ impl ApplyContext<'_> {
     /// provider.
     fn replace_on_type_change(&mut self, id: ResourceId) -> bool {
         let resource = self.state.resource(id);
+        if is_type_change_restricted(self.state, id) {
+            let has_failed = resource.retry_state.as_ref().is_some_and(|it| it.failed);
+            if !has_failed && !self.loading {
+                let action = "replace".into();
+                let message = Message::ActionRestricted { action };
+                let failure = FailedAttempt::new(ErrorClass::Permanent, message);
+                self.count_failure(RetrySubject::Resource(id), failure);
+            }
+            return false;
+        }
         let is_due =
             |current: &_| is_type_change_due(self.state, id) && may_replace(self.state, *current);
         // While loading, the instance may be part of a cascade that is not computed yet.
@@ -178,6 +189,14 @@ pub(crate) fn is_type_change_due(state: &State, id: ResourceId) -> bool {
         && row.is_present()
         && state.wanted(current)
         && type_name(row.definition) != type_name(definition)
+}
+
+/// Returns whether the resource's type has changed, but `restricted_actions` forbids the replacement.
+pub(crate) fn is_type_change_restricted(state: &State, id: ResourceId) -> bool {
+    let policy = state.resource(id).policy();
+    policy.is_some_and(|policy| policy.restricted.replace)
+        && state.has(Feature::CompositeHooks)
+        && is_type_change_due(state, id)
 }
 
 /// Returns whether an instance that has no object must not be reused for the next create.

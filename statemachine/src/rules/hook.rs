@@ -1,10 +1,15 @@
 //! Pauses resources at their hooks until an operator clears them. The hooks are re-armed each time
 //! a user submits the stack, even if the template is unchanged.
 
+mod composite;
+
+pub(crate) use composite::waiting_hook;
+
+use self::composite::{awaits_enclosing_update, contents, is_gate};
 use crate::command::{ConsentScope, Hook, Hooks, Policy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::id::{ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, WaitReason};
 use crate::row::{Action, HookRow};
@@ -14,7 +19,11 @@ use crate::state::State;
 
 /// If the resource is paused at a hook, returns a `Readiness` that blocks it indefinitely.
 pub(crate) fn hook_readiness(state: &State, id: ResourceId, action: Action) -> Option<Readiness> {
-    let hook = state.resource(id).row.hooks.as_deref()?.waiting_at?;
+    let own = state.resource(id).row.hooks.as_deref();
+    let hook = own.and_then(|hooks| hooks.waiting_at).or_else(|| {
+        let waits = action == Action::Delete && awaits_enclosing_update(state, id);
+        waits.then_some(Hook::PreUpdate)
+    })?;
     Some(Readiness::Later(action, u64::MAX, WaitReason::Hook(hook)))
 }
 
@@ -34,6 +43,10 @@ fn reached_hook(state: &State, id: ResourceId) -> Option<Hook> {
     }
     if resource.unsettled > 0 {
         return None;
+    }
+    if is_gate(state, id) {
+        // A new gate of an existing composite waits at `pre-update`.
+        return if_pending(Hook::PreCreate).or(if_pending(Hook::PreUpdate));
     }
     let Some(current) = resource.current else {
         return if_pending(Hook::PreCreate);
@@ -59,8 +72,13 @@ impl ApplyContext<'_> {
     pub(crate) fn arm_hooks(&mut self, id: ResourceId, consent: ConsentScope) {
         let resource = self.state.resource(id);
         let hooks = resource.policy().map(|policy| policy.hooks);
-        let has_existed = |id: InstanceId| self.state.instance(id).row.seen_present;
-        let passed = match resource.current.is_some_and(has_existed) {
+        let has_existed = |id: ResourceId| {
+            let current = self.state.resource(id).current;
+            current.is_some_and(|current| self.state.instance(current).row.seen_present)
+        };
+        let has_hooks = hooks.is_some_and(|hooks| !hooks.is_empty());
+        let has_contents = has_hooks && contents(self.state, id).any(has_existed);
+        let passed = match has_contents || has_existed(id) {
             true => [Hook::PreCreate, Hook::PostCreate],
             false => [Hook::PreUpdate, Hook::PostUpdate],
         };
@@ -69,8 +87,22 @@ impl ApplyContext<'_> {
             .fold(hooks.unwrap_or_default(), Hooks::without);
         self.force_update_if_configured(id, consent);
         self.set_hooks(id, pending, None);
+        self.wake_removed_contents(id);
+        if has_contents && pending.contains(Hook::PostUpdate) {
+            // The contents may change even if the placeholder does not.
+            self.force_update(id);
+        }
         if pending.contains(Hook::PreUpdate) {
             self.unsettle(id);
+        }
+    }
+
+    /// Re-evaluates the removed resources whose deletion `id` can delay, if `id` is a gate.
+    fn wake_removed_contents(&mut self, id: ResourceId) {
+        if is_gate(self.state, id) {
+            let is_removed = |id: &ResourceId| self.state.resource(*id).definition().is_none();
+            let removed: Vec<ResourceId> = contents(self.state, id).filter(is_removed).collect();
+            removed.into_iter().for_each(|id| self.enqueue(id));
         }
     }
 
@@ -116,8 +148,13 @@ impl ApplyContext<'_> {
     /// Pauses the resource after a successful action if `hook` is armed. Returns `true` if the
     /// resource was paused.
     pub(crate) fn reach_hook_after(&mut self, id: ResourceId, hook: Hook) -> bool {
-        let hooks = self.state.resource(id).row.hooks.as_deref();
-        let waits = hooks.is_some_and(|hooks| hooks.pending.contains(hook));
+        let pending = self.pending_hooks(id);
+        // Creating the placeholder of an existing composite completes an update of the composite.
+        let ends_update = hook == Hook::PostCreate
+            && pending.contains(Hook::PostUpdate)
+            && contents(self.state, id).next().is_some();
+        let hook = if ends_update { Hook::PostUpdate } else { hook };
+        let waits = pending.contains(hook);
         if waits {
             self.wait_at(id, hook);
         }
@@ -136,17 +173,20 @@ impl ApplyContext<'_> {
 
     /// Clears the hook at which a resource is waiting.
     pub(crate) fn clear_hook(&mut self, stack: StackId, name: &Text, hook: Hook) -> Outcome {
-        let id = match self.find_resource(stack, name) {
-            Ok(id) => id,
-            Err(rejection) => return Outcome::Rejected(rejection),
+        let id = match (
+            waiting_hook(self.state, stack, name),
+            self.find_resource(stack, name),
+        ) {
+            (Some((id, waiting_at)), _) if waiting_at == hook => id,
+            (None, Err(rejection)) => return Outcome::Rejected(rejection),
+            _ => {
+                let name = name.clone();
+                return Outcome::Rejected(Rejection::NotAtHook { name, hook });
+            }
         };
-        let hooks = self.state.resource(id).row.hooks.as_deref();
-        if hooks.and_then(|hooks| hooks.waiting_at) != Some(hook) {
-            let name = name.clone();
-            return Outcome::Rejected(Rejection::NotAtHook { name, hook });
-        }
         let pending = self.pending_hooks(id).without(hook);
         self.set_hooks(id, pending, None);
+        self.wake_removed_contents(id);
         self.emit_resource(
             id,
             EventKind::HookCleared,

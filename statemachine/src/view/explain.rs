@@ -11,6 +11,7 @@ use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::delete_readiness;
 use crate::rules::drift::drift_policy;
 use crate::rules::failure::failed_without_retry;
+use crate::rules::hook::waiting_hook;
 use crate::rules::phase::{failed_with_leftover, is_idle_in_fallback};
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
@@ -59,6 +60,11 @@ pub struct InstanceView<'s> {
 }
 
 impl StateMachine {
+    /// Returns the hook at which the resource, nested template or group `name` is waiting.
+    pub fn hook_at(&self, stack: StackId, name: &str) -> Option<Hook> {
+        waiting_hook(&self.state, stack, name).map(|(_, hook)| hook)
+    }
+
     pub fn resource(&self, id: ResourceId) -> Option<ResourceView<'_>> {
         let state = &self.state;
         let resource = state.resources.get(&id)?;

@@ -29,7 +29,12 @@ pub(super) async fn add_nested_events(
         events.retain(|event| event.event.resource == *name);
         return Ok(events);
     }
-    // Paths that contain `//` belong to internal resources, which Heat clients never see.
+    // Paths that contain `//` belong to internal resources, which Heat clients never see. Their
+    // hooks are those of the enclosing nested stack.
+    for event in events.iter_mut().filter(|event| event.is_hook_event()) {
+        let resource = &mut event.event.resource;
+        resource.truncate(resource.find("//").unwrap_or(resource.len()));
+    }
     events.retain(|event| !event.event.resource.contains("//"));
     let mut builder = NestedEventBuilder::default();
     for event in events {
@@ -43,6 +48,7 @@ pub(super) async fn add_nested_events(
     let mut events = builder.events;
     events.retain(|event| match scope {
         EventScope::NestedStack(name) => event.event.resource == *name,
+        EventScope::Stack => event.event.resource == stack.path,
         _ => is_within(stack, &event.event.resource, depth),
     });
     events.sort_by_key(|event| event.position);
@@ -130,7 +136,7 @@ impl NestedEventBuilder {
         if heat_event.state.has_failed() && self.first_failure.is_none() {
             self.first_failure = Some(failure_reason(resource, &heat_event.event.message()));
         }
-        if self.nested_paths.contains(&format!("{resource}/")) {
+        if !heat_event.is_hook_event() && self.nested_paths.contains(&format!("{resource}/")) {
             return;
         }
         let ends = resource.match_indices('/').map(|(at, _)| at + 1);
@@ -180,7 +186,8 @@ impl NestedEventBuilder {
     fn record_nested(&mut self, path: &str, level: u64, heat_event: &HeatEvent) {
         let resource = path.trim_end_matches('/');
         if self.nested_paths.insert(path.to_owned()) && self.resources.contains(resource) {
-            self.events.retain(|event| event.event.resource != resource);
+            self.events
+                .retain(|event| event.event.resource != resource || event.is_hook_event());
         }
         if !self.in_progress.contains_key(path) {
             let action = match &*self.action {

@@ -14,6 +14,11 @@ pub(super) struct HeatEvent {
 }
 
 impl HeatEvent {
+    /// Returns whether the event reports that a hook was reached or cleared.
+    pub(super) fn is_hook_event(&self) -> bool {
+        matches!(&*self.event.kind, "at_hook" | "hook_cleared")
+    }
+
     /// Returns whether the event is about a stack rather than a resource. The resource name is then
     /// empty, or the path of a nested stack.
     pub(super) fn is_stack_event(&self) -> bool {
@@ -145,13 +150,16 @@ fn status_reason(event: &v1::Event, state: &HeatState) -> String {
     }
 }
 
-/// Returns the state to report for a resource that is waiting at a hook. This is the state that it
-/// had before the action.
+/// Returns the state to report for a resource that is waiting at a hook. A hook does not change
+/// the state.
 fn state_at_hook(event: &v1::Event) -> HeatState {
-    match event.argument("hook") == Some("pre-create") {
-        true => HeatState::new("init", "complete"),
-        false => HeatState::new("create", "complete"),
-    }
+    let action = match event.argument("hook") {
+        Some("pre-create") => "init",
+        Some("post-update") => "update",
+        Some("post-delete") => "delete",
+        _ => "create",
+    };
+    HeatState::new(action, "complete")
 }
 
 fn event_state(event: &v1::Event) -> Option<HeatState> {

@@ -30,6 +30,16 @@ pub trait Identities: fmt::Debug + Send + Sync {
     ///
     /// Returns an error message if the service rejects the request or cannot be reached.
     async fn delegate(&self, token: &str) -> Result<Delegated, String>;
+
+    /// Returns the only namespace that the token's delegated permissions are valid for, or `None`
+    /// if they are not limited to a namespace.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error message if the service cannot be reached.
+    async fn home_namespace(&self, _token: &str) -> Result<Option<String>, String> {
+        Ok(None)
+    }
 }
 
 /// A user's identity as reported by the external service.
@@ -89,6 +99,16 @@ impl ExternalUser {
     /// See [`Identities::delegate`].
     pub(crate) async fn delegate(&self) -> Result<Delegated, String> {
         self.identities.delegate(&self.token).await
+    }
+
+    /// Returns whether the user's delegated permissions are meant for another namespace.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error message if the identity service cannot be reached.
+    pub(crate) async fn is_foreign_to(&self, namespace: &str) -> Result<bool, String> {
+        let home = self.identities.home_namespace(&self.token).await?;
+        Ok(home.is_some_and(|home| home != namespace))
     }
 }
 

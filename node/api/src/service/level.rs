@@ -7,6 +7,7 @@ use anneal_planner::submit::{StackReader as _, SubmitError, read_fragment};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
+    command::Hook,
     digest::Digest,
     id::{InstanceId, ResourceId, StackId, Text},
     message::Message,
@@ -21,7 +22,7 @@ use super::{
     coded::{coded, resource_reason, set_failure},
     page_token::{self, ResourcePage},
     resource::{ResourceDetail, ResourceSnapshot, last_error_message, snapshot_resource},
-    stack_action::container_action,
+    stack_action::{action_at_hook, container_action},
 };
 use crate::status::{storage_error_status, to_status};
 
@@ -47,6 +48,8 @@ struct LevelEntry {
     is_new: bool,
     /// The most recent action on the whole stack.
     action: Option<LastAction>,
+    /// The hook at which the entry is waiting.
+    hook: Option<Hook>,
 }
 
 /// Summary of an entry's nested resources, based on the first `MAX_NESTED_SCANNED` of them.
@@ -61,6 +64,8 @@ struct NestedSummary {
     are_marked: bool,
     /// Whether at least one object is marked unhealthy.
     has_mark: bool,
+    /// Whether at least one object has been updated.
+    has_update: bool,
     /// Creation time of the oldest object, in seconds since the Unix epoch, or 0 if no object
     /// exists. `updated_s` is the time of the latest change.
     created_s: u32,
@@ -137,7 +142,12 @@ impl Api {
             resource.nests = fragment.nests;
         }
         resource.nests |= found.nested.is_some();
-        let (action, status) = container_action(found.action, phase, found.is_new);
+        let has_update = found.nested.as_ref().is_some_and(|it| it.has_update);
+        let (action, status) = match found.hook {
+            Some(hook) => action_at_hook(hook, has_update),
+            None => container_action(found.action, phase, found.is_new),
+        };
+        resource.hook = found.hook.map_or("", Hook::as_str).to_owned();
         (resource.last_action, resource.last_action_status) = (action.into(), status.into());
         if let Some(below) = &found.nested {
             resource.created_ms = u64::from(below.created_s) * 1000;
@@ -234,6 +244,7 @@ fn next_entries(
                 None => state.is_new(stack, &name),
             },
             action: state.last_action(stack),
+            hook: state.hook_at(stack, &name),
             snapshot: id.and_then(|id| snapshot_resource(state, id, detail)),
             fragment: state.declared(stack, &name).map(|desired| desired.fragment),
             nested: below,
@@ -265,6 +276,7 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
             are_new: true,
             are_marked: true,
             has_mark: false,
+            has_update: false,
             created_s: 0,
             updated_s: 0,
         });
@@ -281,6 +293,7 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
             row.drift == Some(ReportedDrift::Marked) || row.traits.is_reference()
         });
         below.has_mark |= row.is_some_and(|row| row.drift == Some(ReportedDrift::Marked));
+        below.has_update |= row.is_some_and(|row| row.updated_s > 0);
         if let Some(row) = row.filter(|row| row.created_s > 0) {
             below.created_s = match below.created_s {
                 0 => row.created_s,

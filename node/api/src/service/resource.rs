@@ -25,7 +25,7 @@ use self::last_action::last_action;
 use super::{
     coded::{add_cause, coded, differences, resource_reason, set_failure},
     mask::MASK,
-    stack_action::inherited_action,
+    stack_action::{during_stack_action, inherited_action},
     wait::{format_resource_wait, instance_wait, replaced_instance, resource_wait, wait_message},
 };
 
@@ -104,8 +104,10 @@ pub(crate) fn snapshot_resource(
     } else {
         last
     };
+    let stack_action = state.last_action(view.stack);
+    let last = during_stack_action(stack_action, phase, last);
     let is_healthy = settled && current.is_some_and(|current| current.row.drift.is_none());
-    let with_stack = inherited_action(state.last_action(view.stack)).filter(|_| is_healthy);
+    let with_stack = inherited_action(stack_action).filter(|_| is_healthy);
     let last = with_stack.unwrap_or(last);
     let failure = match is_timed_out {
         true => Some(Message::ActionAborted {

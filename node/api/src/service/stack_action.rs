@@ -1,6 +1,10 @@
 //! Derives Heat's per-resource action and status from actions on the whole stack.
 
-use anneal_statemachine::{command::StackAction, row::LastAction, view::Phase};
+use anneal_statemachine::{
+    command::{Hook, StackAction},
+    row::LastAction,
+    view::Phase,
+};
 
 type ActionAndStatus = (&'static str, &'static str);
 
@@ -20,6 +24,26 @@ pub(super) fn inherited_action(last: Option<LastAction>) -> Option<ActionAndStat
         | StackAction::Resume
         | StackAction::Snapshot => Some((action.as_str(), "complete")),
         _ => None,
+    }
+}
+
+/// Adjusts the action of an unsettled resource if the stack's last action was a check, suspend or
+/// resume.
+pub(super) fn during_stack_action(
+    last: Option<LastAction>,
+    phase: Phase,
+    own: ActionAndStatus,
+) -> ActionAndStatus {
+    match (last.map(|last| last.action), own) {
+        // A resource that had already failed also fails the check of its stack.
+        (Some(StackAction::Check), _) if phase == Phase::Failed => ("check", "failed"),
+        // Resources are suspended and resumed through an update.
+        (Some(action @ (StackAction::Suspend | StackAction::Resume)), ("update", status))
+            if status != "complete" =>
+        {
+            (action.as_str(), status)
+        }
+        _ => own,
     }
 }
 
@@ -47,6 +71,19 @@ pub(super) fn container_action(
     (action, status)
 }
 
+/// Returns the action and status of a nested template or group that is waiting at `hook`.
+/// `has_update` is set if any of its objects has been updated before.
+pub(super) fn action_at_hook(hook: Hook, has_update: bool) -> ActionAndStatus {
+    let action = match hook {
+        Hook::PreCreate => "init",
+        Hook::PostUpdate => "update",
+        Hook::PostDelete => "delete",
+        Hook::PreUpdate | Hook::PreDelete if has_update => "update",
+        Hook::PreUpdate | Hook::PreDelete | Hook::PostCreate => "create",
+    };
+    (action, "complete")
+}
+
 #[cfg(test)]
 mod tests {
     use anneal_statemachine::row::StackActionResult;
@@ -69,6 +106,16 @@ mod tests {
         let checking = last(StackAction::Check, None);
         assert_eq!(inherited_action(checking), Some(("check", "in_progress")));
         assert_eq!(inherited_action(last(StackAction::Update, None)), None);
+    }
+
+    #[test]
+    fn unfinished_update_is_reported_as_the_suspend_that_caused_it() {
+        let suspending = last(StackAction::Suspend, None);
+        let during = |phase, own| during_stack_action(suspending, phase, own);
+        let running = during(Phase::InFlight, ("update", "in_progress"));
+        assert_eq!(running, ("suspend", "in_progress"));
+        let earlier = ("update", "complete");
+        assert_eq!(during(Phase::Waiting, earlier), earlier);
     }
 
     #[test]

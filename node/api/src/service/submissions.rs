@@ -14,7 +14,10 @@ use std::{
 };
 
 use anneal_planner::{
-    submit::{ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable},
+    submit::{
+        ReceivedSubmission, StackReader as _, SubmissionReceiver, SubmitError, Unavailable,
+        values::stored_delegation,
+    },
     submitter::{SubmitOutcome, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
@@ -190,7 +193,17 @@ impl Api {
                     .to_owned(),
             )));
         }
-        let delegation = external_user.delegate().await;
+        let delegation = async {
+            // An administrator's own credentials would move the objects to another project.
+            let is_foreign = external_user.is_foreign_to(&header.namespace).await?;
+            let stack = self.replica.stack(&header.namespace, &header.name);
+            let stack = stack.filter(|_| is_foreign);
+            match stack.and_then(|stack| stored_delegation(&self.replica, stack.id)) {
+                Some(stored) => Ok(stored),
+                None => external_user.delegate().await,
+            }
+        };
+        let delegation = delegation.await;
         let delegation = delegation.map_err(|reason| {
             not_allowed(&format!(
                 "failed to delegate your credentials to the cluster: {reason}"

@@ -1,7 +1,9 @@
 //! Resolves references to the current attributes of a stack's resources, and determines which
 //! values are sensitive. Each lookup reads a consistent snapshot.
 
-use anneal_definition::{KnownValue, Lookup, nested::is_internal_parameter};
+use anneal_definition::{
+    Delegated, KnownValue, Lookup, ParameterValues, nested::is_internal_parameter,
+};
 use anneal_provider::{Reference, Registry};
 use anneal_statemachine::{
     StateMachine,
@@ -90,6 +92,19 @@ impl StackValues<'_> {
 /// Returns whether the stack has any hidden parameter. If not, every sensitive value in the stack
 /// originates from a type that generates secrets.
 pub fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
+    // Assume hidden parameters if the stack was deleted or its parameters cannot be read.
+    stored_parameters(replica, stack).is_none_or(|values| {
+        let mut values = values.iter();
+        values.any(|(name, parameter)| parameter.hidden && !is_internal_parameter(name))
+    })
+}
+
+/// Returns the credentials that a user has delegated for the stack, if any.
+pub fn stored_delegation(replica: &Replica, stack: StackId) -> Option<Delegated> {
+    Delegated::from_parameters(&stored_parameters(replica, stack)?)
+}
+
+fn stored_parameters(replica: &Replica, stack: StackId) -> Option<ParameterValues> {
     let parameters = replica.read_then(
         |state| Some(state.stack(stack)?.row.parameters),
         |parameters, rows| match parameters? {
@@ -97,14 +112,7 @@ pub fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
             None => Some(Default::default()),
         },
     );
-    // Assume hidden parameters if the stack was deleted or its parameters cannot be read.
-    let Some(parameters) = parameters else {
-        return true;
-    };
-    !read_parameters(&parameters).is_ok_and(|values| {
-        let mut values = values.iter();
-        !values.any(|(name, parameter)| parameter.hidden && !is_internal_parameter(name))
-    })
+    read_parameters(&parameters?).ok()
 }
 
 /// Decodes an attribute value. Returns `None` for invalid JSON, which engines never report.

@@ -60,6 +60,7 @@ pub(crate) fn from_apply(
             ActionResult::NeedsReplace {
                 reason: paths.join(", ").into(),
                 is_repair: false,
+                is_requested: false,
                 may_share_name: must_delete_first(schema, &used),
                 cascade: Vec::new(),
             }
@@ -186,6 +187,7 @@ pub(super) fn needs_replacement(because: &str) -> ActionResult {
     ActionResult::NeedsReplace {
         reason: because.into(),
         is_repair: false,
+        is_requested: false,
         may_share_name: false,
         cascade: Vec::new(),
     }

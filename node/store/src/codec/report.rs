@@ -37,6 +37,13 @@ pub fn report(item: &ReportItem) -> proto::Report {
                 ..
             }
         ),
+        is_requested: matches!(
+            item.result,
+            ActionResult::NeedsReplace {
+                is_requested: true,
+                ..
+            }
+        ),
         along: match &item.result {
             ActionResult::NeedsReplace { cascade: along, .. } => {
                 along.iter().map(|id| id.0).collect()
@@ -62,6 +69,7 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
         result: read_result(
             required(item.result, "the result of a report")?,
             item.is_repair,
+            item.is_requested,
             item.may_share_name,
             item.along,
         )?,
@@ -129,6 +137,7 @@ fn result(result: &ActionResult) -> report::Result {
 fn read_result(
     result: report::Result,
     is_repair: bool,
+    is_requested: bool,
     may_share_name: bool,
     along: Vec<u64>,
 ) -> Result<ActionResult, DecodeError> {
@@ -138,6 +147,7 @@ fn read_result(
         From::NeedsReplace(because) => ActionResult::NeedsReplace {
             reason: because.into(),
             is_repair,
+            is_requested,
             may_share_name,
             cascade: along.into_iter().map(InstanceId).collect(),
         },

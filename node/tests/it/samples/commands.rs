@@ -590,6 +590,7 @@ fn reports() -> Vec<ReportItem> {
         ActionResult::NeedsReplace {
             reason: "size".into(),
             is_repair: false,
+            is_requested: false,
             may_share_name: false,
             cascade: Vec::new(),
         },

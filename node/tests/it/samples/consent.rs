@@ -46,6 +46,7 @@ fn replacement_for_drift() -> CommandKind {
         result: ActionResult::NeedsReplace {
             reason: "size".into(),
             is_repair: true,
+            is_requested: false,
             may_share_name: false,
             cascade: Vec::new(),
         },

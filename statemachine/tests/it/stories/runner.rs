@@ -474,12 +474,14 @@ impl ScenarioRunner {
             "needs_replace" => ActionResult::NeedsReplace {
                 reason: words[1..].join(" ").into(),
                 is_repair: false,
+                is_requested: false,
                 may_share_name: false,
                 cascade: Vec::new(),
             },
             "needs_replace_in_place" => ActionResult::NeedsReplace {
                 reason: words[1..].join(" ").into(),
                 is_repair: false,
+                is_requested: false,
                 may_share_name: true,
                 cascade: Vec::new(),
             },
@@ -487,6 +489,7 @@ impl ScenarioRunner {
             "needs_replace_with" => ActionResult::NeedsReplace {
                 reason: "shape".into(),
                 is_repair: false,
+                is_requested: false,
                 may_share_name: true,
                 cascade: words[1..]
                     .iter()

@@ -247,6 +247,7 @@ impl Engine {
                 ActionResult::NeedsReplace {
                     reason: "shape".into(),
                     is_repair: false,
+                    is_requested: false,
                     may_share_name: instance.0.is_multiple_of(2),
                     cascade: match capabilities.outlives_engine {
                         true => cascade_candidates(env.rows),

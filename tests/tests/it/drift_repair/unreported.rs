@@ -1,5 +1,5 @@
 //! Tests a template change to an object that has drifted in a way that only a replacement reverts.
-//! No drift check runs, so the update is the first to find the drift.
+//! No periodic drift check runs, so the update is usually the first to find the drift.
 
 use std::{fs, path::Path};
 
@@ -53,8 +53,8 @@ async fn object_ids(cloud: &CloudProcess) -> Vec<String> {
     objects.into_iter().map(|object| object.id).collect()
 }
 
-/// Submits `stack`, and checks that the object is replaced only after an approval.
-async fn assert_needs_approval(cluster: &Cluster, cloud: &CloudProcess, stack: &Value) {
+/// Submits `stack`, and checks that the replacement of the object is held.
+async fn assert_held(cluster: &Cluster, cloud: &CloudProcess, stack: &Value) {
     let anneal = cluster.anneal();
     write(cluster, stack);
     anneal.run(&UP);
@@ -64,6 +64,12 @@ async fn assert_needs_approval(cluster: &Cluster, cloud: &CloudProcess, stack: &
         is_held.then_some(()).ok_or_else(|| db.to_string())
     });
     assert_eq!(object_ids(cloud).await, ["o1"]);
+}
+
+/// Submits `stack`, and checks that the object is replaced only after an approval.
+async fn assert_needs_approval(cluster: &Cluster, cloud: &CloudProcess, stack: &Value) {
+    assert_held(cluster, cloud, stack).await;
+    let anneal = cluster.anneal();
     anneal.ok(&["stack", "approve", STACK, "--yes"]);
     anneal.ok(&UP);
     assert_eq!(object_ids(cloud).await, ["o2"]);
@@ -85,6 +91,21 @@ async fn unrelated_edit_does_not_replace_drifted_terraform_object() {
     let (cloud, mut stack) = create_and_drift(&cluster, CloudProtocol::Hosted, immutable).await;
     stack["resources"]["db"]["properties"]["saw"] = json!([5]);
     assert_needs_approval(&cluster, &cloud, &stack).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_edit_that_forces_a_replacement_overrides_a_held_repair() {
+    let cluster = Cluster::start(1, &[]);
+    let anneal = cluster.anneal();
+    let (cloud, mut stack) = create_and_drift(&cluster, CloudProtocol::Fenced, json!({})).await;
+    anneal.run(&["stack", "check", STACK]);
+    stack["resources"]["db"]["properties"]["timeout_seconds"] = json!(19);
+    assert_held(&cluster, &cloud, &stack).await;
+
+    stack["resources"]["db"]["properties"]["body"]["value"] = json!(8);
+    write(&cluster, &stack);
+    anneal.ok(&UP);
+    assert_eq!(object_ids(&cloud).await, ["o2"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

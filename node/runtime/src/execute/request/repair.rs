@@ -1,13 +1,15 @@
-//! Recognizes a replacement that only drift requires.
+//! Determines whether drift or an edit of the definition requires a replacement.
 //!
 //! An update reverts drift that no check has reported yet. A submission consents to the effects of
 //! its own change only, so the state machine must know if the drift is the cause of a replacement.
 
 use std::panic::AssertUnwindSafe;
 
+use anneal_definition::body;
 use anneal_provider::{
     Applied, CallContext, PlanRequest, PlannedAction, PropertyPath, Step, Values,
 };
+use anneal_store::replica::Replica;
 use futures_util::FutureExt;
 use serde_json::Value;
 
@@ -28,8 +30,48 @@ impl ProviderRequest {
         if because.is_empty() || !because.iter().all(|path| self.is_unchanged_property(path)) {
             return false;
         }
-        // A provider may blame an unchanged property for the change of another property. A plan
-        // starts from the stored state, and therefore shows the effect of the declared change alone.
+        // A provider may blame an unchanged property for the change of another property. If the plan
+        // fails, asking the operator is the safe choice.
+        let declared = self.declared_replacement(ctx).await;
+        !because.iter().any(|path| declared.contains(path))
+    }
+
+    /// Returns whether `response` demands a replacement that an edit of the definition would also
+    /// require without drift. Returns `false` if the stack has no unrepaired drift.
+    pub(crate) async fn is_replaced_for_edit(
+        &self,
+        replica: &Replica,
+        ctx: &CallContext,
+        response: &ProviderResponse,
+    ) -> bool {
+        let ProviderResponse::Applied(Ok(Applied::NeedsReplace { .. })) = response else {
+            return false;
+        };
+        let applied = replica.read_then(
+            |machine| {
+                let consent = &machine.stack(self.snapshot.assignment.stack)?.row.consent;
+                let has_drift = consent.drifted_at > consent.converged_at;
+                has_drift.then_some(self.snapshot.applied_definition)
+            },
+            |digest, rows| rows.definition(digest?).ok()?,
+        );
+        let Some(applied) = applied else {
+            return false;
+        };
+        // Compare the expressions, because a drift repair changes the values of references.
+        let expressions = [&applied.body, &self.definition.body].map(|it| body::properties(it));
+        let [Some(Value::Object(before)), Some(Value::Object(after))] = expressions else {
+            return false;
+        };
+        let is_edited = |path: &PropertyPath| {
+            value_at(&before, path) != value_at(&after, path) && !self.is_unchanged_property(path)
+        };
+        before != after && self.declared_replacement(ctx).await.iter().any(is_edited)
+    }
+
+    /// Returns the properties that force a replacement according to a plan, or none if the plan
+    /// fails. A plan starts from the stored state, so drift of the object has no effect.
+    async fn declared_replacement(&self, ctx: &CallContext) -> Vec<PropertyPath> {
         let plan = self.provider.plan(PlanRequest {
             type_name: &self.definition.type_name,
             prior: Some(self.prior()),
@@ -43,11 +85,8 @@ impl ProviderRequest {
             _ = wait_for_abort(ctx) => None,
         };
         match plan.map(|plan| plan.action) {
-            Some(PlannedAction::Replace { because: declared }) => {
-                !because.iter().any(|path| declared.contains(path))
-            }
-            // If the plan failed, asking the operator is the safe choice.
-            _ => true,
+            Some(PlannedAction::Replace { because }) => because,
+            _ => Vec::new(),
         }
     }
 

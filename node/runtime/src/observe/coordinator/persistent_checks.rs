@@ -29,12 +29,14 @@ impl DriftCoordinator {
         found: Option<String>,
     ) -> Result<(), ProposeError> {
         let names = self.replica.read(|machine| {
-            let row = machine.stack(stack)?.row;
-            Some((row.namespace.clone(), row.name.clone()))
+            let StackView { row, counts, .. } = machine.stack(stack)?;
+            Some((row.namespace.clone(), row.name.clone(), counts.failed))
         });
-        let Some((namespace, name)) = names else {
+        let Some((namespace, name, failed)) = names else {
             return Ok(());
         };
+        // A failed resource may have no object to read, but must not pass the check.
+        let found = found.or_else(|| (failed > 0).then(|| format!("failed resources: {failed}")));
         let command = CommandKind::ChangeStack(ChangeStack {
             request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
             namespace,

@@ -1,0 +1,68 @@
+//! Hooks of composites: nested templates and groups, whose contents are named `COMPOSITE/...`.
+//!
+//! A composite's hooks are attached to two placeholder resources. All contents depend on the
+//! *gate*, which is named `COMPOSITE//hooks`, and the resource `COMPOSITE` depends on all contents.
+//! A placeholder exists only while a hook needs it, so its own history does not show whether the
+//! composite is being created or updated.
+
+use crate::command::Hook;
+use crate::id::{ResourceId, StackId, Text};
+use crate::level::Feature;
+use crate::state::State;
+
+/// Suffix of a gate's name.
+const GATE_SUFFIX: &str = "//hooks";
+
+/// Returns the hook at which the resource or composite `name` is waiting, and the resource that the
+/// hook is attached to.
+pub(crate) fn waiting_hook(
+    state: &State,
+    stack: StackId,
+    name: &str,
+) -> Option<(ResourceId, Hook)> {
+    let own = state.stacks.get(&stack)?.names.get(name).copied();
+    let mut candidates = own.into_iter().chain(gate_of(state, stack, name));
+    candidates.find_map(|id| Some((id, state.resource(id).row.hooks.as_deref()?.waiting_at?)))
+}
+
+pub(super) fn is_gate(state: &State, id: ResourceId) -> bool {
+    state.has(Feature::CompositeHooks) && state.resource(id).row.name.ends_with(GATE_SUFFIX)
+}
+
+/// Returns the gate of the composite `name`.
+fn gate_of(state: &State, stack: StackId, name: &str) -> Option<ResourceId> {
+    let names = &state.stack(stack).names;
+    let gate = names.get(format!("{name}{GATE_SUFFIX}").as_str()).copied();
+    gate.filter(|id| is_gate(state, *id))
+}
+
+/// Returns the contents of the composite that `placeholder` belongs to, without internal resources.
+/// Any other resource has no contents.
+pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<Item = ResourceId> {
+    let row = &state.resource(placeholder).row;
+    let composite = row.name.strip_suffix(GATE_SUFFIX).unwrap_or(&row.name);
+    let prefix = Text::from(format!("{composite}/"));
+    let is_enabled = state.has(Feature::CompositeHooks);
+    let names = state.stack(row.stack).names.range(prefix.clone()..);
+    names
+        .take_while(move |(name, _)| is_enabled && name.starts_with(&*prefix))
+        .filter(|(name, _)| !name.contains("//"))
+        .map(|(_, id)| *id)
+}
+
+/// Returns whether a composite around the resource has yet to pass its `pre-update` hook. A removed
+/// resource does not depend on the gate, but must not be deleted before the hook is cleared.
+pub(super) fn awaits_enclosing_update(state: &State, id: ResourceId) -> bool {
+    let row = &state.resource(id).row;
+    if state.stack(row.stack).hooked.is_empty() {
+        return false;
+    }
+    let composites = row.name.match_indices('/').map(|(end, _)| &row.name[..end]);
+    let gates = composites.filter_map(|name| gate_of(state, row.stack, name));
+    !row.name.contains("//")
+        && gates.map(|gate| state.resource(gate)).any(|gate| {
+            let hooks = gate.row.hooks.as_deref();
+            gate.definition().is_some()
+                && hooks.is_some_and(|hooks| hooks.pending.contains(Hook::PreUpdate))
+        })
+}
