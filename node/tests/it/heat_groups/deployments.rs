@@ -91,14 +91,29 @@ async fn group_that_was_stored_as_a_single_resource_stays_one() {
     })
     .await;
     let silent = format!("{LITERAL}\n      signal_transport: NO_SIGNAL");
-    let heat = Heat::create_on(world, body(&silent)).await;
+    let policy = "    update_policy: { rolling_update: { max_batch_size: 2 } }\n";
+    let group = GROUP.replace(policy, "").replace("SERVERS", &silent);
+    let body = json!({ "template": template(&group) });
+    let heat = Heat::create_on(world, body.clone()).await;
     heat.until("CREATE_COMPLETE").await;
     let before = heat.list(&heat.root, "physical_resource_id").await;
     heat.world.client.upgrade().await.unwrap();
-    heat.update(&heat.root, body(&silent)).await;
+    heat.update(&heat.root, body).await;
     assert_eq!(heat.list(&heat.root, "physical_resource_id").await, before);
     let all = heat
         .get(&format!("{}/resources?nested_depth=1", heat.root))
         .await;
     assert_eq!(all["resources"].as_array().unwrap().len(), 3, "{all}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_with_unknown_servers_can_be_validated_and_inspected() {
+    let mut body = body(COMPUTED);
+    let hooks = json!({ "resources": { "servers": { "hooks": "pre-create" } } });
+    body["environment"] = json!({ "resource_registry": hooks });
+    let heat = Heat::create(body.clone()).await;
+    heat.send("POST validate", body).await;
+    let group = heat.nested(&heat.root, "deploy").await;
+    heat.get(&group).await;
+    assert!(heat.list(&group, "resource_name").await.is_empty());
 }

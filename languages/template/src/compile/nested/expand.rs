@@ -171,6 +171,7 @@ impl<'a> ResourceCompiler<'a, '_> {
                     self.context.previous,
                     &composite.name,
                 );
+                self.mark_pending(nest, composite, expanded);
                 CompositeContents::Unknown
             }
             CompositeKind::Template(loaded) => {

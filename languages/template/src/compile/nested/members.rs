@@ -6,7 +6,7 @@ use anneal_definition::body::write_text;
 use anneal_definition::nested::GROUP_STATE_PREFIX;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledResource, Fragment, Meta, budget};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::CompositeKind;
 use super::batches::BatchDependency;
@@ -18,6 +18,10 @@ use super::group::{
 use super::join::{CompositeContents, references_in};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::{PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec};
+
+/// The only key in the state of a new deployment group whose servers are not known yet. The state
+/// distinguishes such a group from a group that is deployed as a single resource.
+const PENDING: &str = "pending";
 
 impl ResourceCompiler<'_, '_> {
     /// Replaces the unknown `servers` of an adopted deployment group with an entry for each adopted
@@ -36,6 +40,20 @@ impl ResourceCompiler<'_, '_> {
         };
         properties.insert(SERVERS.to_owned(), servers);
         true
+    }
+
+    /// Records that the composite is expanded, if it is a deployment group without stored state.
+    pub(super) fn mark_pending(
+        &self,
+        nest: &CompositeKind,
+        composite: &Composite<'_>,
+        expanded: &mut ExpandedResources,
+    ) {
+        if matches!(nest, CompositeKind::Group(group) if group.is_deployment()) {
+            let state = self.stored_state(GROUP_STATE_PREFIX, &composite.name).1;
+            let state = state.cloned().unwrap_or_else(|| json!({ PENDING: true }));
+            expanded.keep(GROUP_STATE_PREFIX, &composite.name, state);
+        }
     }
 
     /// Compiles one sample member of a group whose size is not known yet. This reports errors in
@@ -67,6 +85,7 @@ impl ResourceCompiler<'_, '_> {
         uses: &mut Uses,
     ) -> Option<CompositeContents> {
         let (path, state) = self.stored_state(GROUP_STATE_PREFIX, &composite.name);
+        let state = state.filter(|state| state.get(PENDING).is_none());
         let before = PreviousGroup {
             state,
             surroundings: &composite.surroundings,

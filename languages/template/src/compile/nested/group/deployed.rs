@@ -46,7 +46,9 @@ impl Deployed<'_> {
         let state = previous.and_then(|all| all.get(&format!("{GROUP_STATE_PREFIX}{stored}")));
         let is_expanded = state.map(|state| state.value[SINGLE] != true);
         let Some(stack) = self.groups else {
-            return is_expanded == Some(true);
+            // A whole template without a previous revision is being validated as a new stack.
+            let is_new = previous.is_none() && self.former_names.is_some();
+            return is_expanded.unwrap_or(is_new);
         };
         let is_single = || self.paths(path).any(|path| stack.is_single_resource(&path));
         stack.allows_names() && is_expanded.unwrap_or_else(|| !is_single())
