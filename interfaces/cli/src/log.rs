@@ -10,7 +10,7 @@ const FILTER_VARIABLE: &str = "ANNEAL_LOG";
 /// Environment variable that selects the log format: `json`, or human-readable text by default.
 const FORMAT_VARIABLE: &str = "ANNEAL_LOG_FORMAT";
 /// Default log filter of `anneal serve`.
-const DEFAULT_SERVE_FILTER: &str = "info,openraft=error,h2=warn,tower=warn,openstack_sdk=warn";
+const DEFAULT_SERVE_FILTER: &str = "info,openraft=error,h2=warn,tower=warn";
 /// Log target for a member's startup and shutdown messages. This target is enabled regardless of
 /// the filter.
 pub(crate) const LIFECYCLE_TARGET: &str = "anneal::said";

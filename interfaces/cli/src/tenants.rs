@@ -33,6 +33,11 @@ impl Identities for KeystoneIdentities {
             .map(|holder| to_identity(&holder)))
     }
 
+    async fn home_namespace(&self, token: &str) -> Result<Option<String>, String> {
+        let holder = self.0.validate_token(token).await?;
+        Ok(holder.map(|holder| holder.project))
+    }
+
     async fn delegate(&self, token: &str) -> Result<Delegated, String> {
         let trust = self.0.trust(token).await?;
         Ok(Delegated {
@@ -43,7 +48,9 @@ impl Identities for KeystoneIdentities {
 }
 
 fn to_identity(holder: &TokenIdentity) -> ExternalIdentity {
-    let has = |name: &str| holder.roles.iter().any(|(role, _)| role == name);
+    // Keystone and the services' policies compare role names without regard to case.
+    let roles = || holder.roles.iter().map(|(role, _)| role);
+    let has = |name: &str| roles().any(|role| role.eq_ignore_ascii_case(name));
     let project_grant = |role| Grant {
         role,
         namespace: Some(holder.project.as_str().into()),
@@ -56,7 +63,7 @@ fn to_identity(holder: &TokenIdentity) -> ExternalIdentity {
     } else if OPERATOR_ROLES.iter().any(|name| has(name)) {
         Some(project_grant(Role::Operator))
     } else {
-        let has_other_role = holder.roles.iter().any(|(role, _)| role != SERVER_ROLE);
+        let has_other_role = roles().any(|role| !role.eq_ignore_ascii_case(SERVER_ROLE));
         has_other_role.then(|| project_grant(Role::Viewer))
     };
     let expires = holder.expires.duration_since(UNIX_EPOCH);
@@ -100,5 +107,12 @@ mod tests {
         assert_eq!(grants(&["admin"], false), ["operator/p1"]);
         assert!(grants(&["heat_stack_user"], true).is_empty());
         assert!(grants(&[], true).is_empty());
+    }
+
+    #[test]
+    fn role_names_are_case_insensitive() {
+        assert_eq!(grants(&["Member"], true), ["operator/p1"]);
+        assert_eq!(grants(&["ADMIN"], true), ["admin"]);
+        assert!(grants(&["Heat_Stack_User"], true).is_empty());
     }
 }

@@ -1,74 +1,38 @@
-//! Resolves provider configurations and caches the engine's session for each of them.
+//! Caches the engine's session for each provider configuration.
 //!
-//! A configuration either has the same keys as a `clouds.yaml` entry, or names such an entry. This
-//! module knows nothing about resource types.
+//! This module knows nothing about resource types.
 
 pub(crate) mod absence;
+pub(crate) mod auth;
 pub(crate) mod catalog;
+pub(crate) mod config;
 pub(crate) mod exchange;
 pub(crate) mod filter;
 pub(crate) mod find;
 pub(crate) mod limiter;
 pub(crate) mod listing;
 pub(crate) mod login;
+pub(crate) mod service;
 pub(crate) mod session;
+pub(crate) mod transport;
 pub(crate) mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use anneal_provider::Failure;
-use openstack_sdk::config::{CloudConfig, ConfigFile};
-use openstack_sdk::types::ServiceType;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
+use crate::cloud::config::CloudEntry;
 use crate::cloud::exchange::ReadBackoff;
 use crate::cloud::find::NameCache;
 use crate::cloud::limiter::WriteLimiter;
 use crate::cloud::listing::{ObjectCache, PendingReads};
 use crate::cloud::login::Logins;
 use crate::cloud::session::{Credentials, Session};
-use crate::trust::trust_config;
 
-/// An OpenStack service that the provider sends requests to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Service {
-    /// Neutron.
-    Network,
-    /// Nova.
-    Compute,
-    /// Cinder.
-    Volume,
-    /// Glance.
-    Image,
-    /// Keystone.
-    Identity,
-    /// Octavia.
-    LoadBalancer,
-}
-
-impl Service {
-    pub(crate) const ALL: [Self; 6] = [
-        Self::Network,
-        Self::Compute,
-        Self::Volume,
-        Self::Image,
-        Self::Identity,
-        Self::LoadBalancer,
-    ];
-
-    pub(crate) fn service_type(self) -> ServiceType {
-        match self {
-            Self::Network => ServiceType::Network,
-            Self::Compute => ServiceType::Compute,
-            Self::Volume => ServiceType::BlockStorage,
-            Self::Image => ServiceType::Image,
-            Self::Identity => ServiceType::Identity,
-            Self::LoadBalancer => ServiceType::LoadBalancer,
-        }
-    }
-}
+pub(crate) use crate::cloud::service::Service;
 
 /// A session with a cloud, scoped to a region, project and user, together with its caches and rate
 /// limits.
@@ -125,7 +89,7 @@ pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
 #[derive(Default)]
 pub(crate) struct Clouds {
     /// Credentials of the trustee, the user to whom Keystone users delegate their roles.
-    pub(crate) trustee: Option<CloudConfig>,
+    pub(crate) trustee: Option<CloudEntry>,
     logins: Arc<Logins>,
     sessions: Mutex<BTreeMap<String, Arc<OnceCell<Arc<Cloud>>>>>,
 }
@@ -161,114 +125,6 @@ impl Clouds {
         };
         cell.get_or_try_init(connect).await.map(Arc::clone)
     }
-}
-
-/// Resolves a template's provider configuration to an SDK configuration.
-pub(crate) fn configuration(
-    given: &Value,
-    trustee: Option<&CloudConfig>,
-) -> Result<CloudConfig, Failure> {
-    let refused = |error: &dyn std::error::Error| {
-        Failure::refused(format!(
-            "invalid cloud configuration: {}",
-            error_chain(error)
-        ))
-    };
-    let inline: CloudConfig = match given {
-        Value::Null => CloudConfig::default(),
-        given => serde_json::from_value(given.clone()).map_err(|error| refused(&error))?,
-    };
-    let named = given.get("cloud").and_then(Value::as_str);
-    if let Some(delegated) = given.get("delegated") {
-        return delegated_config(inline, named, delegated, trustee);
-    }
-    if inline.auth.is_some() && named.is_none() {
-        return Ok(inline);
-    }
-    let file = || ConfigFile::new().map_err(|error| refused(&error));
-    let mut config = match named.map(str::to_owned).or_else(|| env_var("OS_CLOUD")) {
-        Some(name) => from_file(&file()?, &name)?,
-        None if env_var("OS_AUTH_URL").is_some() => {
-            CloudConfig::from_env().map_err(|error| refused(&error))?
-        }
-        None => {
-            let file = file()?;
-            match &file.get_available_clouds()[..] {
-                [only] => from_file(&file, only)?,
-                [] => {
-                    return Err(Failure::refused(
-                        "no cloud is configured on this engine; set OS_CLOUD, or OS_AUTH_URL \
-                         and the related variables, for `anneal serve` or `anneal up`, or \
-                         provide a clouds.yaml",
-                    ));
-                }
-                several => {
-                    return Err(Failure::refused(format!(
-                        "clouds.yaml defines several clouds ({}); select one with `config: \
-                         {{cloud: NAME}}` under `providers`, or set OS_CLOUD",
-                        format_names(several)
-                    )));
-                }
-            }
-        }
-    };
-    // Settings in the template take precedence over settings in `clouds.yaml`.
-    let mut merged = inline;
-    merged.update(&config);
-    merged.name = config.name.take().or(merged.name);
-    Ok(merged)
-}
-
-/// Builds the configuration for a stack submitted by a Keystone user. Uses the user's trust or the
-/// credentials in the template, and never the engine's own credentials.
-fn delegated_config(
-    inline: CloudConfig,
-    named: Option<&str>,
-    delegated: &Value,
-    trustee: Option<&CloudConfig>,
-) -> Result<CloudConfig, Failure> {
-    if let Some(name) = named {
-        return Err(Failure::refused(format!(
-            "Keystone users cannot use the engine's cloud `{name}`; remove `cloud` from \
-             `providers`, and set `auth` if you need different credentials"
-        )));
-    }
-    if inline.auth.is_some() {
-        return Ok(inline);
-    }
-    let trustee = trustee.ok_or_else(|| {
-        Failure::refused(
-            "this engine cannot use a Keystone trust; start its member with --keystone, like \
-             the other members",
-        )
-    })?;
-    let trust = delegated.get("trust").and_then(Value::as_str);
-    let mut config = trust_config(trustee, trust.unwrap_or_default());
-    config.region_name = inline.region_name.or(config.region_name);
-    config.name =
-        Some("the cloud (using the trust of the user who submitted the stack)".to_owned());
-    Ok(config)
-}
-
-fn from_file(file: &ConfigFile, name: &str) -> Result<CloudConfig, Failure> {
-    let found = file
-        .get_cloud_config(name)
-        .map_err(|error| Failure::refused(error_chain(&error)))?;
-    found.ok_or_else(|| {
-        let known = file.get_available_clouds();
-        let known = if known.is_empty() {
-            "clouds.yaml is missing or defines no clouds".to_owned()
-        } else {
-            format!("clouds.yaml defines {}", format_names(&known))
-        };
-        Failure::refused(format!(
-            "cloud `{name}` is not configured on this engine: {known}"
-        ))
-    })
-}
-
-fn env_var(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// Formats names as a sorted, comma-separated list.

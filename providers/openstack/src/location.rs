@@ -35,7 +35,8 @@ const REGION_KEY: &str = "region_name";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Location {
-    project: Option<String>,
+    /// ID of the project that owns the object.
+    pub(crate) project: Option<String>,
     region: Option<String>,
     /// Normalized URLs of the object's service. Empty for older records that stored only
     /// [`ObjectRecord::place`].

@@ -8,18 +8,19 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
 use http::{HeaderValue, Method, StatusCode};
-use openstack_sdk::AsyncOpenStack;
-use openstack_sdk::api::AsyncClient as _;
-use openstack_sdk::auth::Auth;
-use openstack_sdk::config::CloudConfig;
+use reqwest::{Client, Url};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::OnceCell;
 
+use crate::cloud::auth::{self, LoginError, SUBJECT_HEADER, TOKEN_HEADER};
+use crate::cloud::config::settings::Settings;
+use crate::cloud::config::{CloudEntry, Environment};
 use crate::cloud::login::Rejection;
-use crate::cloud::{self, Service, error_chain};
-use crate::trust::password_login_body;
+use crate::cloud::{error_chain, transport};
 
+/// Timeout of a request to Keystone, for which the caller's own request waits.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long Keystone's responses are cached. A revoked token is accepted for at most this long.
 const CACHE_TTL: Duration = Duration::from_secs(60);
 /// Maximum number of entries per cache. Unauthenticated callers can present arbitrarily many
@@ -33,9 +34,12 @@ type TtlCache<K, V> = Mutex<HashMap<K, (Instant, V)>>;
 /// A client for the Keystone service of a cloud.
 pub struct Keystone {
     /// Credentials of the trustee, the user to whom callers delegate their roles.
-    pub(crate) trustee: CloudConfig,
-    /// An unauthenticated client. Each request carries its own token.
-    session: OnceCell<AsyncOpenStack>,
+    pub(crate) trustee: CloudEntry,
+    /// The trustee's settings for its default region.
+    settings: Settings,
+    url: Url,
+    /// A client without a token. Each request carries its own token.
+    http: OnceCell<Client>,
     trustee_id: OnceCell<String>,
     /// The last rejection of the trustee's password.
     trustee_rejection: Mutex<Option<Rejection>>,
@@ -63,7 +67,7 @@ pub struct TokenIdentity {
 
 impl std::fmt::Debug for Keystone {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Keystone at {}", self.url())
+        write!(f, "Keystone at {}", self.url)
     }
 }
 
@@ -90,34 +94,25 @@ impl Keystone {
     ///
     /// Returns an error if the entry does not exist, or lacks `auth_url` or a password.
     pub fn from_cloud(name: &str) -> Result<Self, String> {
-        let found = cloud::configuration(&json!({ "cloud": name }), None);
-        let mut trustee = found.map_err(|failure| failure.message)?;
-        let auth = trustee.auth.as_ref();
-        if !auth.is_some_and(|auth| auth.password.is_some() && auth.auth_url.is_some()) {
+        let trustee = CloudEntry::load(Some(name), &Environment::current())?;
+        let settings = trustee.resolve(&Settings::default())?;
+        let has = |key| settings.get(key).is_some();
+        if auth::auth_type(&settings) != "password" || !has("password") || !has("auth_url") {
             return Err(format!(
                 "cloud `{name}` must have `auth_url`, a user and a password, because trusts \
                  require password authentication"
             ));
         }
-        // Never write tokens to disk.
-        trustee.auth_cache = Some(false);
         Ok(Self {
+            url: auth::keystone_url(&settings)?,
             trustee,
-            session: OnceCell::new(),
+            settings,
+            http: OnceCell::new(),
             trustee_id: OnceCell::new(),
             trustee_rejection: Mutex::default(),
             identities: TtlCache::default(),
             trusts: TtlCache::default(),
         })
-    }
-
-    fn url(&self) -> &str {
-        let url = self
-            .trustee
-            .auth
-            .as_ref()
-            .and_then(|auth| auth.auth_url.as_deref());
-        url.unwrap_or_default()
     }
 
     /// Validates a token. Returns `None` if the token is invalid, expired or not scoped to a
@@ -240,26 +235,26 @@ impl Keystone {
         if let Some(rejection) = previous.as_ref().filter(|it| it.is_active(Instant::now())) {
             return Err(rejection.message());
         }
-        let auth = serde_json::to_value(&self.trustee.auth).map_err(|error| error.to_string())?;
-        let body = password_login_body(|field| auth[field].as_str().map(str::to_owned));
-        let pending = self.send(Method::POST, "auth/tokens", "", Some(&body));
-        let (status, body) = pending.await?;
-        if let Some(id) = body["token"]["user"]["id"].as_str() {
-            return Ok(id.to_owned());
+        let message = |reason| format!("failed to log in as the --keystone user: {reason}");
+        match auth::connect(&self.settings.without_scope()).await {
+            Ok(connection) => {
+                let id = connection.description["user"]["id"].as_str();
+                id.map(str::to_owned)
+                    .ok_or_else(|| message("the token has no user".to_owned()))
+            }
+            Err(LoginError::Rejected(reason)) => {
+                let reason = message(reason);
+                let rejection = Rejection::after(previous.as_ref(), reason.clone(), Instant::now());
+                *last_rejection() = Some(rejection);
+                Err(reason)
+            }
+            Err(LoginError::Invalid(reason) | LoginError::Unavailable(reason)) => {
+                Err(message(reason))
+            }
         }
-        let reason = format!(
-            "failed to log in as the --keystone user: {}",
-            error_message(status, &body)
-        );
-        if status == StatusCode::UNAUTHORIZED {
-            let rejection = Rejection::after(previous.as_ref(), reason.clone(), Instant::now());
-            *last_rejection() = Some(rejection);
-        }
-        Err(reason)
     }
 
-    /// Sends a request authenticated with `token`, or an unauthenticated request if `token` is
-    /// empty.
+    /// Sends a request authenticated with `token`.
     async fn send(
         &self,
         method: Method,
@@ -267,45 +262,26 @@ impl Keystone {
         token: &str,
         body: Option<&Value>,
     ) -> Result<(StatusCode, Value), String> {
-        let kind = Service::Identity.service_type();
-        let connect = async || {
-            let mut session = AsyncOpenStack::new_impl(&self.trustee, Auth::None)?;
-            // After a 401, the SDK must not retry the request with the trustee's credentials.
-            session.set_max_auth_retries(0);
-            session.discover_service_endpoint(&kind).await?;
-            Ok::<_, openstack_sdk::OpenStackError>(session)
-        };
-        let session = self.session.get_or_try_init(connect).await;
-        let session = session.map_err(|error| error_chain(&error))?;
-        let endpoint = session.get_service_endpoint(&kind, None).await;
-        let endpoint = endpoint.map_err(|error| error_chain(&error))?;
-        let url = endpoint
-            .build_request_url(path)
-            .map_err(|error| error_chain(&error))?;
-        let mut token_header =
+        let build = async || transport::client(&self.settings);
+        let http = self.http.get_or_try_init(build).await?;
+        let mut token =
             HeaderValue::from_str(token).map_err(|_| "the token contains invalid characters")?;
-        token_header.set_sensitive(true);
-        let request = http::Request::builder()
-            .method(method)
-            .uri(url.as_str())
+        token.set_sensitive(true);
+        let request = http
+            .request(method, format!("{}{path}", self.url))
+            .timeout(REQUEST_TIMEOUT)
             .header("Accept", "application/json")
-            .header("Content-Type", "application/json");
-        let request = match token {
-            "" => request,
-            _ => request
-                .header("X-Auth-Token", token_header.clone())
-                .header("X-Subject-Token", token_header),
-        };
-        let body = body
-            .map(|body| body.to_string().into_bytes())
-            .unwrap_or_default();
-        let response = session.rest_async(request, body).await;
-        let response = response.map_err(|error| error_chain(&error))?;
-        let status = StatusCode::from_u16(response.status().as_u16()).unwrap_or_default();
-        Ok((
-            status,
-            serde_json::from_slice(response.body()).unwrap_or_default(),
-        ))
+            .header("Content-Type", "application/json")
+            .header(TOKEN_HEADER, &token)
+            .header(SUBJECT_HEADER, &token)
+            .body(body.map(Value::to_string).unwrap_or_default());
+        let response = request.send().await.map_err(|error| error_chain(&error))?;
+        let status = response.status();
+        let body = response
+            .bytes()
+            .await
+            .map_err(|error| error_chain(&error))?;
+        Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
     }
 }
 

@@ -50,6 +50,15 @@ fn not_found_message(service: Service, body: &Value) -> Option<&str> {
         Service::LoadBalancer => body["description"]
             .as_str()
             .filter(|message| uuids(message).next().is_some()),
+        Service::Alarming => body["error_message"]["faultstring"].as_str(),
+        Service::Dns => body["type"]
+            .as_str()
+            .filter(|kind| body["code"] == 404 && kind.ends_with("_not_found")),
+        // Barbican uses the same envelope for a secret without a payload.
+        Service::KeyManager => body["description"]
+            .as_str()
+            .filter(|text| body["code"] == 404 && !text.contains("payload")),
+        Service::ObjectStore | Service::Orchestration => None,
     }
 }
 

@@ -5,12 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openstack_sdk::AsyncOpenStack;
-use openstack_sdk::config::CloudConfig;
-use openstack_sdk_auth_core::types::ServiceEndpoints;
 use reqwest::Url;
+use serde_json::Value;
 
-use crate::cloud::Service;
+use crate::cloud::config::settings::{REGION, Settings};
+use crate::cloud::service::{Service, is_version};
 
 /// The region and endpoints at which a session reaches a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +20,8 @@ pub(crate) struct Deployment {
     pub(crate) endpoints: BTreeSet<String>,
     /// All regions that offer the service, with the default region first.
     pub(crate) regions: Vec<String>,
+    /// The URL to which request paths are relative, including the API version.
+    pub(crate) base_url: Url,
 }
 
 /// The identity of a session, and the region and endpoints that it uses for each service.
@@ -30,97 +31,113 @@ pub(crate) struct Catalog {
     pub(crate) user: Option<String>,
     /// Whether the token has the `admin` role, and can therefore see the objects of all projects.
     pub(crate) is_admin: bool,
-    pub(crate) deployments: BTreeMap<Service, Deployment>,
+    /// The deployment of every service, or the reason why the service cannot be reached.
+    pub(crate) deployments: BTreeMap<Service, Result<Deployment, String>>,
 }
 
 impl Catalog {
-    /// Reads the catalog from the token of a client that logged in with `config`.
-    pub(crate) fn from_client(client: &AsyncOpenStack, config: &CloudConfig) -> Self {
-        let token = client.get_auth_info().map(|info| info.token);
-        let entries = client.get_token_catalog().unwrap_or_default();
-        let resolve = |service| Some((service, deployment(service, &entries, config)?));
-        let roles = token.as_ref().and_then(|token| token.roles.as_ref());
+    /// Reads Keystone's description of a token that was issued for `settings`.
+    pub(crate) fn from_token(token: &Value, settings: &Settings) -> Self {
+        let id = |owner: &str| token[owner]["id"].as_str().map(str::to_owned);
+        let mut roles = items(&token["roles"]).filter_map(|role| role["name"].as_str());
+        let resolve = |service| (service, deployment(service, token, settings));
         Self {
-            is_admin: roles.is_some_and(|roles| roles.iter().any(|role| role.name == "admin")),
-            project: token.as_ref().and_then(|it| it.project.clone()?.id),
-            user: token.map(|token| token.user.id),
-            deployments: Service::ALL.into_iter().filter_map(resolve).collect(),
+            project: id("project"),
+            user: id("user"),
+            is_admin: roles.any(|name| name.eq_ignore_ascii_case("admin")),
+            deployments: Service::ALL.into_iter().map(resolve).collect(),
         }
     }
 }
 
-/// Returns the type names under which the catalog may list `service`: the official name, then its
-/// aliases in order of preference.
-fn catalog_types(service: Service) -> &'static [&'static str] {
-    match service {
-        Service::Network => &["network"],
-        Service::Compute => &["compute"],
-        Service::Volume => &[
-            "block-storage",
-            "volumev3",
-            "volumev2",
-            "volume",
-            "block-store",
-        ],
-        Service::Image => &["image"],
-        Service::Identity => &["identity"],
-        Service::LoadBalancer => &["load-balancer"],
-    }
+/// An endpoint in a token's catalog.
+struct Endpoint<'a> {
+    interface: &'a str,
+    region: Option<&'a str>,
+    url: &'a str,
 }
 
-/// Selects the region and endpoints of a service, following the rules that the SDK uses to route
-/// requests.
-fn deployment(
-    service: Service,
-    entries: &[ServiceEndpoints],
-    config: &CloudConfig,
-) -> Option<Deployment> {
-    let types = catalog_types(service);
-    let interface = config.interface.as_deref().unwrap_or("public");
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Returns the endpoints of a service. The first endpoint determines the default region.
+fn listed_endpoints<'a>(service: Service, token: &'a Value, interface: &str) -> Vec<Endpoint<'a>> {
     let mut listed = Vec::new();
-    for name in types {
-        let of_type = entries.iter().filter(|entry| entry.service_type == *name);
-        let start = listed.len();
-        listed.extend(of_type.flat_map(|entry| &entry.endpoints));
-        // Sort by interface only for the official type. For an alias, the SDK takes the first
-        // endpoint regardless of its interface when no region is configured.
-        if *name == types[0] {
-            listed[start..].sort_by_key(|endpoint| endpoint.interface != interface);
+    for name in service.catalog_types() {
+        let entries = items(&token["catalog"]).filter(|entry| entry["type"] == *name);
+        let endpoints = entries.flat_map(|entry| items(&entry["endpoints"]));
+        listed.extend(endpoints.map(|endpoint| Endpoint {
+            interface: endpoint["interface"].as_str().unwrap_or_default(),
+            region: (endpoint["region"].as_str()).or(endpoint["region_id"].as_str()),
+            url: endpoint["url"].as_str().unwrap_or_default(),
+        }));
+        // Sorting the endpoints of an alias too would change the default region of stored objects.
+        if *name == service.service_type() {
+            listed.sort_by_key(|endpoint| endpoint.interface != interface);
         }
     }
-    let mut regions = Vec::new();
-    for region in listed.iter().filter_map(|it| it.region.as_ref()) {
-        if !regions.contains(region) {
-            regions.push(region.clone());
+    listed
+}
+
+/// Returns the URL that the settings give for a service, in place of the catalog's URL.
+fn endpoint_override(service: Service, token: &Value, settings: &Settings) -> Option<String> {
+    let url = settings.of_service(service, "endpoint_override");
+    let mut url = url.or(settings.of_service(service, "endpoint"))?.to_owned();
+    for (name, owner) in [
+        ("project", "project"),
+        ("tenant", "project"),
+        ("user", "user"),
+    ] {
+        let id = token[owner]["id"].as_str().unwrap_or_default();
+        url = url.replace(&format!("%({name}_id)s"), id);
+    }
+    Some(url)
+}
+
+/// Selects the region and endpoints of a service.
+fn deployment(service: Service, token: &Value, settings: &Settings) -> Result<Deployment, String> {
+    let setting = |key| settings.of_service(service, key).or(settings.get(key));
+    let interfaces = setting("interface").unwrap_or("public").split(',');
+    let interfaces: Vec<&str> = interfaces.map(|it| it.trim_end_matches("URL")).collect();
+    let listed = listed_endpoints(service, token, interfaces[0]);
+    let mut regions: Vec<String> = Vec::new();
+    for region in listed.iter().filter_map(|it| it.region) {
+        if !regions.iter().any(|known| known == region) {
+            regions.push(region.to_owned());
         }
     }
-    let default_region = || listed.first()?.region.clone();
-    let region = config.region_name.clone().or_else(default_region);
-    let overridden = |name: &&str| {
-        let key = format!("{}_endpoint_override", name.replace('-', "_"));
-        config.options.get(&key).map(ToString::to_string)
-    };
-    let in_region = listed.iter().filter(|it| it.region == region);
-    let mut endpoints: BTreeSet<String> = in_region.map(|it| normalize(&it.url)).collect();
+    let region = setting(REGION).or_else(|| listed.first()?.region);
+    let in_region = || listed.iter().filter(|it| it.region == region);
+    let mut endpoints: BTreeSet<String> = in_region().map(|it| normalize(it.url)).collect();
+    let with_interface = |name: &&str| in_region().find(|it| it.interface == *name);
+    let mut url = interfaces.iter().find_map(with_interface).map(|it| it.url);
     if service == Service::Identity {
         // Keystone serves all regions, and is reachable even if the catalog omits it.
-        endpoints.extend(listed.iter().map(|it| normalize(&it.url)));
-        let auth_url = config.auth.as_ref().and_then(|it| it.auth_url.as_deref());
-        endpoints.extend(auth_url.map(normalize));
+        url = settings.get("auth_url");
+        endpoints.extend(listed.iter().map(|it| it.url).chain(url).map(normalize));
     }
-    let url = match endpoints.is_empty() {
-        true => types.iter().find_map(overridden),
-        false => overridden(&types[0]),
-    };
-    if let Some(url) = url.map(|url| normalize(&url))
-        && !endpoints.contains(&url)
-    {
-        endpoints = BTreeSet::from([url]);
+    let kind = service.service_type();
+    let overridden = endpoint_override(service, token, settings);
+    let url = overridden.as_deref().or(url).ok_or_else(|| {
+        format!(
+            "the service catalog has no {kind} endpoint with the interface `{}`{}; check \
+             `openstack catalog list`",
+            interfaces.join("` or `"),
+            region.map_or_else(String::new, |region| format!(" in region {region}"))
+        )
+    })?;
+    // An override that is not in the catalog may be another deployment of the service.
+    if !endpoints.contains(&normalize(url)) {
+        endpoints = BTreeSet::from([normalize(url)]);
     }
-    (!endpoints.is_empty()).then_some(Deployment {
-        region,
+    let base_url = service.base_url(url, token["project"]["id"].as_str());
+    Ok(Deployment {
+        region: region.map(str::to_owned),
         endpoints,
         regions,
+        base_url: base_url
+            .ok_or_else(|| format!("the {kind} endpoint `{url}` is not an HTTP or HTTPS URL"))?,
     })
 }
 
@@ -129,10 +146,6 @@ fn deployment(
 fn normalize(url: &str) -> String {
     let Ok(parsed) = Url::parse(url) else {
         return url.to_owned();
-    };
-    let is_version = |segment: &str| {
-        let number = segment.strip_prefix('v').unwrap_or_default();
-        !number.is_empty() && number.chars().all(|c| c.is_ascii_digit() || c == '.')
     };
     let mut normalized = parsed.host_str().unwrap_or_default().to_owned();
     if let Some(port) = parsed.port() {
@@ -143,4 +156,54 @@ fn normalize(url: &str) -> String {
         normalized.push_str(&format!("/{segment}"));
     }
     normalized
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn catalog(settings: &Value) -> Catalog {
+        let endpoint = |(region, interface): (&str, &str)| {
+            let url = format!("https://{interface}.{region}");
+            json!({ "region": region, "interface": interface, "url": url })
+        };
+        let places = [("a", "internal"), ("a", "public"), ("b", "public")];
+        let endpoints = places.map(endpoint);
+        let token = json!({
+            "project": { "id": "p1" },
+            "roles": [{ "name": "Admin" }],
+            "catalog": [{ "type": "volumev3", "endpoints": endpoints }],
+        });
+        Catalog::from_token(&token, &Settings::from_json(settings))
+    }
+
+    fn cinder(settings: &Value) -> Result<Deployment, String> {
+        catalog(settings).deployments[&Service::Volume].clone()
+    }
+
+    #[test]
+    fn interface_selects_the_url_but_not_the_location() {
+        let public = cinder(&json!({})).expect("a public endpoint");
+        assert_eq!(public.base_url.as_str(), "https://public.a/v3/p1/");
+        for settings in [
+            json!({ "interface": "internal" }),
+            json!({ "endpoint_type": "internalURL" }),
+            json!({ "interface": ["admin", "internal", "public"] }),
+            json!({ "interface": "public", "block_storage_interface": "internal" }),
+        ] {
+            let internal = cinder(&settings).expect("an internal endpoint");
+            assert_eq!(internal.base_url.as_str(), "https://internal.a/v3/p1/");
+            assert_eq!(internal.endpoints, public.endpoints);
+            assert_eq!(internal.region, public.region);
+        }
+        let missing = cinder(&json!({ "interface": "internal", "region_name": "b" }));
+        assert!(missing.is_err_and(|reason| reason.contains("`internal` in region b")));
+    }
+
+    #[test]
+    fn admin_role_is_case_insensitive() {
+        assert!(catalog(&json!({})).is_admin);
+    }
 }

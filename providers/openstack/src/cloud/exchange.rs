@@ -3,17 +3,18 @@
 //!
 //! This module knows about services, but not about resource types.
 
+use std::borrow::Cow;
 use std::time::{Duration, SystemTime};
 
 use anneal_provider::{BootTime, CallContext, Failure, FailureClass};
-use http::header::{ACCEPT, CONTENT_TYPE, HeaderMap, RETRY_AFTER};
+use bytes::Bytes;
+use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use http::{Method, StatusCode};
-use openstack_sdk::api::{ApiError, AsyncClient};
-use openstack_sdk::{AsyncOpenStack, RestError};
 use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::cloud::absence;
+use crate::cloud::auth::{Connection, TOKEN_HEADER};
 use crate::cloud::waiting::Poller;
 use crate::cloud::{Cloud, Service, error_chain};
 
@@ -30,6 +31,10 @@ pub(crate) struct ServiceRequest<'a> {
     pub(crate) body: Option<&'a Value>,
     /// The microversion to request. `None` selects the service's base version.
     pub(crate) version: Option<&'static str>,
+    /// Additional headers, which replace default headers of the same name.
+    pub(crate) headers: HeaderMap,
+    /// Whether the bodies are opaque data instead of JSON. A string `body` is then sent verbatim.
+    pub(crate) is_opaque: bool,
 }
 
 impl<'a> ServiceRequest<'a> {
@@ -54,21 +59,21 @@ impl<'a> ServiceRequest<'a> {
         Self::new(Method::PUT, service, path, None)
     }
 
-    /// Creates a partial update request: `PATCH` for Keystone and Glance, and `PUT` for other
-    /// services.
+    /// Creates a partial update request: `PATCH` for Keystone, Glance and Designate, and `PUT` for
+    /// other services.
     pub(crate) fn partial_update(
         service: Service,
         path: impl Into<String>,
         body: &'a Value,
     ) -> Self {
         let method = match service {
-            Service::Identity | Service::Image => Method::PATCH,
+            Service::Identity | Service::Image | Service::Dns => Method::PATCH,
             _ => Method::PUT,
         };
         Self::new(method, service, path, Some(body))
     }
 
-    fn new(
+    pub(crate) fn new(
         method: Method,
         service: Service,
         path: impl Into<String>,
@@ -80,6 +85,8 @@ impl<'a> ServiceRequest<'a> {
             path: path.into(),
             body,
             version: None,
+            headers: HeaderMap::new(),
+            is_opaque: false,
         }
     }
 
@@ -95,6 +102,10 @@ impl<'a> ServiceRequest<'a> {
         format!("{} {}", self.path, self.body.unwrap_or(&Value::Null))
     }
 
+    fn is_read(&self) -> bool {
+        matches!(self.method, Method::GET | Method::HEAD)
+    }
+
     fn describe(&self) -> String {
         let path = self.path.split('?').next().unwrap_or_default();
         format!("{} {:?} /{path}", self.method, self.service)
@@ -106,9 +117,12 @@ impl<'a> ServiceRequest<'a> {
 pub(crate) struct ServiceResponse {
     pub(crate) status: StatusCode,
     pub(crate) body: Value,
+    pub(crate) headers: HeaderMap,
+    /// The body as it was received.
+    pub(crate) bytes: Bytes,
     /// Method, service and path of the request, for error messages.
     request_line: String,
-    text: String,
+    is_read: bool,
     is_absent: bool,
     retry_after: Option<Duration>,
 }
@@ -137,6 +151,10 @@ impl ServiceResponse {
         self.is_absent
     }
 
+    fn text(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.bytes)
+    }
+
     /// Whether the status means "not found", but the response does not prove absence.
     fn is_unproven_absence(&self) -> bool {
         matches!(self.status, StatusCode::NOT_FOUND | StatusCode::GONE) && !self.is_absent
@@ -144,12 +162,13 @@ impl ServiceResponse {
 
     /// Returns whether a 200 response came from another server than the service, such as a proxy
     /// that serves a maintenance page.
-    fn is_foreign_page(&self, method: &Method) -> bool {
-        let is_expected = match *method {
-            Method::GET => self.body.is_object(),
-            _ => !self.body.is_null() || matches!(self.text.trim(), "" | "null"),
+    fn is_foreign_page(&self, request: &ServiceRequest<'_>) -> bool {
+        let has_bare_lists = matches!(request.service, Service::Alarming | Service::ObjectStore);
+        let is_expected = match request.method {
+            Method::GET => self.body.is_object() || (has_bare_lists && self.body.is_array()),
+            _ => !self.body.is_null() || matches!(self.text().trim(), "" | "null"),
         };
-        self.status == StatusCode::OK && !is_expected
+        self.status == StatusCode::OK && !is_expected && !request.is_opaque
     }
 
     /// Extracts the error message from the response. Each service wraps the message in a different
@@ -160,11 +179,12 @@ impl ServiceResponse {
             .into_iter()
             .flatten()
             .find_map(|map| {
-                let detail = map.get("message").or_else(|| map.get("faultstring"));
-                detail?.as_str()
+                let mut keys = ["message", "faultstring", "description"].into_iter();
+                keys.find_map(|key| map.get(key)?.as_str())
             })
             .or_else(|| within?.as_str());
-        let detail = detail.unwrap_or(&self.text).trim();
+        let text = self.text();
+        let detail = detail.unwrap_or(&text).trim();
         detail[..detail.floor_char_boundary(ERROR_MESSAGE_MAX_BYTES)].to_owned()
     }
 
@@ -192,10 +212,9 @@ impl ServiceResponse {
             );
         }
         let over_quota = || {
-            let detail = format!("{detail} {}", self.text).to_lowercase();
+            let detail = format!("{detail} {}", self.text()).to_lowercase();
             detail.contains("quota") || detail.contains("limit exceeded")
         };
-        let is_read = self.request_line.starts_with("GET");
         let failure = match self.status.as_u16() {
             // The next attempt logs in again.
             401 => Failure::nothing_done(FailureClass::Transient, message),
@@ -204,7 +223,7 @@ impl ServiceResponse {
             // Another action may be about to delete the conflicting object or create the missing
             // object.
             404 | 409 | 410 | 423 | 425 => Failure::nothing_done(FailureClass::Transient, message),
-            300..=399 | 408 | 500..=599 if is_read => {
+            300..=399 | 408 | 500..=599 if self.is_read => {
                 Failure::nothing_done(FailureClass::Transient, message)
             }
             // Even if a gateway sent this status, the service may have executed the request or may
@@ -283,7 +302,7 @@ impl Cloud {
         ctx: &CallContext,
         request: ServiceRequest<'_>,
     ) -> Result<ServiceResponse, Failure> {
-        let is_read = request.method == Method::GET;
+        let is_read = request.is_read();
         let _permit = match is_read {
             true => None,
             false => tokio::select! {
@@ -313,24 +332,24 @@ impl Cloud {
         &self,
         request: ServiceRequest<'_>,
     ) -> Result<ServiceResponse, Failure> {
-        let client = self.session.client();
-        let mut response = self.send(&client, &request).await?;
+        let connection = self.session.connection();
+        let mut response = self.send(&connection, &request).await?;
         if response.status == StatusCode::UNAUTHORIZED {
-            self.session.renew(&client).await?;
-            response = self.send(&self.session.client(), &request).await?;
+            self.session.renew(&connection).await?;
+            response = self.send(&self.session.connection(), &request).await?;
         }
         self.backoff.observe(&response);
         if response.is_unproven_absence() || response.status.is_redirection() {
             self.session.suspect();
         }
-        if response.is_foreign_page(&request.method) {
+        if response.is_foreign_page(&request) {
             let message = format!(
                 "{}: the response is not the service's JSON; check any proxy in front of it",
                 response.request_line
             );
-            return Err(match request.method {
-                Method::GET => Failure::nothing_done(FailureClass::Transient, message),
-                _ => Failure::unknown_outcome(FailureClass::Transient, message),
+            return Err(match request.is_read() {
+                true => Failure::nothing_done(FailureClass::Transient, message),
+                false => Failure::unknown_outcome(FailureClass::Transient, message),
             });
         }
         Ok(response)
@@ -338,36 +357,40 @@ impl Cloud {
 
     async fn send(
         &self,
-        client: &AsyncOpenStack,
+        connection: &Connection,
         request: &ServiceRequest<'_>,
     ) -> Result<ServiceResponse, Failure> {
-        let request_line = request.describe();
-        let (builder, body) = self.build_request(request).await?;
-        let response = client.rest_async(builder, body).await;
-        let response =
-            response.map_err(|error| transport_failure(&request_line, &request.method, &error))?;
-        let text = String::from_utf8_lossy(response.body()).into_owned();
-        let status = StatusCode::from_u16(response.status().as_u16()).unwrap_or_default();
-        let body = serde_json::from_str(&text).unwrap_or_default();
+        let failure = |error| transport_failure(request, &error);
+        let sent = self.build_request(connection, request)?.send().await;
+        let mut response = sent.map_err(failure)?;
+        let (status, headers) = (response.status(), std::mem::take(response.headers_mut()));
+        let bytes = response.bytes().await.map_err(failure)?;
+        let body = serde_json::from_str(&String::from_utf8_lossy(&bytes)).unwrap_or_default();
+        let is_proven = || match request.service {
+            // Swift's errors have no envelope, but a proxy's 404 lacks Swift's transaction ID.
+            Service::ObjectStore => headers.contains_key("x-trans-id"),
+            service => absence::is_proven(service, &body, &request.subject()),
+        };
         Ok(ServiceResponse {
-            is_absent: status == StatusCode::NOT_FOUND
-                && absence::is_proven(request.service, &body, &request.subject()),
+            is_absent: status == StatusCode::NOT_FOUND && is_proven(),
+            retry_after: retry_after(&headers),
+            request_line: request.describe(),
+            is_read: request.is_read(),
             status,
             body,
-            retry_after: retry_after(response.headers()),
-            request_line,
-            text,
+            headers,
+            bytes,
         })
     }
 
-    async fn build_request(
+    fn build_request(
         &self,
+        connection: &Connection,
         request: &ServiceRequest<'_>,
-    ) -> Result<(http::request::Builder, Vec<u8>), Failure> {
-        let url = self.session.url(request.service, &request.path).await?;
-        let mut builder = http::Request::builder()
-            .method(request.method.clone())
-            .uri(url)
+    ) -> Result<reqwest::RequestBuilder, Failure> {
+        let url = self.session.url(request.service, &request.path)?;
+        let mut builder = (connection.http.request(request.method.clone(), url))
+            .header(TOKEN_HEADER, &connection.token)
             .header(ACCEPT, "application/json");
         if let Some(version) = request.version {
             let name = match request.service {
@@ -377,29 +400,31 @@ impl Cloud {
             };
             builder = builder.header("OpenStack-API-Version", format!("{name} {version}"));
         }
-        let content_type = match (request.service, &request.method) {
+        let json_type = match (request.service, &request.method) {
             (Service::Image, &Method::PATCH) => "application/openstack-images-v2.1-json-patch",
             _ => "application/json",
         };
-        Ok(match request.body {
-            Some(body) => (
-                builder.header(CONTENT_TYPE, content_type),
-                body.to_string().into_bytes(),
-            ),
-            None => (builder, Vec::new()),
-        })
+        let builder = match request.body {
+            Some(Value::String(data)) if request.is_opaque => builder
+                .header(CONTENT_TYPE, "text/plain")
+                .header(CONTENT_LENGTH, data.len())
+                .body(data.clone()),
+            Some(body) => builder
+                .header(CONTENT_TYPE, json_type)
+                .body(body.to_string()),
+            // Swift and some proxies reject these methods without a length.
+            None if matches!(request.method, Method::PUT | Method::POST) => {
+                builder.header(CONTENT_LENGTH, 0)
+            }
+            None => builder,
+        };
+        Ok(builder.headers(request.headers.clone()))
     }
 }
 
-fn transport_failure(request_line: &str, method: &Method, error: &ApiError<RestError>) -> Failure {
-    let before_effect = match error {
-        ApiError::Client {
-            source: RestError::Communication { source },
-        } => source.is_connect() || source.is_builder(),
-        _ => false,
-    };
-    let message = format!("{request_line}: {}", error_chain(error));
-    if before_effect || method == Method::GET {
+fn transport_failure(request: &ServiceRequest<'_>, error: &reqwest::Error) -> Failure {
+    let message = format!("{}: {}", request.describe(), error_chain(error));
+    if error.is_connect() || error.is_builder() || request.is_read() {
         Failure::nothing_done(FailureClass::Transient, message)
     } else {
         Failure::unknown_outcome(FailureClass::Transient, message)

@@ -5,7 +5,7 @@
 //! bandwidth.
 
 use reqwest::Url;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::cloud::Service;
 
@@ -21,7 +21,8 @@ pub(crate) fn parameters(query: &str) -> Vec<(String, String)> {
 
 /// Removes the objects that do not match `query`.
 ///
-/// Each filter must name a top-level field. A repeated filter matches any of its values.
+/// Each filter must name a top-level field. A repeated filter matches any of its values, and a
+/// map matches a JSON object with a subset of its entries.
 pub(crate) fn retain_matching(service: Service, query: &str, objects: &mut Vec<Value>) {
     let mut filters = parameters(query);
     // Nova treats `name` as a regular expression, so skip that filter. Callers check the name or
@@ -43,6 +44,7 @@ fn matches(value: &Value, wanted: &str) -> bool {
         Value::Number(number) => number.to_string() == wanted,
         Value::Null => wanted.is_empty(),
         Value::Array(items) => items.iter().any(|item| matches(item, wanted)),
-        Value::Object(_) => false,
+        Value::Object(map) => serde_json::from_str::<Map<String, Value>>(wanted)
+            .is_ok_and(|wanted| wanted.iter().all(|(key, it)| map.get(key) == Some(it))),
     }
 }

@@ -4,11 +4,12 @@
 //! Also checks Heat's custom constraints, which require that a named object exists.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anneal_provider::{ConstraintCheck, Failure};
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 use crate::cloud::exchange::url_encode;
 use crate::cloud::listing::Collection;
@@ -49,6 +50,7 @@ pub(crate) enum Named {
     L7Policy,
     BalancerFlavor,
     FlavorProfile,
+    Zone,
 }
 
 /// Describes how to look up a kind of object by name.
@@ -134,6 +136,7 @@ const KINDS: &[Kind] = kinds! {
     BalancerFlavor "octavia.flavor" "load balancer flavor" true Collection::balancer("lbaas/flavors", "flavor", "flavors");
     FlavorProfile "octavia.flavorprofile" "flavor profile" true
         Collection::balancer("lbaas/flavorprofiles", "flavorprofile", "flavorprofiles");
+    Zone "designate.zone" "DNS zone" true listed_in(Service::Dns, "zones", "", "zones", "zones");
 };
 
 fn kind(named: Named) -> &'static Kind {
@@ -147,22 +150,22 @@ fn kind(named: Named) -> &'static Kind {
 const NAME_CACHE_TTL: Duration = Duration::from_secs(30);
 /// Maximum number of existing names to list in a "not found" error.
 const MAX_LISTED_NAMES: usize = 12;
+/// Maximum number of objects to list in search of a similar name, for a "not found" error.
+const MAX_SUGGESTED_OBJECTS: usize = 100;
+
+/// The ID that a name resolves to. Concurrent lookups of the name wait for the first lookup.
+type ResolvedName = Arc<OnceCell<String>>;
 
 /// Cache of recently resolved names and their IDs.
 #[derive(Default)]
-pub(crate) struct NameCache(Mutex<BTreeMap<(Named, String), (String, Instant)>>);
+pub(crate) struct NameCache(Mutex<BTreeMap<(Named, String), (ResolvedName, Instant)>>);
 
 impl NameCache {
-    fn get(&self, key: &(Named, String)) -> Option<String> {
-        let found = self.0.lock().expect("lock poisoned");
-        let (id, since) = found.get(key)?;
-        (since.elapsed() < NAME_CACHE_TTL).then(|| id.clone())
-    }
-
-    fn put(&self, key: (Named, String), id: String) {
+    fn entry(&self, named: Named, reference: &str) -> ResolvedName {
         let mut found = self.0.lock().expect("lock poisoned");
         found.retain(|_, (_, since)| since.elapsed() < NAME_CACHE_TTL);
-        found.insert(key, (id, Instant::now()));
+        let entry = found.entry((named, reference.to_owned()));
+        Arc::clone(&entry.or_insert_with(|| (Arc::default(), Instant::now())).0)
     }
 
     /// Empties the cache. Called after a failed create, because a cached name may now refer to a
@@ -182,16 +185,12 @@ impl Cloud {
         if is_uuid(reference) || named == Named::KeyPair {
             return Ok(reference.to_owned());
         }
-        let key = (named, reference.to_owned());
-        if let Some(id) = self.name_cache.get(&key) {
-            return Ok(id);
-        }
-        let id = match self.search(kind(named), reference).await? {
-            NameLookup::Unique(id) => id,
-            NameLookup::Unresolved(message) => return Err(Failure::refused(message)),
+        let search = async || match self.search(kind(named), reference).await? {
+            NameLookup::Unique(id) => Ok(id),
+            NameLookup::Unresolved(message) => Err(Failure::refused(message)),
         };
-        self.name_cache.put(key, id.clone());
-        Ok(id)
+        let entry = self.name_cache.entry(named, reference);
+        entry.get_or_try_init(search).await.cloned()
     }
 
     async fn search(&self, kind: &Kind, reference: &str) -> Result<NameLookup, Failure> {
@@ -217,12 +216,24 @@ impl Cloud {
             }
         }
         let ids: Vec<String> = found.into_iter().map(id).collect();
+        if ids.is_empty()
+            && let Named::User | Named::Group | Named::Project | Named::Role = kind.named
+            && let Some(qualified) = reference.strip_suffix('}')
+            && let Some((name, domain)) = qualified.split_once('{')
+        {
+            return self.search_in_domain(kind, name, domain).await;
+        }
         let noun = kind.word;
         Ok(match &ids[..] {
             [id] => NameLookup::Unique(id.clone()),
             [] => {
-                let existing = self.list(&kind.collection, "").await.unwrap_or_default();
+                let is_paged = kind.takes_name && kind.collection.service != Service::Identity;
+                let existing = match is_paged {
+                    true => self.sample(&kind.collection, MAX_SUGGESTED_OBJECTS).await,
+                    false => self.list(&kind.collection, "").await,
+                };
                 let names: Vec<String> = existing
+                    .unwrap_or_default()
                     .into_iter()
                     .map(normalize_entry)
                     .map(|object| name(&object).to_owned())
@@ -259,6 +270,31 @@ impl Cloud {
         })
     }
 
+    /// Looks up a Keystone object that is written as `NAME{DOMAIN}`.
+    async fn search_in_domain(
+        &self,
+        of: &Kind,
+        wanted: &str,
+        domain: &str,
+    ) -> Result<NameLookup, Failure> {
+        let domains = self.list(&kind(Named::Domain).collection, "").await?;
+        let is_match = |it: &&Value| name(it) == domain || it["id"] == domain;
+        let Some(domain_id) = domains.iter().find(is_match).map(id) else {
+            return Ok(NameLookup::Unresolved(format!(
+                "domain `{domain}` not found"
+            )));
+        };
+        let (wanted_name, domain_id) = (url_encode(wanted), url_encode(&domain_id));
+        let query = format!("name={wanted_name}&domain_id={domain_id}");
+        Ok(match &self.list(&of.collection, &query).await?[..] {
+            [object] => NameLookup::Unique(id(object)),
+            _ => NameLookup::Unresolved(format!(
+                "{} `{wanted}` not found in domain `{domain}`",
+                of.word
+            )),
+        })
+    }
+
     /// Checks a custom constraint: `reference` must identify exactly one object.
     pub(crate) async fn check(&self, constraint: &str, reference: &str) -> ConstraintCheck {
         let Some(kind) = KINDS.iter().find(|kind| kind.constraint == constraint) else {
@@ -280,7 +316,11 @@ impl Cloud {
             self.search(kind, reference).await
         };
         match searched {
-            Ok(NameLookup::Unique(_)) => ConstraintCheck::Fits,
+            Ok(NameLookup::Unique(id)) => {
+                // The create that follows validation needs the same ID. An earlier result stays.
+                let _ = self.name_cache.entry(kind.named, reference).set(id);
+                ConstraintCheck::Fits
+            }
             Ok(NameLookup::Unresolved(message)) => ConstraintCheck::Refused(message),
             Err(failure) => ConstraintCheck::NotKnown(failure.message),
         }

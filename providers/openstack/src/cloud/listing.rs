@@ -104,6 +104,18 @@ impl Collection {
         self.path.contains(PARENT_PLACEHOLDER)
     }
 
+    /// Returns whether a listing is likely to serve `reads` reads at a lower cost than individual
+    /// requests.
+    fn is_worth_listing(&self, reads: usize) -> bool {
+        use Service::{Compute, Image, LoadBalancer, Volume};
+        let lists_newest_first = matches!(self.service, Compute | Volume | Image | LoadBalancer);
+        match self.takes_ids {
+            _ if self.is_nested() => false,
+            true => reads > MAX_INDIVIDUAL_READS,
+            false => lists_newest_first && reads > MAX_CONCURRENT_READS,
+        }
+    }
+
     fn get(&self, path: String) -> ServiceRequest<'static> {
         ServiceRequest {
             version: self.version,
@@ -114,7 +126,7 @@ impl Collection {
 
 /// How long reads are collected before their batch is sent.
 const BATCH_WINDOW: Duration = Duration::from_millis(20);
-/// Batches up to this size use individual requests instead of a listing.
+/// Batches up to this size use individual requests instead of a listing that filters by ID.
 const MAX_INDIVIDUAL_READS: usize = 3;
 /// Maximum number of concurrent single-object requests in a batch.
 const MAX_CONCURRENT_READS: usize = 8;
@@ -122,9 +134,9 @@ const MAX_CONCURRENT_READS: usize = 8;
 const MAX_IDS_PER_QUERY: usize = 100;
 /// Number of objects to request per page.
 const PAGE_SIZE: usize = 1_000;
-/// A batch may fetch an additional page for every this many reads. Limits paging when a project has
-/// many more objects than the batch needs.
-const READS_PER_EXTRA_PAGE: usize = 50;
+/// Where a listing cannot filter by ID, a batch lists at most this many of the newest objects per
+/// read. The cost of a batch is therefore independent of the size of the project.
+const LISTED_PER_READ: usize = 2;
 
 type ReadResult = Result<Option<Value>, Failure>;
 
@@ -185,7 +197,7 @@ struct Page {
 
 /// Returns the error for a successful response that lacks the expected content. Treating such a
 /// response as empty would make existing objects look deleted.
-fn malformed(collection: &Collection, problem: &str) -> Failure {
+pub(crate) fn malformed(collection: &Collection, problem: &str) -> Failure {
     let (service, path) = (collection.service, collection.path);
     let message = format!("GET {service:?} /{path}: {problem}; check the endpoint and any proxy");
     Failure::nothing_done(FailureClass::Transient, message)
@@ -237,7 +249,7 @@ impl Cloud {
         batch: Vec<(String, oneshot::Sender<ReadResult>)>,
     ) {
         let mut found = BTreeMap::new();
-        if batch.len() > MAX_INDIVIDUAL_READS && !collection.is_nested() {
+        if collection.is_worth_listing(batch.len()) {
             let ids: Vec<&str> = batch.iter().map(|(id, _)| id.as_str()).collect();
             match self.list_by_ids(collection, &ids).await {
                 Ok(listed) => found = listed,
@@ -250,8 +262,8 @@ impl Cloud {
                 }
             }
         }
-        // Pages can shift between requests, so an object missing from the listing may still exist.
-        // Read it individually.
+        // The listing may be partial, and pages can shift between requests. An object that is
+        // missing from the listing may still exist, so read it individually.
         let resolve_read = async |(id, sender): (String, oneshot::Sender<ReadResult>)| {
             let result = match found.get(&id) {
                 Some(object) => Ok(Some(Value::clone(object))),
@@ -271,7 +283,7 @@ impl Cloud {
         let Some(mut body) = response.into_optional_body()? else {
             return Ok(None);
         };
-        // Only Glance returns an object without an envelope.
+        // Some services, such as Glance, return an object without an envelope.
         let object = match collection.key {
             "" => body.get("id").is_some().then_some(body),
             key => body.get_mut(key).map(Value::take),
@@ -310,24 +322,32 @@ impl Cloud {
             }
             return Ok(found);
         }
-        if collection.service == Service::Identity {
-            keep(self.fetch(collection, "").await?.objects);
-            return Ok(found);
-        }
+        let wanted = ids.iter().collect::<BTreeSet<_>>().len();
+        let mut remaining = wanted * LISTED_PER_READ;
         let mut after = String::new();
-        for _ in 0..=ids.len() / READS_PER_EXTRA_PAGE {
-            let page = self
-                .fetch(collection, &format!("limit={PAGE_SIZE}{after}"))
-                .await?
-                .objects;
-            let last = page.last().and_then(|object| object["id"].as_str());
-            after = format!("&marker={}", url_encode(last.unwrap_or_default()));
-            let is_last = page.is_empty();
-            if keep(page) == ids.len() || is_last {
-                break;
+        while remaining > 0 {
+            let query = format!("limit={}{after}", remaining.min(PAGE_SIZE));
+            let page = self.fetch(collection, &query).await?;
+            remaining = remaining.saturating_sub(page.objects.len().max(1));
+            let marker = page.next.as_deref().and_then(marker_of);
+            match (keep(page.objects) < wanted, marker) {
+                (true, Some(marker)) => after = format!("&marker={}", url_encode(&marker)),
+                _ => break,
             }
         }
         Ok(found)
+    }
+
+    /// Returns the first objects of a collection, without paging.
+    pub(crate) async fn sample(
+        &self,
+        collection: &Collection,
+        limit: usize,
+    ) -> Result<Vec<Value>, Failure> {
+        Ok(self
+            .fetch(collection, &format!("limit={limit}"))
+            .await?
+            .objects)
     }
 
     /// Returns an object from the cache, reading it on a miss. Suitable for stable fields such as
@@ -481,8 +501,12 @@ impl Cloud {
         let objects = listed_objects(collection, &mut body)?;
         let links = body[format!("{}_links", collection.list_key)].as_array();
         let link = links.and_then(|links| links.iter().find(|link| link["rel"] == "next"));
-        // Glance returns the link as a top-level field.
-        let next = link.map_or(&body["next"], |link| &link["href"]);
+        let next = match (link, collection.service) {
+            (Some(link), _) => &link["href"],
+            (None, Service::Dns) => &body["links"]["next"],
+            // Glance returns the link as a top-level field.
+            (None, _) => &body["next"],
+        };
         Ok(Page {
             objects: objects.into_iter().map(with_string_id).collect(),
             next: next.as_str().map(str::to_owned),

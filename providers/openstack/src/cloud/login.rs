@@ -8,20 +8,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anneal_provider::{Failure, FailureClass};
-use openstack_sdk::config::CloudConfig;
-use openstack_sdk::{AsyncOpenStack, OpenStackError};
-use openstack_sdk_auth_core::AuthError;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use crate::cloud::error_chain;
-use crate::trust::without_scope;
-
-/// Timeout of one HTTP request. A busy service can take much longer than an interactive client
-/// would wait.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// Maximum number of idle connections kept open per service.
-const IDLE_CONNECTIONS: usize = 32;
+use crate::cloud::auth::{Connection, LoginError, connect};
+use crate::cloud::config::settings::Settings;
 
 /// Delay before retrying credentials after their first rejection. The delay is short, because the
 /// user or role may be about to be created.
@@ -114,28 +105,31 @@ impl Account {
     }
 
     /// Sends one login and records its outcome. A rejection is a permanent failure.
-    async fn attempt(&self, config: &CloudConfig) -> Result<AsyncOpenStack, Failure> {
-        let result = connect(config).await;
-        let (key, now) = (credentials_key(config), Instant::now());
-        let cloud = config.name.as_deref().unwrap_or("the cloud");
+    async fn attempt(&self, settings: &Settings) -> Result<Connection, Failure> {
+        let result = connect(settings).await;
+        let (key, now) = (credentials_key(settings), Instant::now());
+        let cloud = settings.cloud_name();
         let mut history = self.history();
         match result {
-            Ok(client) => {
+            Ok(connection) => {
                 history.verified_at = Some(now);
                 history.rejections.remove(&key);
-                Ok(client)
+                Ok(connection)
             }
-            Err(error) if is_rejection(&error) => {
-                let reason = format!("login to {cloud} was rejected: {}", reason(&error));
+            Err(LoginError::Rejected(reason)) => {
+                let reason = format!("login to {cloud} was rejected: {reason}");
                 let rejection = Rejection::after(history.rejections.get(&key), reason, now);
                 let failure = Failure::refused(rejection.message());
                 history.verified_at = None;
                 history.rejections.insert(key, rejection);
                 Err(failure)
             }
-            Err(error) => Err(Failure::nothing_done(
+            Err(LoginError::Invalid(reason)) => Err(Failure::refused(format!(
+                "invalid configuration of {cloud}: {reason}"
+            ))),
+            Err(LoginError::Unavailable(reason)) => Err(Failure::nothing_done(
                 FailureClass::Transient,
-                format!("cannot log in to {cloud}: {}", reason(&error)),
+                format!("cannot log in to {cloud}: {reason}"),
             )),
         }
     }
@@ -147,9 +141,9 @@ pub(crate) struct Logins(Mutex<HashMap<CredentialsKey, Arc<Account>>>);
 
 impl Logins {
     /// Logs in, unless the same credentials were rejected recently.
-    pub(crate) async fn log_in(&self, config: &CloudConfig) -> Result<AsyncOpenStack, Failure> {
-        let unscoped = without_scope(config);
-        let (account_key, scope_key) = (credentials_key(&unscoped), credentials_key(config));
+    pub(crate) async fn log_in(&self, settings: &Settings) -> Result<Connection, Failure> {
+        let unscoped = settings.without_scope();
+        let (account_key, scope_key) = (credentials_key(&unscoped), credentials_key(settings));
         let account = self.account(account_key);
         let turn = account.turn.lock().await;
         let _turn = {
@@ -160,7 +154,7 @@ impl Logins {
             }
             (!history.is_verified()).then_some(turn)
         };
-        let result = account.attempt(config).await;
+        let result = account.attempt(settings).await;
         // Keystone returns the same 401 for a wrong password and for an inaccessible project. After
         // rejections in two scopes, try an unscoped login to find out whether the password itself
         // is wrong.
@@ -186,60 +180,8 @@ impl Logins {
     }
 }
 
-fn credentials_key(config: &CloudConfig) -> CredentialsKey {
-    Sha256::digest(json!(config.auth).to_string()).into()
-}
-
-async fn connect(config: &CloudConfig) -> Result<AsyncOpenStack, OpenStackError> {
-    // The SDK discovers auth plugins among the linked crates. Reference this plugin so that the
-    // linker does not drop it.
-    std::hint::black_box(&openstack_sdk_auth_applicationcredential::ANCHOR);
-    AsyncOpenStack::builder(&with_identity_endpoint(config))
-        // Tokens stay in memory: a cache file would expose them to anyone who can read it.
-        .disable_auth_cache(true)
-        // The SDK's own renewal would bypass the login history and drop discovered endpoints.
-        .max_auth_retries(0)
-        .http_timeout(REQUEST_TIMEOUT)
-        .http_pool_max_idle_per_host(IDLE_CONNECTIONS)
-        .connect()
-        .await
-}
-
-/// Overrides Keystone's endpoint if the configured interface is not `public`. The SDK registers
-/// `auth_url` as the public endpoint. With any other interface, it would skip discovery and send
-/// the login to the wrong path.
-fn with_identity_endpoint(config: &CloudConfig) -> CloudConfig {
-    let mut config = config.clone();
-    let auth_url = config.auth.as_ref().and_then(|it| it.auth_url.as_deref());
-    if let Some(url) = auth_url
-        && config.interface.as_deref().is_some_and(|it| it != "public")
-    {
-        let url = format!("{}/v3/", url.trim_end_matches('/').trim_end_matches("/v3"));
-        let key = "identity_endpoint_override".to_owned();
-        config.options.entry(key).or_insert(url.into());
-    }
-    config
-}
-
-fn is_rejection(error: &OpenStackError) -> bool {
-    let OpenStackError::AuthError { source } = error else {
-        return false;
-    };
-    match source {
-        AuthError::Identity(error) => error.code == 401,
-        AuthError::UnknownAuth { code, .. } => *code == 401,
-        AuthError::AuthReceipt(_) => true,
-        _ => false,
-    }
-}
-
-fn reason(error: &OpenStackError) -> String {
-    match error {
-        OpenStackError::AuthError {
-            source: AuthError::Identity(error),
-        } => format!("{}: {}", error.code, error.message),
-        error => error_chain(error),
-    }
+fn credentials_key(settings: &Settings) -> CredentialsKey {
+    Sha256::digest(json!(settings.credentials()).to_string()).into()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 use anneal_provider::{CallContext, Failure, Values, physical_name};
 use serde_json::{Value, json};
 
+use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::object::descriptor::TypeDescriptor;
 use crate::object::{Call, ResourceType};
@@ -118,8 +119,7 @@ impl TagLocation {
     }
 }
 
-/// Finds the ID of the object that carries this instance's tag, filtering by name first if
-/// possible.
+/// Finds the ID of the object that carries this instance's tag.
 pub(crate) async fn find<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,
@@ -130,33 +130,57 @@ pub(crate) async fn find<T: ResourceType + ?Sized>(
         let objects = call.cloud.list_all(&descriptor.collection, "").await?;
         return find_owned(kind, call, properties, &objects).await;
     }
-    let query = if descriptor.tag == TagLocation::Name {
-        format!("name={}", name_query(descriptor, &physical_name(call.ctx)))
-    } else if call.schema.property("name").is_none() {
-        String::new()
-    } else {
-        match properties.map(|properties| properties.get("name").and_then(Value::as_str)) {
-            Some(Some(name)) if !name.is_empty() => {
-                format!("name={}", name_query(descriptor, name))
-            }
-            Some(_) => format!("name={}", name_query(descriptor, &physical_name(call.ctx))),
-            // The properties are unknown, so the name cannot be used as a filter.
-            None => String::new(),
-        }
-    };
-    let query = match descriptor.collection.path {
-        // These listings cannot filter by name, and omit private objects by default.
-        "flavors" | "types" => "is_public=None".to_owned(),
-        _ => query,
-    };
-    let is_own = |object: &&Value| descriptor.tag.is_on(call.ctx, object);
+    let (query, is_conclusive) = probe_query(descriptor, call, properties);
+    let is_own = |object: &Value| descriptor.tag.is_on(call.ctx, object);
     let mut objects = call.cloud.list_all(&descriptor.collection, &query).await?;
-    if query.starts_with("name=") && !objects.iter().any(|object| is_own(&object)) {
-        // The name may derive from a resource that was recreated since, so search all objects for
-        // the tag.
+    if !is_conclusive && !objects.iter().any(is_own) {
         objects = call.cloud.list_all(&descriptor.collection, "").await?;
     }
     find_owned(kind, call, properties, &objects).await
+}
+
+/// Returns the narrowest filter for the instance's object, and whether the object is certain to
+/// match the filter.
+///
+/// A name or a declared description is not certain to match, because the resource may have been
+/// renamed since the request was lost, or the value may derive from a resource that was recreated.
+fn probe_query(
+    descriptor: &TypeDescriptor,
+    call: &Call<'_>,
+    properties: Option<&Values>,
+) -> (String, bool) {
+    let is_undeclared = |key: &str| {
+        let in_specs = |given: &Values| given.get("value_specs")?.get(key).map(drop);
+        properties.is_some_and(|given| !given.contains_key(key) && in_specs(given).is_none())
+    };
+    let certain = |key: &str, value: &str| (format!("{key}={}", url_encode(value)), true);
+    let by_name = |name: &str| (format!("name={}", name_query(descriptor, name)), false);
+    let generated = physical_name(call.ctx);
+    let collection = descriptor.collection;
+    match (collection.service, collection.path, descriptor.tag) {
+        // These listings cannot filter by name, and omit private objects by default.
+        (_, "flavors" | "types", _) => certain("is_public", "None"),
+        (Service::Network, _, TagLocation::Description) if is_undeclared("description") => {
+            certain("description", &format_tag(call.ctx))
+        }
+        (Service::Volume, "volumes", TagLocation::Metadata) => certain(
+            "metadata",
+            &json!({ KEY: call.ctx.instance_id }).to_string(),
+        ),
+        // Nova cannot filter by metadata, but the suffix of a generated name survives a rename.
+        (Service::Compute, "servers", _) if is_undeclared("name") => {
+            let suffix = generated.rsplit('-').next().unwrap_or_default();
+            certain("name", &format!("-{suffix}$"))
+        }
+        (_, _, TagLocation::Name) => by_name(&generated),
+        _ if properties.is_none() || call.schema.property("name").is_none() => {
+            (String::new(), true)
+        }
+        _ => {
+            let declared = properties.and_then(|given| given.get("name")?.as_str());
+            by_name(declared.filter(|it| !it.is_empty()).unwrap_or(&generated))
+        }
+    }
 }
 
 /// Returns the properties, or fails if they are unknown. An untagged object can only be identified
@@ -254,7 +278,7 @@ pub(crate) async fn tag_existing(
 /// is escaped and anchored.
 fn name_query(descriptor: &TypeDescriptor, name: &str) -> String {
     match descriptor.collection.service {
-        crate::cloud::Service::Compute => url_encode(&format!("^{}$", regex::escape(name))),
+        Service::Compute => url_encode(&format!("^{}$", regex::escape(name))),
         _ => url_encode(name),
     }
 }

@@ -1,7 +1,7 @@
 //! Tests that an object is reported absent only if its own service confirms the absence.
 
 use anneal_openstack_fake::Fault;
-use anneal_provider::{FailureClass, FailureEffect};
+use anneal_provider::FailureClass;
 use serde_json::{Value, json};
 
 use crate::engine::{Engine, NET, Resource, VOLUME};
@@ -90,7 +90,7 @@ async fn another_services_envelope_does_not_prove_absence() {
 }
 
 #[tokio::test]
-async fn failed_discovery_is_transient_and_sends_no_unversioned_request() {
+async fn unavailable_version_document_causes_no_unversioned_request() {
     let cloud = Cloud::start().await;
     let Some((engine, fake)) = Engine::on(&cloud) else {
         return;
@@ -98,19 +98,15 @@ async fn failed_discovery_is_transient_and_sends_no_unversioned_request() {
     let net = engine.create("net", NET, json!({})).await;
     fake.fault(Fault::on("network", "GET", "^/$").refused(503));
     let restarted = engine.with(|_| {});
-    let failure = restarted.assert_refuses(&net).await;
-    assert_eq!(failure.class, FailureClass::Transient, "{failure}");
-    assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure}");
-    let mut journal = fake.journal().into_iter();
-    assert!(!journal.any(|entry| entry.path.starts_with("/networks")));
+    assert_eq!(restarted.exists(&net).await, Ok(true));
 
     // A session keeps its endpoints when its token expires.
     fake.expire_tokens();
     for _ in 0..2 {
         assert_eq!(engine.exists(&net).await, Ok(true));
     }
-    fake.clear_faults();
-    assert_eq!(restarted.exists(&net).await, Ok(true));
+    let mut journal = fake.journal().into_iter();
+    assert!(!journal.any(|entry| entry.path.starts_with("/networks")));
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use anneal_provider::{Applied, HandoverStep, IdScope, PlannedAction, PropertyDig
 use serde_json::{Value, json};
 
 use crate::engine::{Engine, KEY_PAIR, NET, Resource, VOLUME};
+use crate::front::Front;
 use crate::support::{Cloud, done, writes_during};
 
 fn set_region(config: &mut Value, region: impl Into<Value>) {
@@ -162,6 +163,27 @@ async fn endpoint_of_another_deployment_is_refused() {
         .replace("identity/v3", "RegionTwo/network/v2.0");
     let misdirected = engine.with(|config| config["network_endpoint_override"] = url.into());
     misdirected.assert_refuses(&net).await;
+}
+
+#[tokio::test]
+async fn adding_or_removing_an_endpoint_override_changes_nothing() {
+    let cloud = Cloud::start().await;
+    let Some((direct, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let front = Front::start(fake).await;
+    let overridden = direct.with(|config| {
+        let url = format!("{}/volume/v3/%(project_id)s", front.url);
+        config["volumev3_endpoint_override"] = url.into();
+        config["interface"] = "internalURL".into();
+        // A respelled `auth_url` would permit a replacement if the location differed.
+        config["auth"]["auth_url"] = format!("{}/identity", front.url).into();
+    });
+    let volume = direct.create("data", VOLUME, json!({ "size": 1 })).await;
+    let volume = assert_stays(&overridden, &volume).await;
+    let mut exchanges = front.take_exchanges().into_iter();
+    assert!(exchanges.any(|it| it.path.ends_with(&volume.made.physical_id)));
+    assert_stays(&direct, &volume).await;
 }
 
 #[tokio::test]

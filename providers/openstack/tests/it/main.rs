@@ -2,12 +2,16 @@
 
 mod absence;
 mod admin;
+mod credentials;
 mod data_loss;
 mod drift;
 mod engine;
+mod front;
+mod heat_parity;
 mod imports;
 mod key_pair_owner;
 mod lifecycle;
+mod load;
 mod location;
 mod login;
 mod lost;

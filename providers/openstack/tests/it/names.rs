@@ -31,3 +31,20 @@ async fn constraints_accept_both_names_and_ids() {
         );
     }
 }
+
+#[tokio::test]
+async fn keystone_names_can_be_qualified_with_a_domain() {
+    let cloud = Cloud::start_as_admin().await;
+    if cloud.fake.is_none() {
+        return;
+    }
+    for (reference, exists) in [
+        ("demo{Default}", true),
+        ("demo{default}", true),
+        ("demo{Other}", false),
+        ("nobody{Default}", false),
+    ] {
+        let checked = cloud.check("keystone.user", &json!(reference)).await;
+        assert_eq!(checked == ConstraintCheck::Fits, exists, "{checked:?}");
+    }
+}
