@@ -6,7 +6,7 @@ use anneal_proto::v1;
 use axum::{
     body::to_bytes,
     extract::{FromRequest, FromRequestParts as _, Path, Request},
-    http::{HeaderMap, StatusCode, header, request::Parts},
+    http::{HeaderMap, StatusCode, request::Parts},
     response::{IntoResponse as _, Response},
 };
 use bytes::Bytes;
@@ -15,14 +15,14 @@ use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
 use crate::{
-    ApiState, Secure,
+    ApiState,
     body::{MAX_VALUES, Slot, has_too_many_values},
     failure::ApiError,
     member::MemberClient,
     uid::UuidCodec,
 };
 
-pub(crate) use crate::response::json_response;
+pub(crate) use crate::{origin::origin, response::json_response};
 
 /// Maximum body size, in bytes. Fits the default limit on template size, plus included files.
 const MAX_BODY_BYTES: usize = 64 << 20;
@@ -97,20 +97,6 @@ fn too_large(limit: usize) -> ApiError {
         "Request limit exceeded: JSON body size exceeds maximum allowed size ({limit} bytes)."
     );
     ApiError::new(StatusCode::BAD_REQUEST, "RequestLimitExceeded", text)
-}
-
-/// Returns `http(s)://HOST:PORT`, using the host that the client requested.
-pub(crate) fn origin(parts: &Parts) -> String {
-    let scheme = match parts.extensions.get::<Secure>() {
-        Some(Secure) => "https",
-        None => "http",
-    };
-    let host = |headers: &HeaderMap| Some(headers.get(header::HOST)?.to_str().ok()?.to_owned());
-    let authority = parts.uri.authority().map(ToString::to_string);
-    let authority = authority
-        .or_else(|| host(&parts.headers))
-        .unwrap_or_default();
-    format!("{scheme}://{authority}")
 }
 
 fn token_header(headers: &HeaderMap) -> String {

@@ -22,6 +22,7 @@ mod formatting;
 mod language;
 mod member;
 mod nested;
+mod origin;
 mod resource;
 mod response;
 mod signal;
@@ -49,6 +50,7 @@ use crate::{body::LargeBodies, failure::ApiError, member::Services, uid::UuidCod
 
 pub use nested::NestedStackRef;
 pub use software::deployment_stack_prefix;
+pub use stack::source::to_heat_format;
 
 /// Request extension that marks a TLS connection, so that links in the response use `https`.
 #[derive(Clone, Copy, Debug)]

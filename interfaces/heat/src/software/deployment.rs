@@ -305,7 +305,7 @@ impl Software {
             "server_id": self.server(),
             "config_id": spec["config_id"],
             "input_values": spec["input_values"],
-            "output_values": outputs,
+            "output_values": self.has_ended().then_some(outputs),
             "action": spec["action"],
             "status": self.status(),
             "status_reason": reason,
