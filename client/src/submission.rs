@@ -202,6 +202,8 @@ impl Submission {
             refresh: plan.refresh,
             replace: plan.replace.clone(),
             to_revision: plan.to_revision,
+            nested_update: None,
+            restores: false,
         }
     }
 

@@ -18,7 +18,7 @@ use std::{sync::Arc, time::Duration};
 use anneal_definition::Limits;
 use anneal_proto::v1;
 use anneal_statemachine::{
-    command::{Change, ChangeStack, CommandKind, Difference, Import},
+    command::{Change, ChangeStack, CommandKind, Difference, Import, StackAction},
     id::{RequestId, Revision, StackId, Text},
     level::Feature,
     outcome::{Outcome, Rejection},
@@ -166,14 +166,21 @@ impl Submitter {
         if is_inquiry && let Some(answer) = self.inquire(context.request) {
             return answer;
         }
-        if let Some(answer) = self.replayed_result(context.request) {
-            return answer;
-        }
-        let is_pinned = context.base.is_some() || header.plan_id.is_some();
-        let received = Arc::new(received);
+        let attempts = self.attempt_until_current(&context, Arc::new(received), is_linearized);
+        self.deduplicated(context.request, attempts).await
+    }
+
+    /// Repeats a submission until it is committed, or is rejected on the basis of current state.
+    async fn attempt_until_current(
+        &self,
+        context: &ChangeContext,
+        received: Arc<ReceivedSubmission>,
+        mut is_linearized: bool,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let is_pinned = context.base.is_some() || received.header.plan_id.is_some();
         for _ in 0..MAX_ATTEMPTS {
             let before = self.replica.stack(&context.namespace, &context.name);
-            match self.attempt(&context, &received).await {
+            match self.attempt(context, &received).await {
                 Err(error) if !is_pinned && error.is_conflict() => {}
                 Err(error) if is_linearized || matches!(error, SubmitError::Unavailable(_)) => {
                     return Err(error);
@@ -219,6 +226,10 @@ impl Submitter {
             }
             (Some(current), _) => ChangeKind::Update(current.revision),
         };
+        let level = self.replica.read(|state| state.feature_level());
+        if header.restores && level >= Feature::StackOperations.since() {
+            prepared.difference.action = Some(StackAction::Restore);
+        }
         self.check_level(&prepared.difference)?;
         self.check_imports(&prepared.difference.imports)?;
         if let Some(current) = &prepared.base {
@@ -356,14 +367,14 @@ impl Submitter {
         change: Change,
     ) -> Result<SubmitOutcome, SubmitError> {
         self.linearize().await?;
-        if let Some(answer) = self.replayed_result(context.request) {
-            return answer;
-        }
-        if context.base.is_some() {
-            self.stack(context)?;
-        }
-        let kind = CommandKind::ChangeStack(context.to_command(change));
-        self.commit_accepted(kind).await.and_then(to_submit_outcome)
+        self.deduplicated(context.request, async {
+            if context.base.is_some() {
+                self.stack(context)?;
+            }
+            let kind = CommandKind::ChangeStack(context.to_command(change));
+            self.commit_accepted(kind).await.and_then(to_submit_outcome)
+        })
+        .await
     }
 
     /// Proposes a stack command that does not create a revision. Must be called on the leader.
@@ -446,8 +457,25 @@ impl Submitter {
         }
     }
 
-    /// Returns the stored response if `request` was already committed. A retry must not be prepared
-    /// again, because it would be compared with a stack that already contains its change.
+    /// Runs `handler` unless `request` was already committed, in which case the stored response is
+    /// returned.
+    ///
+    /// A retry can be rejected because the stack already contains its change, such as a patch that
+    /// removes a resource. The original may be committed at any moment while `handler` runs, so the
+    /// stored response is checked again after a failure.
+    async fn deduplicated(
+        &self,
+        request: RequestId,
+        handler: impl Future<Output = Result<SubmitOutcome, SubmitError>>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        if let Some(response) = self.replayed_result(request) {
+            return response;
+        }
+        let result = handler.await;
+        result.or_else(|error| self.replayed_result(request).unwrap_or(Err(error)))
+    }
+
+    /// Returns the stored response if `request` was already committed.
     fn replayed_result(&self, request: RequestId) -> Option<Result<SubmitOutcome, SubmitError>> {
         let outcome = self
             .replica

@@ -25,7 +25,9 @@ impl Submitter {
         context: &ChangeContext,
         to: Option<Revision>,
     ) -> Result<SubmitOutcome, SubmitError> {
-        self.rollback_as(context, to, None).await
+        self.linearize().await?;
+        self.deduplicated(context.request, self.rollback_as(context, to, None))
+            .await
     }
 
     /// Restores the revision that `snapshot` refers to. Must be called on the leader.
@@ -38,6 +40,15 @@ impl Submitter {
         snapshot: RequestId,
     ) -> Result<SubmitOutcome, SubmitError> {
         self.linearize().await?;
+        self.deduplicated(context.request, self.restore_once(context, snapshot))
+            .await
+    }
+
+    async fn restore_once(
+        &self,
+        context: &ChangeContext,
+        snapshot: RequestId,
+    ) -> Result<SubmitOutcome, SubmitError> {
         let current = self.stack(context)?;
         let revision = self.replica.read(|state| {
             let mut snapshots = state.stack(current.id)?.row.snapshots.iter();
@@ -55,10 +66,6 @@ impl Submitter {
         to: Option<Revision>,
         action: Option<StackAction>,
     ) -> Result<SubmitOutcome, SubmitError> {
-        self.linearize().await?;
-        if let Some(answer) = self.replayed_result(context.request) {
-            return answer;
-        }
         for _ in 0..MAX_ATTEMPTS {
             self.wait_for_pending_change(&context.namespace, &context.name)
                 .await?;

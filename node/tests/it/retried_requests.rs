@@ -1,0 +1,95 @@
+//! Tests a retry that runs concurrently with its original request.
+
+use std::sync::Arc;
+
+use anneal_provider::{
+    Applied, ApplyRequest, CallContext, Companion, ConstraintCheck, Failure, LookUpRequest,
+    Observed, Plan, PlanRequest, Provider, ReadRequest, Registry, TypeSchema,
+};
+use async_trait::async_trait;
+use serde_json::Value;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::service::{TestServer, template, up, values};
+
+/// A provider whose constraint checks wait until the test responds. A check holds a submission
+/// between compilation and proposal.
+struct Gate {
+    schemas: [TypeSchema; 1],
+    checks: mpsc::UnboundedSender<oneshot::Sender<ConstraintCheck>>,
+}
+
+#[async_trait]
+impl Provider for Gate {
+    fn schemas(&self) -> &[TypeSchema] {
+        &self.schemas
+    }
+
+    fn constraints(&self) -> &[&'static str] {
+        &["test.gate"]
+    }
+
+    async fn check_constraint(&self, _: &Value, _: &str, _: &Value) -> ConstraintCheck {
+        let (sender, response) = oneshot::channel();
+        self.checks.send(sender).unwrap();
+        response.await.unwrap()
+    }
+
+    async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
+        unreachable!("no resource has this type")
+    }
+
+    async fn apply(&self, _: &CallContext, _: ApplyRequest<'_>) -> Result<Applied, Failure> {
+        unreachable!("no resource has this type")
+    }
+
+    async fn read(&self, _: &CallContext, _: ReadRequest<'_>) -> Result<Observed, Failure> {
+        unreachable!("no resource has this type")
+    }
+
+    async fn look_up(
+        &self,
+        _: &CallContext,
+        _: LookUpRequest<'_>,
+    ) -> Result<Option<String>, Failure> {
+        unreachable!("no resource has this type")
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_retry_returns_reply_of_original_that_was_committed_meanwhile() {
+    let (checks, mut pending) = mpsc::unbounded_channel();
+    let schemas = [TypeSchema::new("Test::Gate", "")];
+    let mut registry = Registry::built_in(&Companion::this_program());
+    registry.add(Arc::new(Gate { schemas, checks })).unwrap();
+    let world = TestServer::with_registry(registry, |_| {}).await;
+    world.up_and_converge("web", &values(1)).await;
+    let gated = template(
+        "parameters:
+  word: {type: string, default: a, constraints: [{custom_constraint: test.gate}]}
+resources: {}
+",
+    );
+    let submission = up("web", &gated);
+    let send = || {
+        let (client, submission) = (world.client.clone(), submission.clone());
+        tokio::spawn(async move { client.submit(&submission).await })
+    };
+    let violation = || ConstraintCheck::Refused("rejected by the test".to_owned());
+
+    // A change during the first attempt makes the leader try again, now with linearized state.
+    let retry = send();
+    let first_attempt = pending.recv().await.unwrap();
+    world.up_and_converge("web", &values(2)).await;
+    first_attempt.send(violation()).unwrap();
+    let second_attempt = pending.recv().await.unwrap();
+
+    let original = send();
+    let check = pending.recv().await.unwrap();
+    check.send(ConstraintCheck::Fits).unwrap();
+    let committed = original.await.unwrap().unwrap();
+    second_attempt.send(violation()).unwrap();
+
+    let replayed = retry.await.unwrap().unwrap();
+    assert_eq!((committed.revision, replayed.revision), (3, 3));
+}
