@@ -1,6 +1,7 @@
 //! Cinder (block storage) resource types.
 
 mod attachment;
+mod backup;
 mod encryption;
 mod qos;
 mod volume;
@@ -42,6 +43,7 @@ pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![
         Box::new(volume::Volume),
         Box::new(attachment::VolumeAttachment),
+        Box::new(backup::Backup),
         Box::new(volume_type::VolumeType),
         Box::new(encryption::EncryptedVolumeType),
         Box::new(qos::QosSpecs),

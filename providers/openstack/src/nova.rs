@@ -15,6 +15,7 @@ mod resize;
 mod selector;
 mod server;
 mod server_group;
+mod server_image;
 mod termination;
 mod user_data;
 
@@ -41,6 +42,7 @@ pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
         Box::new(server::Server),
         Box::new(KeyPair::default()),
         Box::new(server_group::ServerGroup),
+        Box::new(server_image::ServerImage),
         Box::new(flavor::Flavor),
         Box::new(aggregate::HostAggregate),
     ]

@@ -1,6 +1,9 @@
 //! Tests for OpenStack users who authenticate with a Keystone token, as they do with Heat. The
 //! cloud is the fake from `tests/openstack`.
 
+mod admin;
+mod snapshots;
+
 use std::fs;
 
 use anneal_openstack_fake::FakeOpenStack;

@@ -10,6 +10,7 @@ mod changes;
 mod chaos_operator;
 mod chaos_runs;
 mod consent;
+mod deployments;
 mod drift_repair;
 mod failover;
 mod failpoints;

@@ -6,7 +6,7 @@ use anneal_proto::v1;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 
-use super::show::render_summary;
+use super::{show::render_summary, snapshot};
 use crate::{
     call::{ApiResult, Call, json_response, wrapped_response},
     failure::ApiError,
@@ -40,10 +40,12 @@ pub(crate) async fn list(call: Call) -> ApiResult {
         && !(deleted || nested || with_count)
         && filter.has_names_only()
     {
-        let page = fetch_newest(&call, request, limit).await?;
+        let mut page = fetch_newest(&call, request, limit).await?;
+        show_snapshot_progress(&call, &mut page).await?;
         return wrapped_response("stacks", render_stacks(&call, &page, all_projects));
     }
     let mut stacks = fetch_all_stacks(&call, request.clone()).await?;
+    show_snapshot_progress(&call, &mut stacks).await?;
     if deleted {
         let deleted = v1::ListStacksRequest { deleted, ..request };
         stacks.extend(fetch_all_stacks(&call, deleted).await?);
@@ -60,6 +62,13 @@ pub(crate) async fn list(call: Call) -> ApiResult {
         return Ok(json_response(StatusCode::OK, &body));
     }
     wrapped_response("stacks", rendered)
+}
+
+async fn show_snapshot_progress(call: &Call, stacks: &mut [HeatStack]) -> Result<(), ApiError> {
+    for stack in stacks {
+        snapshot::show_progress(call, stack).await?;
+    }
+    Ok(())
 }
 
 fn render_stacks(call: &Call, stacks: &[HeatStack], with_project: bool) -> Vec<Value> {

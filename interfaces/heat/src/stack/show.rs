@@ -3,7 +3,7 @@
 use anneal_proto::{codes, v1};
 use serde_json::{Value, json};
 
-use super::output;
+use super::{output, snapshot};
 use crate::{
     address::link,
     call::{ApiResult, Call, JsonObject, wrapped_response},
@@ -19,8 +19,11 @@ const REGION: &str = "ap-southeast-1";
 
 /// Handles `GET /stacks/{stack}/{id}`.
 pub(crate) async fn show(call: Call) -> ApiResult {
-    let stack = call.load_details(call.stack().await?).await?;
-    let reason = status_reason(&call, &stack).await?;
+    let mut stack = call.load_details(call.stack().await?).await?;
+    let reason = match snapshot::show_progress(&call, &mut stack).await? {
+        Some(reason) => reason,
+        None => status_reason(&call, &stack).await?,
+    };
     let resolve_outputs = match call.query("resolve_outputs") {
         Some(_) => call.bool_param("resolve_outputs")?,
         None => true,
@@ -34,7 +37,7 @@ pub(crate) async fn show(call: Call) -> ApiResult {
 
 /// Returns the `stack_status_reason`. For a failed stack, the reason describes the first failed
 /// resource.
-async fn status_reason(call: &Call, stack: &HeatStack) -> Result<String, ApiError> {
+pub(super) async fn status_reason(call: &Call, stack: &HeatStack) -> Result<String, ApiError> {
     let state = &stack.state;
     if !state.has_failed() {
         return Ok(stack_reason(state, &stack.reason));

@@ -1,16 +1,16 @@
 //! Handlers for stack snapshots. A snapshot saves a revision that the stack can later be restored
-//! to.
+//! to, and the data of its volumes and servers (`snapshot_data.rs`).
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 
-use super::source::export_revision;
+use super::{show::status_reason, snapshot_data, source::export_revision};
 use crate::{
     call::{ApiResult, Call, empty_response, json_response, wrapped_response},
     failure::ApiError,
-    formatting::format_time,
+    formatting::{HeatState, format_time, stack_reason},
     nested::HeatStack,
 };
 
@@ -18,7 +18,7 @@ use crate::{
 pub(crate) async fn list(call: Call) -> ApiResult {
     let stack = call.root_stack().await?;
     let mut snapshots = Vec::new();
-    for snapshot in fetch_snapshots(&call).await? {
+    for snapshot in fetch_snapshots(&call, &stack).await? {
         snapshots.push(render_with_data(&call, &stack, &snapshot).await?);
     }
     wrapped_response("snapshots", snapshots)
@@ -30,76 +30,133 @@ async fn render_with_data(
     stack: &HeatStack,
     snapshot: &v1::Snapshot,
 ) -> Result<Value, ApiError> {
-    let mut rendered = render_snapshot(snapshot);
-    rendered["data"] = export_revision(call, stack, snapshot.revision).await?;
-    rendered["data"]["action"] = "SNAPSHOT".into();
-    rendered["data"]["status"] = "COMPLETE".into();
-    Ok(rendered)
+    let data = snapshot_data::find(call, &snapshot.id).await?;
+    let (state, reason) = progress(call, data.as_ref()).await?;
+    let mut export = export_revision(call, stack, snapshot.revision).await?;
+    if let Some(data) = &data {
+        snapshot_data::annotate(call, data, &mut export).await?;
+    }
+    export["action"] = "SNAPSHOT".into();
+    export["status"] = state.status.as_str().into();
+    Ok(render_snapshot(snapshot, &state, &reason, export))
+}
+
+/// Returns the state and the status reason of a snapshot with this data stack.
+async fn progress(call: &Call, data: Option<&HeatStack>) -> Result<(HeatState, String), ApiError> {
+    let state = snapshot_data::state(data);
+    let reason = match data.filter(|_| state.has_failed()) {
+        Some(data) => status_reason(call, data).await?,
+        None => stack_reason(&state, ""),
+    };
+    Ok((state, reason))
+}
+
+/// If the last action on `stack` was a snapshot, sets the stack's state to that of the snapshot and
+/// returns the status reason.
+pub(super) async fn show_progress(
+    call: &Call,
+    stack: &mut HeatStack,
+) -> Result<Option<String>, ApiError> {
+    if stack.state.action != "SNAPSHOT" || stack.is_nested() || stack.namespace != call.project {
+        return Ok(None);
+    }
+    let snapshots = match fetch_snapshots(call, stack).await {
+        // The stack was deleted after it was read.
+        Err(error) if error.status == StatusCode::NOT_FOUND => return Ok(None),
+        snapshots => snapshots?,
+    };
+    let Some(newest) = snapshots.last() else {
+        return Ok(None);
+    };
+    let data = snapshot_data::find(call, &newest.id).await?;
+    let (state, reason) = progress(call, data.as_ref()).await?;
+    stack.state = state;
+    Ok(Some(reason))
 }
 
 /// Handles `POST /stacks/{stack}/{id}/snapshots`.
 pub(crate) async fn take(call: Call) -> ApiResult {
     let body = call.body()?;
     let name = body.get("name").and_then(Value::as_str).unwrap_or_default();
-    let request = snapshot_request(&call, name).await?;
+    let stack = call.root_stack().await?;
+    let request = snapshot_request(&stack, name);
     let id = request.request_id.clone();
-    call.member.stacks().take_snapshot(request).await?;
-    let taken = fetch_snapshots(&call).await?;
-    let taken = taken.iter().find(|snapshot| snapshot.id == id);
-    let taken = taken.ok_or_else(|| snapshot_not_found(&id))?;
-    let mut rendered = render_snapshot(taken);
+    // Start the copies first. After a crash between the two steps, a snapshot without a data stack
+    // would be reported as complete.
+    snapshot_data::save(&call, &stack, &id).await?;
+    if let Err(status) = call.member.stacks().take_snapshot(request).await {
+        let error = ApiError::from(status);
+        if error.status.is_client_error() {
+            snapshot_data::delete(&call, &id).await?;
+        }
+        return Err(error);
+    }
+    let taken = find_snapshot(&call, &stack, &id).await?;
     // Report the snapshot as in progress, because clients expect to poll for completion.
-    rendered["data"] = Value::Null;
-    rendered["status"] = "IN_PROGRESS".into();
-    rendered["status_reason"] = "Stack SNAPSHOT started".into();
+    let state = HeatState::new("SNAPSHOT", "IN_PROGRESS");
+    let rendered = render_snapshot(&taken, &state, &stack_reason(&state, ""), Value::Null);
     Ok(json_response(StatusCode::OK, &rendered))
 }
 
 /// Handles `GET /stacks/{stack}/{id}/snapshots/{snapshot}`.
 pub(crate) async fn show(call: Call) -> ApiResult {
-    let stack = call.root_stack().await?;
-    let snapshot = requested_snapshot(&call).await?;
+    let (stack, snapshot) = requested_snapshot(&call).await?;
     wrapped_response(
         "snapshot",
         render_with_data(&call, &stack, &snapshot).await?,
     )
 }
 
-/// Fetches the snapshot named in the request path.
-async fn requested_snapshot(call: &Call) -> Result<v1::Snapshot, ApiError> {
-    let id = call.path_param("snapshot");
-    let all = fetch_snapshots(call).await?.into_iter();
+/// Fetches the stack and the snapshot named in the request path.
+async fn requested_snapshot(call: &Call) -> Result<(HeatStack, v1::Snapshot), ApiError> {
+    let stack = call.root_stack().await?;
+    let snapshot = find_snapshot(call, &stack, call.path_param("snapshot")).await?;
+    Ok((stack, snapshot))
+}
+
+async fn find_snapshot(call: &Call, stack: &HeatStack, id: &str) -> Result<v1::Snapshot, ApiError> {
+    let all = fetch_snapshots(call, stack).await?;
     let found = all.into_iter().find(|snapshot| snapshot.id == id);
     found.ok_or_else(|| snapshot_not_found(id))
 }
 
 /// Handles `DELETE /stacks/{stack}/{id}/snapshots/{snapshot}`.
 pub(crate) async fn delete(call: Call) -> ApiResult {
-    let request = snapshot_request(&call, &requested_snapshot(&call).await?.id).await?;
+    let (stack, snapshot) = requested_snapshot(&call).await?;
+    let request = snapshot_request(&stack, &snapshot.id);
     call.member.stacks().delete_snapshot(request).await?;
+    snapshot_data::delete(&call, &snapshot.id).await?;
     empty_response(StatusCode::NO_CONTENT)
 }
 
 /// Handles `POST /stacks/{stack}/{id}/snapshots/{snapshot}/restore`.
 pub(crate) async fn restore(call: Call) -> ApiResult {
-    let request = snapshot_request(&call, &requested_snapshot(&call).await?.id).await?;
-    call.member.stacks().restore_snapshot(request).await?;
+    let (stack, snapshot) = requested_snapshot(&call).await?;
+    match snapshot_data::find(&call, &snapshot.id).await? {
+        Some(data) => snapshot_data::restore(&call, &stack, &snapshot, &data).await?,
+        None => {
+            let request = snapshot_request(&stack, &snapshot.id);
+            call.member.stacks().restore_snapshot(request).await?;
+        }
+    }
     empty_response(StatusCode::ACCEPTED)
 }
 
-async fn snapshot_request(call: &Call, snapshot: &str) -> Result<v1::SnapshotRequest, ApiError> {
-    let stack = call.root_stack().await?;
-    Ok(v1::SnapshotRequest {
+fn snapshot_request(stack: &HeatStack, snapshot: &str) -> v1::SnapshotRequest {
+    v1::SnapshotRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
         name: stack.name.clone(),
         snapshot: snapshot.to_owned(),
         ..Default::default()
-    })
+    }
 }
 
-async fn fetch_snapshots(call: &Call) -> Result<Vec<v1::Snapshot>, ApiError> {
-    let stack = call.root_stack().await?;
+/// Fetches the snapshots of `stack`, oldest first.
+pub(super) async fn fetch_snapshots(
+    call: &Call,
+    stack: &HeatStack,
+) -> Result<Vec<v1::Snapshot>, ApiError> {
     let all = call.member.stacks().snapshots(stack.reference()).await;
     let all = all.map_err(ApiError::for_stack(&stack.name))?;
     Ok(all.into_inner().snapshots)
@@ -110,12 +167,13 @@ fn snapshot_not_found(id: &str) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
 }
 
-fn render_snapshot(snapshot: &v1::Snapshot) -> Value {
+fn render_snapshot(snapshot: &v1::Snapshot, state: &HeatState, reason: &str, data: Value) -> Value {
     json!({
         "id": snapshot.id,
         "name": snapshot.name,
-        "status": "COMPLETE",
-        "status_reason": "Stack SNAPSHOT completed successfully",
+        "status": state.status,
+        "status_reason": reason,
         "creation_time": format_time(snapshot.created_ms),
+        "data": data,
     })
 }

@@ -3,6 +3,7 @@
 mod access;
 mod actions;
 mod attachments;
+mod backups;
 mod listing;
 mod qos;
 mod snapshots;
@@ -32,6 +33,7 @@ const MAX_MICROVERSION: u32 = 71;
 pub(crate) struct Volumes {
     volumes: Table,
     snapshots: Table,
+    backups: Table,
     types: Table,
     attachments: Table,
     specs: Table,
@@ -44,6 +46,7 @@ impl Volumes {
     pub(crate) fn inventory(&self, all: &mut Value) {
         all["volumes"] = self.volumes.list();
         all["snapshots"] = self.snapshots.list();
+        all["backups"] = self.backups.list();
         all["volume_types"] = self.types.list();
         all["attachments"] = self.attachments.list();
         all["qos_specs"] = self.specs.list();
@@ -173,14 +176,7 @@ fn dispatch(world: &mut World, request: &ApiRequest) -> ApiResult {
         (_, ["snapshots", rest @ ..]) => snapshots::handle(world, request, rest),
         (_, ["types", rest @ ..]) => types::handle(world, request, rest),
         (_, ["attachments", rest @ ..]) => attachments::handle(world, request, rest),
-        ("GET", ["backups"] | ["backups", "detail"]) => ok_response("backups", json!([])),
-        // Backups are not modelled. A restore succeeds immediately for any ID, and its only effect
-        // is an entry in the request journal.
-        ("POST", ["backups", backup, "restore"]) => {
-            let volume = &request.body["restore"]["volume_id"];
-            let restore = json!({ "backup_id": backup, "volume_id": volume });
-            Ok(ApiResponse::new(202, json!({ "restore": restore })))
-        }
+        (_, ["backups", rest @ ..]) => backups::handle(world, request, rest),
         (_, ["qos-specs", rest @ ..]) => qos::handle_specs(world, request, rest),
         (_, ["os-quota-sets", project]) if request.caller.admin => {
             let quotas = &mut world.volumes.quotas;

@@ -1,0 +1,278 @@
+//! Saves and restores the data of a stack's volumes and servers.
+//!
+//! A snapshot itself only refers to a revision. Its volume backups and server images are the
+//! resources of a hidden *data stack*, so they are created and deleted with the same guarantees as
+//! any other object. As in Heat, resources of nested stacks are not saved.
+
+use anneal_client::RequestId;
+use anneal_proto::v1;
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+
+use super::{
+    list::HIDDEN_TAG,
+    show::into_object,
+    source::{export_revision, fetch_export},
+    submission::{Submission, SubmitMode},
+};
+use crate::{call::Call, failure::ApiError, formatting::HeatState, nested::HeatStack};
+
+const DATA_TAG: &str = "snapshot";
+/// Time limit for creating a backup or an image, which copies a whole disk.
+const COPY_TIMEOUT: &str = "24h";
+
+/// Describes how the data of a resource type is saved and restored.
+struct SavedType {
+    source: &'static str,
+    /// The type of the copy.
+    copy: &'static str,
+    /// The property of the copy that holds the id of the source.
+    source_property: &'static str,
+    /// The property of the source that restores a copy.
+    restore_property: &'static str,
+    /// Properties of the source that cannot be combined with `restore_property`.
+    conflicts: &'static [&'static str],
+    /// The key of the copy's id in Heat's `resource_data`.
+    data_key: &'static str,
+}
+
+const VOLUME: SavedType = SavedType {
+    source: "OS::Cinder::Volume",
+    copy: "OS::Cinder::Backup",
+    source_property: "volume_id",
+    restore_property: "backup_id",
+    conflicts: &["image", "imageRef", "source_volid", "snapshot_id"],
+    data_key: "backup_id",
+};
+const SERVER: SavedType = SavedType {
+    source: "OS::Nova::Server",
+    copy: "OS::Nova::ServerImage",
+    source_property: "server_id",
+    restore_property: "image",
+    conflicts: &[],
+    data_key: "snapshot_image_id",
+};
+const SAVED_TYPES: [&SavedType; 2] = [&VOLUME, &SERVER];
+
+fn data_stack_name(snapshot: &str) -> String {
+    format!("snapshot-{snapshot}")
+}
+
+/// Returns the data stack of a snapshot, or `None` if the snapshot holds only a definition.
+pub(super) async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError> {
+    let reference = v1::StackRef {
+        namespace: call.project.clone(),
+        name: data_stack_name(snapshot),
+        hide_values_only: true,
+        ..Default::default()
+    };
+    match call.member.stacks().show(reference).await {
+        Ok(stack) => {
+            let stack = HeatStack::new(call.uids, stack.into_inner());
+            Ok(Some(stack).filter(|stack| stack.tags.iter().any(|tag| tag == DATA_TAG)))
+        }
+        Err(status) if status.code() == tonic::Code::NotFound => Ok(None),
+        Err(status) => Err(status.into()),
+    }
+}
+
+/// Returns the state of a snapshot with this data stack. A snapshot whose data is being deleted
+/// has failed.
+pub(super) fn state(data: Option<&HeatStack>) -> HeatState {
+    let status = match data {
+        None => "COMPLETE",
+        Some(data) if data.state.action == "DELETE" => "FAILED",
+        Some(data) => &data.state.status,
+    };
+    HeatState::new("SNAPSHOT", status)
+}
+
+/// Lists the top-level resources of `stack` that have one of `types` and an object.
+async fn objects(
+    call: &Call,
+    stack: &HeatStack,
+    types: [&str; 2],
+) -> Result<Vec<v1::Resource>, ApiError> {
+    let request = v1::ListResourcesRequest {
+        stack: Some(stack.reference()),
+        types: types.map(str::to_owned).into(),
+        ..Default::default()
+    };
+    let mut resources = call.list_resources(stack, request).await?;
+    resources.retain(|resource| !resource.name.contains('/') && !resource.physical_id.is_empty());
+    Ok(resources)
+}
+
+/// Exports a revision including its secrets, which are needed to submit the revision again.
+async fn export_source(call: &Call, stack: &HeatStack, revision: u64) -> Result<Value, ApiError> {
+    let reference = v1::StackRef {
+        revision,
+        show_secrets: true,
+        ..stack.reference()
+    };
+    fetch_export(call, stack, reference).await
+}
+
+/// Starts to copy the volumes and servers of `stack` for a new snapshot.
+pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Result<(), ApiError> {
+    let sources = objects(call, stack, SAVED_TYPES.map(|saved| saved.source)).await?;
+    if sources.is_empty() {
+        return Ok(());
+    }
+    let export = export_source(call, stack, 0).await?;
+    let template = &export["template"];
+    let copies = sources.iter().filter_map(|source| {
+        let copy = copy_definition(source, &template["resources"][&source.name])?;
+        Some((source.name.clone(), copy))
+    });
+    let copies: serde_json::Map<_, _> = copies.collect();
+    if copies.is_empty() {
+        return Ok(());
+    }
+    let mut body = json!({
+        "template": {
+            "heat_template_version": "2021-04-16",
+            "description": format!("Data of snapshot {snapshot} of stack {}", stack.name),
+            "resources": copies,
+        },
+        "tags": [HIDDEN_TAG, DATA_TAG],
+    });
+    // The copies must be created in the same cloud as their sources.
+    if template["providers"].is_object() {
+        for section in ["providers", "parameters", "conditions"] {
+            if let Some(content) = template.get(section) {
+                body["template"][section] = content.clone();
+            }
+        }
+        body["environment"] = json!({
+            "parameters": export["environment"]["parameters"],
+            "parameter_defaults": export["environment"]["parameter_defaults"],
+        });
+        body["files"] = export["files"].clone();
+    }
+    let name = data_stack_name(snapshot);
+    let submission = Submission::from_body(call, into_object(body), &name, SubmitMode::Create)?;
+    call.member.stacks().submit(submission.chunks()).await?;
+    Ok(())
+}
+
+/// Returns the definition of the copy of `source`, or `None` if `source` has no data to save.
+fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
+    let mut saved_types = SAVED_TYPES.into_iter();
+    let saved = saved_types.find(|saved| saved.source == source.r#type)?;
+    // A restore must not overwrite an object that the stack does not own. A server without an
+    // image keeps its data on volumes.
+    let boots_from_volume =
+        saved.source == SERVER.source && declared["properties"]["image"].is_null();
+    if !declared.is_object() || !declared["external_id"].is_null() || boots_from_volume {
+        return None;
+    }
+    let mut copy = json!({
+        "type": saved.copy,
+        "properties": { saved.source_property: source.physical_id },
+        // A repair would copy today's data under the date of the snapshot.
+        "drift": "report",
+        "timeout": COPY_TIMEOUT,
+    });
+    if let Some(provider) = declared.get("provider") {
+        copy["provider"] = provider.clone();
+    }
+    Some(copy)
+}
+
+/// Returns the finished copies in a data stack.
+async fn copies(
+    call: &Call,
+    data: &HeatStack,
+) -> Result<Vec<(&'static SavedType, v1::Resource)>, ApiError> {
+    let resources = objects(call, data, SAVED_TYPES.map(|saved| saved.copy)).await?;
+    let with_type = resources.into_iter().filter_map(|copy| {
+        let mut saved_types = SAVED_TYPES.into_iter();
+        Some((saved_types.find(|saved| saved.copy == copy.r#type)?, copy))
+    });
+    Ok(with_type.collect())
+}
+
+/// Adds the ids of the copies in `data` to the `resource_data` of an export.
+pub(super) async fn annotate(
+    call: &Call,
+    data: &HeatStack,
+    export: &mut Value,
+) -> Result<(), ApiError> {
+    for (saved, copy) in copies(call, data).await? {
+        if let Some(resource) = export["resources"].get_mut(&copy.name) {
+            resource["resource_data"][saved.data_key] = copy.physical_id.into();
+        }
+    }
+    Ok(())
+}
+
+/// Updates `stack` to the snapshot's revision, with its volumes and servers restored from `data`.
+pub(super) async fn restore(
+    call: &Call,
+    stack: &HeatStack,
+    snapshot: &v1::Snapshot,
+    data: &HeatStack,
+) -> Result<(), ApiError> {
+    let status = state(Some(data)).status;
+    if status != "COMPLETE" {
+        let text = format!("Restoring a snapshot with the status {status} is not supported.");
+        return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
+    }
+    let mut export = export_source(call, stack, snapshot.revision).await?;
+    let current = export_revision(call, stack, 0).await?;
+    let existing = objects(call, stack, SAVED_TYPES.map(|saved| saved.source)).await?;
+    let mut replace = Vec::new();
+    for (saved, copy) in copies(call, data).await? {
+        let Some(declared) = export["template"]["resources"].get_mut(&copy.name) else {
+            continue;
+        };
+        let mut properties = into_object(declared["properties"].take());
+        properties.retain(|name, _| !saved.conflicts.contains(&name.as_str()));
+        properties.insert(saved.restore_property.to_owned(), json!(copy.physical_id));
+        declared["properties"] = properties.into();
+
+        let Some(object) = existing.iter().find(|object| object.name == copy.name) else {
+            continue;
+        };
+        // An unchanged property would restore nothing, and Cinder cannot overwrite a volume that is
+        // attached. Both cases need a new object.
+        let in_effect = &current["template"]["resources"][&copy.name]["properties"];
+        let is_repeated = in_effect[saved.restore_property] == copy.physical_id;
+        let may_be_attached = saved.source == VOLUME.source && !object.required_by.is_empty();
+        if is_repeated || may_be_attached {
+            replace.push(copy.name);
+        }
+    }
+    let mut body = into_object(export);
+    body.retain(|key, _| matches!(key.as_str(), "template" | "environment" | "files"));
+    let mut submission = Submission::from_body(call, body, &stack.name, SubmitMode::Replace)?;
+    submission.header = v1::SubmitHeader {
+        base_revision: Some(stack.revision),
+        options: stack.options,
+        tags: None,
+        replace,
+        restores: true,
+        ..submission.header
+    };
+    let restored = call.member.stacks().submit(submission.chunks()).await;
+    restored.map_err(ApiError::for_stack(&stack.name))?;
+    Ok(())
+}
+
+/// Starts to delete the backups and images of a snapshot, if any.
+pub(super) async fn delete(call: &Call, snapshot: &str) -> Result<(), ApiError> {
+    let Some(data) = find(call, snapshot).await? else {
+        return Ok(());
+    };
+    let request = v1::DeleteRequest {
+        request_id: RequestId::fresh().as_str().to_owned(),
+        namespace: data.namespace.clone(),
+        name: data.name.clone(),
+        ..Default::default()
+    };
+    match call.member.stacks().delete(request).await {
+        Err(status) if status.code() != tonic::Code::NotFound => Err(status.into()),
+        _ => Ok(()),
+    }
+}
