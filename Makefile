@@ -20,6 +20,8 @@ LONG_MINUTES ?= 60
 GROUPS ?= 60
 IMAGE ?= tiny
 FLAVOR ?= m1.nano
+LARGER_FLAVOR ?= m1.tiny
+NETWORK ?= private
 PUBLIC_NETWORK ?= public
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 
@@ -40,7 +42,7 @@ COST_release = A release build takes about 11 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-openstack test-heat test-agent debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -85,6 +87,19 @@ test-openstack: openstack-cloud setup ## Test the OpenStack provider against the
 	@[ -n "$$OS_CLOUD" ] || { echo "OS_CLOUD is not set. The tests read the cloud configuration from clouds.yaml."; exit 1; }
 	$(call first-build,debug)
 	@CARGO="$(CARGO)" scripts/test-openstack.sh
+
+DEBUG_BINARY = $(CARGO_TARGET_DIR)/debug/anneal
+
+debug-binary: setup
+	$(call first-build,debug)
+	@$(CARGO) build --locked --all-features -p anneal -p anneal-test-features --bin anneal
+
+test-heat: debug-binary ## Run Heat's own functional tests from PyPI (ONLY=hooks filters by name; OS_CLOUD adds the cloud tests)
+	@scripts/test-heat.sh "$(DEBUG_BINARY)" --only "$$ONLY" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
+		--larger-flavor "$(LARGER_FLAVOR)" --network "$(NETWORK)" --public-network "$(PUBLIC_NETWORK)"
+
+test-agent: debug-binary ## Run software deployments with the real guest agent from PyPI (an administrator's OS_CLOUD adds Nova servers)
+	@scripts/test-agent.sh "$(DEBUG_BINARY)" --image "$(IMAGE)" --flavor "$(FLAVOR)"
 
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files
 	@scripts/setup.sh node-typescript
