@@ -9,6 +9,8 @@ pub(crate) mod engine;
 #[cfg(feature = "failpoints")]
 pub(crate) mod failpoints;
 mod guess;
+#[cfg(feature = "openstack")]
+mod heat;
 pub(crate) mod manual;
 mod namespaces;
 mod plan;
@@ -73,6 +75,10 @@ pub(crate) enum Command {
     /// Inspect resource types and install providers
     #[command(subcommand)]
     Provider(provider::Provider),
+    /// Move live stacks from or to OpenStack Heat
+    #[cfg(feature = "openstack")]
+    #[command(subcommand)]
+    Heat(heat::Heat),
     /// Manage access tokens
     #[command(subcommand)]
     Token(token::Token),
@@ -112,6 +118,8 @@ impl Command {
             Self::Cluster(cluster) => cluster.call_timeout(),
             Self::Engine(engine) => engine.call_timeout(),
             Self::Provider(provider) => provider.call_timeout(),
+            #[cfg(feature = "openstack")]
+            Self::Heat(heat) => heat.call_timeout(),
             Self::Token(token) => token.call_timeout(),
             Self::WhoAmI(whoami) => whoami.limit.timeout,
             Self::Ui(ui) => ui.limit.timeout,
@@ -155,6 +163,8 @@ impl Command {
             Self::Cluster(cluster) => cluster.run(ctx).await,
             Self::Engine(engine) => engine.run(ctx).await,
             Self::Provider(provider) => provider.run(ctx).await,
+            #[cfg(feature = "openstack")]
+            Self::Heat(heat) => heat.run(ctx).await,
             Self::Tls(tls) => tls.run(ctx),
             Self::Token(token) => token.run(ctx).await,
             Self::WhoAmI(whoami) => whoami.run(ctx).await,

@@ -36,13 +36,14 @@ fn all_expected_subcommands_exist() {
     for (group, subcommands) in [
         (
             None,
-            "plan apply destroy up down serve config validate stack resource cluster ui engine provider token whoami tls completion version",
+            "plan apply destroy up down serve config validate stack resource cluster ui engine provider heat token whoami tls completion version",
         ),
         (
             Some("stack"),
             "create update patch preview import adopt export delete abandon check approve list show resources outputs events history watch \
              graph explain pause resume suspend cancel rollback snapshot",
         ),
+        (Some("heat"), "import export"),
         (
             Some("resource"),
             "show explain logs retry restart resolve signal metadata clear-hook mark",

@@ -1,12 +1,22 @@
 //! Converts a flat stack export into Heat's format, in which each nested stack is an export of its
 //! own.
 
+mod adoptable;
+
 use serde_json::{Value, json};
 
+pub use self::adoptable::to_heat_format;
 use crate::{call::JsonObject, nested::HeatStack, uid::UuidCodec};
 
 /// Groups the root stack's `resources`, which are keyed by full path, into a tree of nested stacks.
 pub(super) fn nest(uids: UuidCodec, stack: &HeatStack, resources: JsonObject) -> JsonObject {
+    let mut nested = into_tree(resources);
+    annotate_nested_stacks(uids, stack, &mut nested);
+    nested
+}
+
+/// Groups `resources` by the segments of their paths. A tree is returned unchanged.
+fn into_tree(resources: JsonObject) -> JsonObject {
     let mut nested = JsonObject::new();
     for (path, resource) in resources {
         // Paths that contain `//` belong to internal resources, which Heat clients never see.
@@ -14,7 +24,6 @@ pub(super) fn nest(uids: UuidCodec, stack: &HeatStack, resources: JsonObject) ->
             insert_resource(&mut nested, &path, resource);
         }
     }
-    annotate_nested_stacks(uids, stack, &mut nested);
     nested
 }
 
@@ -24,7 +33,9 @@ pub(super) fn nest(uids: UuidCodec, stack: &HeatStack, resources: JsonObject) ->
 fn insert_resource(level: &mut JsonObject, path: &str, mut resource: Value) {
     let Some((first, rest)) = path.split_once('/') else {
         if !level.contains_key(path) {
-            resource["name"] = path.into();
+            if resource.get("resources").is_none() {
+                resource["name"] = path.into();
+            }
             level.insert(path.to_owned(), resource);
         }
         return;

@@ -2,7 +2,7 @@
 //! a group.
 
 use anneal_proto::v1;
-use anneal_template::{Limits, document, folder_of, resolve_path};
+use anneal_template::{Limits, document, folder_of, override_file, resolve_path};
 use serde_json::{Map, Value, json};
 
 /// Group properties that hold the member definition.
@@ -11,17 +11,63 @@ const MEMBER_PROPERTIES: [&str; 2] = ["resource_def", "resource"];
 /// Returns the template of the nested stack at `path`. Returns `None` for a group, which has no
 /// template of its own.
 pub(super) fn find_template(export: &Value, path: &str) -> Option<Value> {
-    let mut folder = String::new();
-    let mut template = Some(export["template"].clone());
-    let mut resource = Value::Null;
-    for name in path.split_terminator('/') {
-        resource = match &template {
-            Some(template) => template["resources"][name].clone(),
-            None => member_definition(&resource, name)?,
-        };
-        template = resolve_template(export, &resource, &mut folder);
+    let names = path.split_terminator('/');
+    let level = names.fold(NestingLevel::root(export), |level, name| {
+        level.child(export, name)
+    });
+    level.template
+}
+
+/// The root stack or a nested stack of an export.
+pub(super) struct NestingLevel {
+    /// The template, or `None` for a group.
+    pub(super) template: Option<Value>,
+    /// The definition of the resource that expands to this stack.
+    resource: Value,
+    /// The base directory for relative file names.
+    folder: String,
+    /// The prefix of the stack's resource names, such as `web/`.
+    prefix: String,
+}
+
+impl NestingLevel {
+    pub(super) fn root(export: &Value) -> Self {
+        Self {
+            template: Some(export["template"].clone()),
+            resource: Value::Null,
+            folder: String::new(),
+            prefix: String::new(),
+        }
     }
-    template
+
+    /// Returns the nested stack that the resource or group member `name` expands to.
+    pub(super) fn child(&self, export: &Value, name: &str) -> Self {
+        let resource = match &self.template {
+            Some(template) => match template.get("Resources") {
+                Some(cloudformation) => json!({ "type": cloudformation[name]["Type"] }),
+                None => template["resources"][name].clone(),
+            },
+            None => member_definition(&self.resource, name).unwrap_or_default(),
+        };
+        let mut folder = self.folder.clone();
+        let declared = resolve_template(export, &resource, &mut folder);
+        let path = format!("{}{name}", self.prefix);
+        // A direct update of a nested stack replaces its template.
+        let replaced = export["files"][override_file(&path)].as_str();
+        Self {
+            template: replaced.map_or(declared, |text| document(text, &Limits::default()).ok()),
+            resource,
+            folder,
+            prefix: path + "/",
+        }
+    }
+
+    /// Returns the type of the resource that expands to this stack, after applying an alias.
+    pub(super) fn type_name<'a>(&'a self, export: &'a Value) -> &'a str {
+        let declared = self.resource["type"].as_str().unwrap_or_default();
+        let alias = export["environment"]["resource_registry"][declared].as_str();
+        alias.unwrap_or(declared)
+    }
 }
 
 /// Synthesizes a group's template from its member definitions.

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use tonic::{Code, Response, Status, Streaming};
 
+pub use super::export::to_heat_format;
 use super::{export, nested_template};
 use crate::{
     call::{ApiResult, Call, JsonObject, json_response},
@@ -35,14 +36,16 @@ pub(crate) async fn template(call: Call) -> ApiResult {
             }
         };
     }
+    let template = root_template(&call, &stack).await?;
+    Ok(json_response(StatusCode::OK, &template))
+}
+
+/// Returns the template of a root stack, in the language in which the template was submitted.
+async fn root_template(call: &Call, stack: &HeatStack) -> Result<Value, ApiError> {
     let text =
         read_with_retries(|| async { call.member.stacks().template(stack.reference()).await });
     let text = text.await.map_err(ApiError::for_stack(&stack.name))?;
-    let template = document(&String::from_utf8_lossy(&text), &Limits::default());
-    Ok(json_response(
-        StatusCode::OK,
-        &template.map_err(parse_error)?,
-    ))
+    document(&String::from_utf8_lossy(&text), &Limits::default()).map_err(parse_error)
 }
 
 /// Reads a chunked document, retrying if the stream is aborted because the stack changed. The retry
@@ -127,6 +130,7 @@ fn with_all_sections(mut sections: Value) -> Value {
         "parameter_defaults": {},
         "resource_registry": { "resources": {} },
         "event_sinks": [],
+        "encrypted_param_names": [],
     });
     if let Value::Object(sections) = sections.take() {
         for (name, value) in sections.into_iter().filter(|(_, value)| !value.is_null()) {
@@ -173,12 +177,17 @@ async fn export_with_secrets(call: &Call) -> Result<Value, ApiError> {
         show_secrets: true,
         ..stack.reference()
     };
-    match fetch_export(call, &stack, with_secrets).await {
+    let mut export = match fetch_export(call, &stack, with_secrets).await {
         Err(refused) if refused.status == StatusCode::FORBIDDEN => {
-            export_revision(call, &stack, 0).await
+            export_revision(call, &stack, 0).await?
         }
-        exported => exported,
+        exported => exported?,
+    };
+    to_heat_format(&mut export);
+    if stack.cloudformation {
+        export["template"] = root_template(call, &stack).await?;
     }
+    Ok(export)
 }
 
 /// Exports the stack at `revision`, without secrets. Revision 0 means the current revision.
@@ -198,7 +207,7 @@ pub(super) async fn export_revision(
     fetch_export(call, stack, request).await
 }
 
-async fn fetch_export(
+pub(super) async fn fetch_export(
     call: &Call,
     stack: &HeatStack,
     request: v1::StackRef,

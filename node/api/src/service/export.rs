@@ -1,6 +1,8 @@
 //! Exports a stack as JSON in Heat's export format. The document is streamed because it may not fit
 //! in memory.
 
+mod resource_data;
+
 use std::{collections::BTreeSet, sync::Arc};
 
 use anneal_planner::submit::{
@@ -8,7 +10,7 @@ use anneal_planner::submit::{
     read_parameters, stored_head,
 };
 use anneal_proto::v1;
-use anneal_provider::{Registry, is_hosted, shown_id};
+use anneal_provider::{Registry, shown_id};
 use anneal_statemachine::{
     id::{Revision, StackId},
     view::Phase,
@@ -25,7 +27,6 @@ use tonic::Status;
 use super::{Api, export_terraform::TerraformFacts, redact::Redactor, stack::action_status_str};
 use crate::{access::disclosure::Disclosure, status::to_status};
 
-const RANDOM_STRING: &str = "OS::Heat::RandomString";
 /// Size in bytes at which the buffered output is sent as a chunk.
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Number of chunks buffered for the client.
@@ -257,29 +258,12 @@ impl ExportWriter {
             redactor.load_resource(name);
             redactor.physical_id(instance, id);
         }
-        // Export the generated value itself. Generating it again would produce a different string
-        // from the one that its dependents were created with.
         if let Some(instance) = instance.filter(|_| self.show_secrets)
-            && resource["type"] == RANDOM_STRING
+            && let Some(type_name) = resource["type"].as_str()
         {
             let rows = self.replica.rows();
-            let value = rows.newest().attribute(instance, Some(&"value".into()));
-            let value = value.map_err(SubmitError::storage)?;
-            let value = value.and_then(|row| serde_json::from_slice::<Value>(&row.bytes).ok());
-            resource["resource_data"] = json!({ "value": value });
-        }
-        if let Some(instance) = instance.filter(|_| self.show_secrets)
-            && let Some(type_name) = resource["type"].as_str().filter(|name| is_hosted(name))
-            && let Some(provider) = self.registry.provider(type_name)
-        {
-            let rows = self.replica.rows();
-            let private = rows
-                .newest()
-                .private(instance)
-                .map_err(SubmitError::storage)?;
-            if let Some(known) = provider.handed_on(&private.unwrap_or_default()) {
-                resource["resource_data"] = known;
-            }
+            let data = resource_data::read(&rows.newest(), &self.registry, type_name, instance);
+            resource["resource_data"] = data.map_err(SubmitError::storage)?;
         }
         Ok(resource)
     }

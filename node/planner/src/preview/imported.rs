@@ -28,6 +28,8 @@ use crate::submit::{
     adoption::{adoption_property, may_be_enabled},
 };
 
+pub(super) const ALREADY_OWNED: &str = "another resource already owns the object; run `anneal stack abandon` on its stack to release it";
+
 /// The state of each imported object, or the reason why the import would be rejected.
 pub(super) type ImportedObjects = HashMap<Text, Result<ObjectState, String>>;
 
@@ -52,9 +54,7 @@ impl Planner<'_> {
             let is_owned = self.is_owned(definition, &object);
             Some(async move {
                 if is_owned {
-                    let reason = "another resource already owns the object; run `anneal stack abandon` on \
-                     its stack to release it";
-                    return (name, Err(reason.to_owned()));
+                    return (name, Err(ALREADY_OWNED.to_owned()));
                 }
                 let request = ImportRequest {
                     type_name: &definition.type_name,
@@ -62,7 +62,9 @@ impl Planner<'_> {
                     properties: &Values::new(),
                     private: &object.private,
                 };
-                let read = self.call_provider(&name, definition, async |it, ctx| it.import(ctx, request).await);
+                let read = self.call_provider(&name, definition, async |it, ctx| {
+                    it.import(ctx, request).await
+                });
                 let read = read.await;
                 (name, read)
             })
@@ -73,7 +75,7 @@ impl Planner<'_> {
 
     /// Returns whether another resource owns the object. An id with a suffix is never owned,
     /// because the suffix was added to distinguish the object from others with the same id.
-    fn is_owned(&self, definition: &Definition, object: &ExistingObject) -> bool {
+    pub(super) fn is_owned(&self, definition: &Definition, object: &ExistingObject) -> bool {
         let (type_name, realm) = (&definition.type_name, definition.traits.realm);
         let id = &object.physical_id;
         let has_owner = |state: &StateMachine| !state.holders(type_name, realm, id).is_empty();

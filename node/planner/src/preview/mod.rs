@@ -23,6 +23,7 @@ mod protection;
 mod read_call;
 mod read_only;
 mod refresh;
+mod rehearsal;
 mod replace;
 mod resource;
 mod stack_plan;

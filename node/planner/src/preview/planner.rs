@@ -13,7 +13,7 @@ use std::{
 use anneal_definition::{Evaluator, ParameterValues};
 use anneal_provider::{ObjectState, Provider, Registry, is_hosted};
 use anneal_statemachine::{
-    command::{Definition, StackOptions},
+    command::{Definition, StackAction, StackOptions},
     id::{StackId, Text},
 };
 use anneal_store::replica::Replica;
@@ -26,6 +26,7 @@ use super::{
     planned_change::PlannedChange,
     planned_values::PlannedValues,
     refresh::RefreshCache,
+    rehearsal::RehearsedImports,
     resource::evaluate,
 };
 use crate::submit::{
@@ -55,6 +56,8 @@ pub(super) struct Planner<'a> {
     pub(super) parameters: ParameterValues,
     /// Objects that the change imports together with their provider state.
     imported: ImportedObjects,
+    /// The imports to rehearse, or `None` if the change does not adopt an exported stack.
+    pub(super) rehearsed: Option<RehearsedImports>,
     /// Refreshed state of Terraform objects, or `None` if refreshing is disabled.
     pub(super) refreshed: Option<RefreshCache>,
     /// Remaining byte budget for old and new property values.
@@ -87,7 +90,7 @@ impl<'a> Planner<'a> {
         let order = difference.set.iter().map(|set| set.name.clone()).collect();
         let old_names = super::renames(&difference);
         let set = difference.set.into_iter();
-        let with_state = imported::imports_with_state(difference.imports);
+        let mut imports = difference.imports;
         let mut planner = Self {
             options: difference.options.unwrap_or_else(|| stored.options.clone()),
             set: set.map(|set| (set.name, set.definition)).collect(),
@@ -96,7 +99,10 @@ impl<'a> Planner<'a> {
             old_names,
             ..stored
         };
-        planner.imported = planner.read_imports(with_state);
+        if difference.action == Some(StackAction::Adopt) {
+            planner.rehearsed = Some(planner.take_rehearsed(&mut imports));
+        }
+        planner.imported = planner.read_imports(imported::imports_with_state(imports));
         Ok(planner)
     }
 
@@ -144,6 +150,7 @@ impl<'a> Planner<'a> {
             planned: BTreeMap::new(),
             parameters,
             imported: ImportedObjects::new(),
+            rehearsed: None,
             refreshed: Some(RefreshCache::default()),
             value_budget: Cell::new(MAX_VALUES_BYTES),
         }

@@ -46,7 +46,10 @@ impl Planner<'_> {
             return match (reuse, self.imported(name)) {
                 (Some(reuse), _) => Ok(reuse),
                 (None, Some(read)) => self.plan_import(definition, read, lookup),
-                (None, None) => self.plan_create(definition, is_being_deleted, lookup),
+                (None, None) => match self.rehearse(name, definition, lookup)? {
+                    Some(rehearsed) => Ok(rehearsed),
+                    None => self.plan_create(definition, is_being_deleted, lookup),
+                },
             };
         };
         if let Some(reuse) = reuse

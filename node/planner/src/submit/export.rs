@@ -1,15 +1,16 @@
 //! Parses a stack in Heat's export format into a template, its environment and files, and the ids
 //! of the objects to adopt.
 
+mod state;
+
 use std::{collections::BTreeMap, sync::Arc};
 
-use anneal_definition::ParameterValues;
 use anneal_proto::v1;
-use anneal_template::{adopt_group, as_json};
-use bytes::Bytes;
+use anneal_template::as_json;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+pub(crate) use self::state::ExportedState;
 use super::{error::SubmitError, receive::SubmittedFile};
 
 /// An exported stack. The other fields of the format are informational and ignored.
@@ -61,8 +62,11 @@ impl Export {
     pub(crate) fn environment(&self, name: &str) -> Option<SubmittedFile> {
         let mut environment = self.environment.clone()?;
         environment.retain(|_, section| !is_empty_value(section));
+        // This section only describes how Heat stored the parameters.
+        environment.shift_remove("encrypted_param_names");
         if let Some(Value::Object(registry)) = environment.get_mut("resource_registry") {
-            registry.retain(|_, entry| !is_empty_value(entry));
+            // Heat maps each template file that it has loaded to itself.
+            registry.retain(|name, entry| !is_empty_value(entry) && entry != name);
         }
         Some(SubmittedFile {
             name: name.to_owned(),
@@ -92,57 +96,8 @@ impl Export {
             other => Some(other.to_string()),
         };
         let template = template.and_then(|text| serde_json::from_str(&text).ok());
-        let mut state = ExportedState::default();
-        let template: Value = template.unwrap_or_default();
-        for (name, resource) in nest_by_path(self.resources.iter().flatten()) {
-            let type_name = template["resources"][&name]["type"].as_str();
-            state.collect_resource(name, type_name.unwrap_or_default(), &resource);
-        }
-        state
-    }
-}
-
-/// The state of an exported stack's resources, keyed by their Anneal names.
-#[derive(Debug, Clone, Default)]
-pub struct ExportedState {
-    /// Physical ids of the objects to import.
-    pub(crate) imports: Vec<v1::Import>,
-    /// The `resource_data` of each completed resource, as a JSON object.
-    pub(crate) resource_data: BTreeMap<String, Bytes>,
-    /// Group membership, encoded as the parameter values of a previous revision.
-    pub(crate) groups: ParameterValues,
-}
-
-impl ExportedState {
-    fn collect_resource(&mut self, path: String, type_name: &str, resource: &Value) {
-        let Some(inner) = resource["resources"].as_object() else {
-            if let Some(id) = resource["resource_id"].as_str().filter(|id| !id.is_empty()) {
-                self.imports.push(v1::Import {
-                    resource: path.clone(),
-                    physical_id: id.to_owned(),
-                });
-            }
-            if resource["status"] == "COMPLETE" && resource["action"] != "INIT" {
-                let data = resource["resource_data"].as_object().cloned();
-                let data = Value::from(data.unwrap_or_default());
-                self.resource_data.insert(path, data.to_string().into());
-            }
-            return;
-        };
-        // A deployment group is a nested stack in Heat, but a single resource in Anneal.
-        if type_name.ends_with("DeploymentGroup") {
-            if inner.values().all(|it| it["status"] == "COMPLETE") {
-                self.resource_data.insert(path, Bytes::from_static(b"{}"));
-            }
-            return;
-        }
-        let names: Vec<String> = inner.keys().cloned().collect();
-        let local_name = adopt_group(&mut self.groups, &path, type_name, &names);
-        let declared = &resource["template"]["resources"];
-        for ((name, resource), local_name) in inner.iter().zip(local_name) {
-            let type_name = declared[name]["type"].as_str().unwrap_or_default();
-            self.collect_resource(format!("{path}/{local_name}"), type_name, resource);
-        }
+        let resources = nest_by_path(self.resources.iter().flatten());
+        ExportedState::collect(&template.unwrap_or_default(), &resources)
     }
 }
 
@@ -232,9 +187,10 @@ mod tests {
         };
         let state = export.state();
         let imports = [
+            import("deployed/a", "d-1"),
             import("group/0", "s-2"),
             import("group/1", "s-3"),
-            import("scaled/0", "s-4"),
+            import("scaled/x7qk", "s-4"),
             import("secret", "r"),
             import("server", "s-1"),
         ];
@@ -245,8 +201,11 @@ mod tests {
             .map(|(k, v)| (&**k, &**v))
             .collect();
         let secret: &[u8] = b"{\"value\":\"x\"}";
-        assert_eq!(known, [("deployed", &b"{}"[..]), ("secret", secret)]);
-        assert!(state.groups.keys().eq(["$group.group", "$group.scaled"]));
+        assert!(known.contains(&("deployed/a", b"{}")) && known.contains(&("secret", secret)));
+        assert!(!state.resource_data.contains_key("scaled/x7qk"));
+        for name in ["$group.group", "$group.scaled", "$known.deployed"] {
+            assert!(state.groups.contains_key(name), "{name}");
+        }
         let environment = export.environment("e").unwrap();
         let environment: Value = serde_json::from_slice(&environment.data).unwrap();
         let expected = serde_json::json!({"parameters": {"size": 2}, "resource_registry": {}});

@@ -20,6 +20,8 @@ use super::{
 
 /// The `resource_data` of an exported object for which only the id is known.
 const EMPTY_RESOURCE_DATA: &[u8] = b"{}";
+/// OpenStack types whose `resource_data` holds a secret that the cloud cannot return.
+const WITH_SECRET_DATA: [&str; 2] = ["OS::Nova::KeyPair", "OS::Heat::SwiftSignalHandle"];
 
 /// Converts the imports of a request.
 ///
@@ -139,7 +141,7 @@ pub(super) fn drop_undeclared(
 }
 
 /// Attaches the exported provider state to imports of plugin types, which need more than an id to
-/// identify an object.
+/// identify an object, and of the types in [`WITH_SECRET_DATA`].
 pub(super) fn attach_provider_state(
     imports: &mut [Import],
     exported: &ExportedState,
@@ -147,14 +149,14 @@ pub(super) fn attach_provider_state(
 ) {
     let definitions = declared.resources.iter();
     let definitions = definitions.filter_map(|set| Some((&set.name, set.definition.as_ref()?)));
-    let plugin_resources: HashSet<&Text> = definitions
-        .filter(|(_, definition)| is_hosted(&definition.type_name))
+    let with_state: HashSet<&Text> = definitions
+        .filter(|(_, it)| is_hosted(&it.type_name) || WITH_SECRET_DATA.contains(&&*it.type_name))
         .map(|(name, _)| name)
         .collect();
     for import in imports {
         let known = exported.resource_data.get(&*import.resource);
         if let Some(known) = known.filter(|known| ***known != *EMPTY_RESOURCE_DATA)
-            && plugin_resources.contains(&import.resource)
+            && with_state.contains(&import.resource)
         {
             import.object.private = known.clone();
         }
@@ -182,7 +184,8 @@ pub(super) fn disambiguate_ids(
     let mut known = Vec::new();
     for (index, Import { resource, object }) in imports.iter().enumerate() {
         let definition = definitions.get(resource).copied();
-        let Some(definition) = definition.filter(|_| !object.private.is_empty()) else {
+        let has_state = |it: &&Definition| is_hosted(&it.type_name) && !object.private.is_empty();
+        let Some(definition) = definition.filter(has_state) else {
             continue;
         };
         let Some(provider) = registry.provider(&definition.type_name) else {

@@ -136,6 +136,7 @@ impl Compiler {
         if let Some(current_stack) = &base {
             before.parameters = stored_parameters(stored, current_stack)?;
             template::nested::clear_rejections(&mut before.parameters);
+            super::nested_update::record(header, stored, current_stack, &mut before.parameters)?;
             before.deleting = current_stack.deleting;
             before.converged = stored.is_converged(current_stack.id);
         } else {
@@ -173,12 +174,9 @@ impl Compiler {
     ) -> Result<PreparedChange, SubmitError> {
         let header = given.header;
         let level = stored.feature_level();
-        let deployed = base.as_ref();
-        let deployed =
-            deployed.map(|current_stack| DeployedStack::new(self, stored, header, current_stack));
-        let groups = deployed.as_ref().map(|it| it as &dyn DeployedGroups);
-        let declared = self.declare(level, given, before, options, groups);
-        deployed.map_or(Ok(()), DeployedStack::finish)?;
+        let deployed = DeployedStack::new(self, stored, header, base.as_ref());
+        let declared = self.declare(level, given, before, options, Some(&deployed));
+        deployed.finish()?;
         let (mut declared, extras) = declared?;
         check_plugin_support(level, &declared.resources)?;
         restrict_to_level(level, &mut declared.resources)?;

@@ -32,10 +32,12 @@ const DISRUPTIVE: &[(&str, &[&str])] = &[
 pub(super) type Mismatches = BTreeMap<String, Mismatch>;
 
 impl Flow<'_> {
-    /// Imports the object with this id, which may be in the format that Heat exports.
-    pub(crate) async fn import(
+    /// Imports the object with this id, which may be in the format that Heat exports. `exported` is
+    /// the object's `resource_data` from a stack export, or empty.
+    pub(crate) async fn import_object(
         &self,
         given: &str,
+        exported: &[u8],
         properties: &Values,
     ) -> Result<ObjectState, Failure> {
         let object = self.import_target(given, properties).await?;
@@ -59,6 +61,16 @@ impl Flow<'_> {
         }
         kind.annotate_import(&self.call, &mut object, properties)
             .await?;
+        if properties.get("save_private_key") == Some(&Value::Bool(true)) {
+            let mut exported: Values = serde_json::from_slice(exported).unwrap_or_default();
+            match exported.remove("private_key").filter(Value::is_string) {
+                Some(private_key) => object["private_key"] = private_key,
+                None => {
+                    let remark = "Nova does not store private keys, so `private_key` is empty";
+                    self.call.ctx.remark(remark);
+                }
+            }
+        }
         let mut record = ObjectRecord {
             imported: true,
             ..self.build_record(&object, properties, None)
@@ -73,7 +85,7 @@ impl Flow<'_> {
     }
 
     /// Reads an object that has no persisted state, for an import preview or an `external_id`.
-    /// Planning against the result yields a replacement if and only if [`import`](Self::import)
+    /// Planning against the result yields a replacement if and only if [`Self::import_object`]
     /// would report a conflict.
     pub(super) async fn inspect(
         &self,
@@ -199,10 +211,6 @@ impl Flow<'_> {
                 let remark = format!("differs from the template in {names}: {outcome}");
                 self.call.ctx.remark(&remark);
             }
-        }
-        if properties.get("save_private_key") == Some(&Value::Bool(true)) {
-            let remark = "Nova does not store private keys, so `private_key` is empty";
-            self.call.ctx.remark(remark);
         }
     }
 }

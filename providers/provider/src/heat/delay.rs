@@ -5,7 +5,7 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{id_of, last_reported_state, mark_internal};
+use super::{id_of, imported_id, last_reported_state, mark_internal};
 use crate::call::CallContext;
 use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
@@ -13,8 +13,8 @@ use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, number, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    ReadRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
+    PlanRequest, ReadRequest, Values,
 };
 use crate::schema::{Kind, Nested, OnChange, PropertySchema, TypeSchema};
 use crate::wait::wait_seconds;
@@ -57,6 +57,7 @@ impl Default for DelayProvider {
             .default(json!([CREATE]))
             .nested(Nested::EachOf(vec![Kind::String])),
         ];
+        schema.known_elsewhere = true;
         mark_internal(&mut schema);
         Self {
             schemas: vec![schema],
@@ -100,14 +101,18 @@ impl DelaySpec {
     }
 
     fn to_applied(&self, physical_id: String, ctx: &CallContext) -> Applied {
+        Applied::Done(self.to_object(physical_id, ctx))
+    }
+
+    fn to_object(&self, physical_id: String, ctx: &CallContext) -> ObjectState {
         // In Heat, a Delay has no physical id, so `get_resource` returns the resource name.
         let reference_id = Some(ctx.resource.to_string());
-        Applied::Done(ObjectState {
+        ObjectState {
             physical_id,
             reference_id,
             private: to_private(self),
             ..ObjectState::default()
-        })
+        }
     }
 }
 
@@ -204,6 +209,16 @@ impl Provider for DelayProvider {
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         Ok(last_reported_state(request, Some(ctx.resource.to_string())))
+    }
+
+    /// Imports a delay that has already passed.
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let spec = DelaySpec::parse(request.properties)?;
+        Ok(spec.to_object(imported_id(ctx, &request), ctx))
     }
 
     async fn look_up(

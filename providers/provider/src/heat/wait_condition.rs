@@ -16,7 +16,7 @@ use crate::provider::Provider;
 use crate::read_values::{from_private, number, optional_seconds, to_private};
 use crate::request::{
     Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    ReadRequest, ReceivedSignals, Signal,
+    ReadRequest, ReceivedSignals, Signal, Values,
 };
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 
@@ -319,9 +319,11 @@ impl Provider for WaitConditionProvider {
             made_of: PropertyDigests::of(request.properties),
             since: ctx.fencing_token,
         };
+        let exported = from_private::<Values>(request.private).unwrap_or_default();
+        let data = exported.get("data").and_then(Value::as_str).unwrap_or("{}");
         Ok(ObjectState {
             physical_id: imported_id(ctx, &request),
-            attributes: single_attribute(names.data, "{}".into()),
+            attributes: single_attribute(names.data, data.into()),
             private: to_private(&state),
             ..ObjectState::default()
         })

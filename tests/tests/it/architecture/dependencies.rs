@@ -23,6 +23,7 @@ const RULES: &[Rule] = &[
         "anneal-heat",
         &["anneal-client", "anneal-proto", "anneal-template"],
     ),
+    ("anneal-migration", &["anneal-client", "anneal-heat"]),
     ("anneal-ui", &["anneal-proto"]),
     ("anneal-failpoint", &[]),
     ("anneal-telemetry", &["anneal-proto", "anneal-statemachine"]),
@@ -124,6 +125,7 @@ const RULES: &[Rule] = &[
         "anneal",
         &[
             "anneal-client",
+            "anneal-migration",
             "anneal-node",
             "anneal-openstack",
             "anneal-provider",

@@ -1,0 +1,121 @@
+//! Renders the plans and results of `anneal heat`.
+
+use std::path::PathBuf;
+
+use anneal_migration::{Error, Plan, Progress};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::exit::Failure;
+use crate::output::{self, Out, plan, text};
+
+/// The state of a stack's move when the command ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum MoveResult {
+    Ready,
+    Interrupted,
+    Blocked,
+    Moved,
+    Failed,
+}
+
+/// The result for a stack, which is also its JSON output.
+#[derive(Debug, Serialize)]
+pub(super) struct Report {
+    pub(super) name: String,
+    pub(super) status: MoveResult,
+    resources: Vec<Value>,
+    blockers: Vec<String>,
+    warnings: Vec<String>,
+    error: Option<String>,
+    /// The file from which the next command resumes a failed move.
+    backup_file: Option<String>,
+}
+
+impl Report {
+    pub(super) fn of(plan: &Plan) -> Self {
+        let resources = plan.resources.iter().map(|resource| {
+            json!({
+                "name": resource.name,
+                "type": resource.r#type,
+                "action": resource.action,
+                "properties": resource.properties,
+                "because": Some(&resource.because).filter(|because| !because.is_empty()),
+            })
+        });
+        Self {
+            name: plan.name.clone(),
+            status: match plan.progress {
+                _ if !plan.blockers.is_empty() => MoveResult::Blocked,
+                Progress::NotStarted => MoveResult::Ready,
+                Progress::Interrupted => MoveResult::Interrupted,
+                Progress::Finished => MoveResult::Moved,
+            },
+            resources: resources.collect(),
+            blockers: plan.blockers.clone(),
+            warnings: plan.warnings.clone(),
+            error: None,
+            backup_file: None,
+        }
+    }
+
+    pub(super) fn finish(&mut self, moved: Result<(), Error>, backup_file: Option<PathBuf>) {
+        self.backup_file = backup_file.map(|path| path.display().to_string());
+        self.error = moved.err().map(|error| {
+            let message = Failure::from(error).to_string();
+            message.trim_start_matches("error: ").to_owned()
+        });
+        self.status = match self.error {
+            None => MoveResult::Moved,
+            Some(_) => MoveResult::Failed,
+        };
+    }
+
+    /// Prints the result of the move. A closed standard output must not stop the remaining moves.
+    pub(super) fn print(&self, target: &str) {
+        let Some(error) = &self.error else {
+            let mut out = Out::new();
+            let line = format!("Moved {} to {target}.", text::one_line(&self.name));
+            return drop(out.line(&line).and_then(|()| out.finish()));
+        };
+        output::note(&format!("error: {error}"));
+        if let Some(file) = &self.backup_file {
+            output::note(&format!(
+                "  the export is saved in {file}; to finish the move, run the command again"
+            ));
+        }
+    }
+}
+
+/// Formats the plans for the operator. Resources are listed only if they need attention.
+pub(super) fn describe(plans: &[Plan], target: &str) -> String {
+    if plans.is_empty() {
+        return "Heat has no stacks in this project.\n".to_owned();
+    }
+    let mut lines = String::new();
+    for plan in plans {
+        let updated = plan.resources.iter().filter(|it| !it.properties.is_empty());
+        let resources = text::pluralize(plan.resources.len() as u64, "resource");
+        let summary = match (plan.progress, updated.count()) {
+            _ if !plan.blockers.is_empty() => "cannot be moved".to_owned(),
+            (Progress::Finished, _) => format!("already in {target}"),
+            (Progress::Interrupted, _) => "an interrupted move can be finished".to_owned(),
+            (Progress::NotStarted, 0) => format!("{target} can adopt {resources} without changes"),
+            (_, count) => format!("{target} can adopt {resources}, and will update {count}"),
+        };
+        lines += &format!("{}: {summary}\n", text::one_line(&plan.name));
+        for resource in &plan.resources {
+            let has_details = !resource.properties.is_empty() || !resource.because.is_empty();
+            if resource.action == "import" && has_details && !resource.depends_on_unknown {
+                lines += &format!("{}\n{}", plan::heading(resource), plan::details(resource));
+            }
+        }
+        for (label, messages) in [("blocked", &plan.blockers), ("warning", &plan.warnings)] {
+            for message in messages {
+                lines += &format!("  {label}: {}\n", text::one_line(message));
+            }
+        }
+    }
+    lines
+}

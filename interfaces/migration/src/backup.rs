@@ -1,0 +1,174 @@
+//! The files that hold a stack's export while the stack has no owner.
+//!
+//! A file is an ordinary stack export with the additional field `anneal_move`, so `anneal stack
+//! adopt` accepts the file too.
+
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::error::Error;
+use crate::export::is_plain_name;
+
+const STATE_FIELD: &str = "anneal_move";
+const FORMAT_VERSION: u32 = 1;
+const EXTENSION: &str = ".json";
+
+/// The system that adopts the stack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Direction {
+    ToAnneal,
+    ToHeat,
+    /// Heat failed to adopt the stack, so the stack returns to Anneal.
+    BackToAnneal,
+}
+
+/// The progress of a move.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct MoveState {
+    version: u32,
+    pub(crate) direction: Direction,
+    pub(crate) cluster_id: String,
+    pub(crate) namespace: String,
+    /// The id of the stack in Heat, once known.
+    pub(crate) heat_id: Option<String>,
+    /// The id and revision of the stack that Anneal abandons.
+    pub(crate) abandoned: Option<(u64, u64)>,
+    /// The id of the request that adopts the stack in Anneal. Saved before the request is sent.
+    pub(crate) request_id: Option<String>,
+    /// The id of the stack that the request created.
+    pub(crate) adopted_id: Option<u64>,
+    /// Additional environments for the adoption in Anneal.
+    pub(crate) environments: Vec<String>,
+    /// The reason why Heat failed to adopt the stack.
+    pub(crate) failure: String,
+}
+
+impl MoveState {
+    pub(crate) fn new(direction: Direction, cluster_id: &str, namespace: &str) -> Self {
+        Self {
+            version: FORMAT_VERSION,
+            direction,
+            cluster_id: cluster_id.to_owned(),
+            namespace: namespace.to_owned(),
+            heat_id: None,
+            abandoned: None,
+            request_id: None,
+            adopted_id: None,
+            environments: Vec::new(),
+            failure: String::new(),
+        }
+    }
+}
+
+/// The contents of a backup file. The export contains secrets.
+#[derive(Clone)]
+pub(crate) struct Backup {
+    pub(crate) export: Value,
+    pub(crate) state: MoveState,
+}
+
+/// A directory of backup files, locked against concurrent moves.
+pub(crate) struct Backups {
+    path: PathBuf,
+    directory: File,
+}
+
+impl Backups {
+    pub(crate) fn open(path: &Path) -> Result<Self, Error> {
+        let open = || {
+            DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+            // The entries of new directories must survive a crash too.
+            for parent in path.canonicalize()?.ancestors().skip(1) {
+                File::open(parent).map_or(Ok(()), |it| it.sync_all()).ok();
+            }
+            File::open(path)
+        };
+        let directory = open().map_err(|error| unusable(path, &error))?;
+        match directory.try_lock() {
+            Ok(()) => Ok(Self {
+                path: path.to_owned(),
+                directory,
+            }),
+            Err(TryLockError::WouldBlock) => Err(Error::refused(
+                format!("another move is using {}", path.display()),
+                "wait until the other `anneal heat` command has finished",
+            )),
+            Err(TryLockError::Error(error)) => Err(unusable(path, &error)),
+        }
+    }
+
+    pub(crate) fn path(&self, name: &str) -> Result<PathBuf, Error> {
+        match is_plain_name(name) {
+            true => Ok(self.path.join(format!("{name}{EXTENSION}"))),
+            false => Err(Error::refused(
+                format!("{name:?} is not a valid name for a stack in Heat"),
+                "a name consists of letters, digits, `_`, `.` and `-`",
+            )),
+        }
+    }
+
+    /// Returns the names of the stacks with an unfinished move.
+    pub(crate) fn names(&self) -> Result<Vec<String>, Error> {
+        let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let entries = entries.map_err(|error| unusable(&self.path, &error))?;
+        let names = entries.into_iter().filter_map(|entry| {
+            let name = entry.file_name().into_string().ok()?;
+            Some(name.strip_suffix(EXTENSION)?.to_owned())
+        });
+        Ok(names.collect())
+    }
+
+    pub(crate) fn load(&self, name: &str) -> Result<Option<Backup>, Error> {
+        let path = self.path(name)?;
+        let read = || {
+            let mut export: serde_json::Map<_, _> = serde_json::from_slice(&fs::read(&path)?)?;
+            let state = export.shift_remove(STATE_FIELD).unwrap_or_default();
+            let state: MoveState = serde_json::from_value(state)?;
+            if state.version != FORMAT_VERSION {
+                return Err(io::Error::other("a newer release wrote the file"));
+            }
+            let export = export.into();
+            Ok(Backup { export, state })
+        };
+        match read() {
+            Ok(backup) => Ok(Some(backup)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(unusable(&path, &error)),
+        }
+    }
+
+    /// Writes the file atomically and durably, with mode 0600.
+    pub(crate) fn save(&self, name: &str, backup: &Backup) -> Result<(), Error> {
+        let path = self.path(name)?;
+        let write = || {
+            let mut document = backup.export.clone();
+            document[STATE_FIELD] = serde_json::to_value(&backup.state)?;
+            let mut file = tempfile::NamedTempFile::new_in(&self.path)?;
+            file.write_all(document.to_string().as_bytes())?;
+            file.as_file().sync_all()?;
+            file.persist(&path)?;
+            self.directory.sync_all()
+        };
+        write().map_err(|error| unusable(&path, &error))
+    }
+
+    /// Deletes the file. The caller must know that the stack has an owner.
+    pub(crate) fn remove(&self, name: &str) -> Result<(), Error> {
+        let path = self.path(name)?;
+        let removed = fs::remove_file(&path).and_then(|()| self.directory.sync_all());
+        removed.map_err(|error| unusable(&path, &error))
+    }
+}
+
+fn unusable(path: &Path, error: &io::Error) -> Error {
+    Error::refused(
+        format!("cannot use {}: {error}", path.display()),
+        "a move needs a private, writable directory; see --backup-dir",
+    )
+}

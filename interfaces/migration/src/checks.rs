@@ -1,0 +1,164 @@
+//! Finds the reasons why a stack cannot be moved safely. The checks perform no I/O.
+
+use anneal_client::v1;
+use serde_json::Value;
+
+use crate::export::{entries, is_nested_stack, physical_id, type_name};
+
+/// The type of the helper resources that represent nested stacks in Anneal.
+pub(crate) const NESTED_TYPE: &str = "Anneal::Nested";
+/// Types that an adoption may create, because a create writes nothing and waits for nothing new.
+const RECREATED: [&str; 2] = [
+    "OS::Heat::SwiftSignal",
+    "OS::Heat::UpdateWaitConditionHandle",
+];
+
+/// Prefix of the files in which Anneal stores the template of a directly updated nested stack.
+const OVERRIDE_FILE_PREFIX: &str = "nested-update.";
+
+/// Types that Heat cannot adopt, because it derives names from ids that an adoption changes, or has
+/// no code to adopt their members.
+const NOT_ADOPTABLE: [&str; 6] = [
+    "AWS::AutoScaling::AutoScalingGroup",
+    "OS::Heat::AutoScalingGroup",
+    "OS::Heat::InstanceGroup",
+    "OS::Heat::ResourceChain",
+    "OS::Heat::Stack",
+    "OS::Heat::SwiftSignalHandle",
+];
+
+/// Types that give a URL to a guest or to another service.
+const SIGNAL_RECEIVERS: [&str; 4] = [
+    "AWS::AutoScaling::ScalingPolicy",
+    "AWS::CloudFormation::WaitConditionHandle",
+    "OS::Heat::ScalingPolicy",
+    "OS::Heat::WaitConditionHandle",
+];
+
+/// Returns the reasons why Heat must not abandon the exported stack.
+pub(crate) fn abandon_blockers(export: &Value) -> Vec<String> {
+    let mut blockers = Vec::new();
+    let text = |field: &str| export[field].as_str().unwrap_or_default();
+    let (action, status) = (text("action"), text("status"));
+    if status != "COMPLETE" || ["SUSPEND", "DELETE"].contains(&action) {
+        // Such an export omits the objects that an unfinished replacement has left behind.
+        blockers.push(format!(
+            "the stack is {action}_{status} in Heat; first finish, repair or resume the stack"
+        ));
+    }
+    if has_delete_hook(&export["environment"]["resource_registry"]["resources"]) {
+        let reason = "the environment has a pre-delete or post-delete hook, at which Heat would \
+                      stop while abandoning; first remove the hook";
+        blockers.push(reason.to_owned());
+    }
+    blockers
+}
+
+fn has_delete_hook(registry: &Value) -> bool {
+    let is_delete = |hook: &Value| hook.as_str().is_some_and(|it| it.ends_with("-delete"));
+    let mut fields = registry.as_object().into_iter().flatten();
+    fields.any(|(name, value)| match (name.as_str(), value) {
+        ("hooks", Value::Array(hooks)) => hooks.iter().any(is_delete),
+        ("hooks", Value::String(_)) => is_delete(value),
+        _ => has_delete_hook(value),
+    })
+}
+
+/// Returns the reasons why Anneal would not adopt the previewed stack as it is.
+pub(crate) fn preview_blockers(
+    summary: &v1::PreviewSummary,
+    resources: &[v1::PreviewResource],
+    accept_changes: bool,
+) -> Vec<String> {
+    let resources = resources.iter().filter_map(|resource| {
+        let reason = match resource.action.as_str() {
+            "import" if resource.depends_on_unknown => resource.because.clone(),
+            "import" if resource.properties.is_empty() || accept_changes => return None,
+            "import" => format!(
+                "Anneal would update {}; to allow that, pass --accept-changes",
+                resource.properties.join(", ")
+            ),
+            "create" if RECREATED.contains(&resource.r#type.as_str()) => return None,
+            "create" => {
+                "the export has no object for this resource, so Anneal would create one".into()
+            }
+            _ => resource.because.clone(),
+        };
+        Some(format!("{}: {reason}", resource.name))
+    });
+    let skipped = summary.warnings.iter();
+    let skipped = skipped.filter(|warning| warning.code == "import_skipped");
+    let groups = summary.unknown_groups.iter();
+    let groups =
+        groups.map(|name| format!("{name}: the members are not known before the adoption"));
+    resources
+        .chain(skipped.map(describe))
+        .chain(groups)
+        .collect()
+}
+
+pub(crate) fn describe(problem: &v1::Problem) -> String {
+    match problem.field.as_str() {
+        "" => problem.message.clone(),
+        field => format!("{field}: {}", problem.message),
+    }
+}
+
+/// Returns the reasons why Heat could not adopt the exported stack.
+pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
+    let blocker = |(path, resource): (String, &Value)| {
+        let kind = type_name(resource);
+        let members = resource["resources"].as_object();
+        let has_gaps = members.is_some_and(|members| {
+            (0..members.len()).any(|number| !members.contains_key(&number.to_string()))
+        });
+        let reason = match kind {
+            _ if NOT_ADOPTABLE.contains(&kind) => format!("Heat cannot adopt an {kind}"),
+            "OS::Heat::ResourceGroup" if has_gaps => {
+                "Heat cannot adopt a group from which members were removed by name".to_owned()
+            }
+            _ if kind.ends_with("DeploymentGroup") && !is_nested_stack(resource) => {
+                "Heat cannot adopt a deployment group that an earlier release created".to_owned()
+            }
+            _ => return None,
+        };
+        Some(format!("{path}: {reason}"))
+    };
+    let mut files = export["files"].as_object().into_iter().flatten();
+    let is_overridden = files.any(|(name, _)| name.starts_with(OVERRIDE_FILE_PREFIX));
+    let overridden = "a nested stack was updated directly; first update the root stack";
+    let blockers = entries(export).into_iter().filter_map(blocker);
+    let overridden = is_overridden.then(|| overridden.to_owned());
+    blockers.chain(overridden).collect()
+}
+
+/// Returns warnings about guests and services that will keep calling the previous owner.
+pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<String> {
+    let paths = |is_wanted: fn(&Value) -> bool| {
+        let wanted = entries(export).into_iter().filter(|(_, it)| is_wanted(it));
+        wanted.map(|(path, _)| path).collect::<Vec<_>>().join(", ")
+    };
+    let deployments = paths(|it| type_name(it).contains("Deployment") && !is_nested_stack(it));
+    let receivers = paths(|it| SIGNAL_RECEIVERS.contains(&type_name(it)));
+    let mut warnings = Vec::new();
+    if !deployments.is_empty() {
+        warnings.push(format!(
+            "{deployments}: the agents on the servers keep polling {previous_owner}, so a changed \
+             deployment reaches a server only after the server is replaced"
+        ));
+    }
+    if !receivers.is_empty() {
+        warnings.push(format!(
+            "{receivers}: the signal URLs change, and the URLs of {previous_owner} stop working"
+        ));
+    }
+    warnings
+}
+
+/// Returns the ids of the stacks that the export manages through `OS::Heat::Stack`. Heat lists
+/// these stacks as root stacks.
+pub(crate) fn remote_stacks(export: &Value) -> Vec<String> {
+    let all = entries(export).into_iter();
+    let remote = all.filter(|(_, it)| type_name(it) == "OS::Heat::Stack");
+    remote.map(|(_, it)| physical_id(it).to_owned()).collect()
+}

@@ -1,0 +1,212 @@
+//! The requests that a move sends to Heat.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::error::Error;
+use crate::export::is_plain_name;
+
+/// First and longest interval between two reads of a stack's status.
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Number of stacks per page of a listing.
+const PAGE_SIZE: usize = 100;
+
+/// A project in an OpenStack cloud. Errors are messages for the operator.
+#[async_trait]
+pub trait Cloud: Send + Sync {
+    /// Sends a request to Heat, and returns the status and the body of the response. `path` is
+    /// relative to the project's endpoint.
+    async fn request(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), String>;
+
+    /// Returns the ids of the ports that Anneal created for the `networks` of a server.
+    async fn implicit_ports(&self, server: &str) -> Result<Vec<String>, String>;
+}
+
+/// The summary of a stack in Heat.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct HeatStack {
+    pub(crate) id: String,
+    pub(crate) stack_name: String,
+    /// The last action and its status, such as `CREATE_COMPLETE`.
+    pub(crate) stack_status: String,
+    pub(crate) stack_status_reason: Option<String>,
+}
+
+impl HeatStack {
+    /// Returns whether the stack is being deleted or abandoned. Heat reports both alike.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.stack_status.starts_with("DELETE_")
+    }
+
+    pub(crate) fn reason(&self) -> &str {
+        self.stack_status_reason.as_deref().unwrap_or_default()
+    }
+}
+
+/// A client for Heat's REST API.
+pub(crate) struct Heat<'a>(pub(crate) &'a dyn Cloud);
+
+impl Heat<'_> {
+    /// Sends a request. Returns `None` only if Heat itself reports that the object does not exist.
+    async fn send(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Option<Value>, Error> {
+        let response = self.0.request(method, path, body).await;
+        let (status, body) = response.map_err(|message| Error::Cloud {
+            status: None,
+            message,
+        })?;
+        let error = &body["error"];
+        match (status, error["type"].as_str()) {
+            (200..300, _) => Ok(Some(body)),
+            (404, Some("EntityNotFound" | "NotFound")) => Ok(None),
+            (_, kind) => {
+                let message = error["message"].as_str().unwrap_or("no error message");
+                let mut message = format!("Heat returned {status} for {method} {path}: {message}");
+                if kind == Some("NotSupported") {
+                    message += " (set enable_stack_abandon and enable_stack_adopt in heat.conf)";
+                }
+                let status = Some(status);
+                Err(Error::Cloud { status, message })
+            }
+        }
+    }
+
+    /// Like [`Self::send`], but a missing object is an error.
+    pub(crate) async fn require(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, Error> {
+        let response = self.send(method, path, body).await?;
+        response.ok_or_else(|| Error::Cloud {
+            status: Some(404),
+            message: format!("Heat returned 404 for {method} {path}"),
+        })
+    }
+
+    /// Reads a software config or deployment.
+    pub(crate) async fn object(&self, collection: &str, id: &str) -> Result<Option<Value>, Error> {
+        match is_plain_name(id) {
+            true => self.send("GET", &format!("{collection}/{id}"), None).await,
+            false => Ok(None),
+        }
+    }
+
+    /// Lists the project's root stacks, including hidden stacks. `filter` is empty or a query
+    /// string that starts with `&`.
+    pub(crate) async fn stacks(&self, filter: &str) -> Result<Vec<HeatStack>, Error> {
+        let mut all: Vec<HeatStack> = Vec::new();
+        loop {
+            let marker = all.last().map(|last| format!("&marker={}", last.id));
+            let marker = marker.unwrap_or_default();
+            let path = format!("stacks?show_hidden=true&limit={PAGE_SIZE}{filter}{marker}");
+            let page: Vec<HeatStack> = parse(&self.require("GET", &path, None).await?["stacks"])?;
+            let is_last = page.len() < PAGE_SIZE;
+            all.extend(page);
+            if is_last {
+                return Ok(all);
+            }
+        }
+    }
+
+    pub(crate) async fn find(&self, name: &str) -> Result<Option<HeatStack>, Error> {
+        let stacks = self.stacks(&format!("&name={name}")).await?;
+        Ok(stacks.into_iter().find(|stack| stack.stack_name == name))
+    }
+
+    /// Reads a stack. Returns `None` if the stack has been deleted or abandoned completely.
+    pub(crate) async fn show(&self, name: &str, id: &str) -> Result<Option<HeatStack>, Error> {
+        let path = format!("stacks/{name}/{id}?resolve_outputs=false");
+        let body = self.send("GET", &path, None).await?;
+        let stack: Option<HeatStack> = body.map(|body| parse(&body["stack"])).transpose()?;
+        Ok(stack.filter(|stack| stack.stack_status != "DELETE_COMPLETE"))
+    }
+
+    /// Reads a part of a stack, such as `snapshots` or `template`.
+    pub(crate) async fn part(&self, name: &str, id: &str, part: &str) -> Result<Value, Error> {
+        let path = format!("stacks/{name}/{id}/{part}");
+        self.require("GET", &path, None).await
+    }
+
+    pub(crate) async fn export(&self, name: &str, id: &str) -> Result<Value, Error> {
+        checked_export(self.part(name, id, "export").await?)
+    }
+
+    /// Starts to abandon a stack, and returns its final export.
+    pub(crate) async fn abandon(&self, name: &str, id: &str) -> Result<Value, Error> {
+        let path = format!("stacks/{name}/{id}/abandon");
+        checked_export(self.require("DELETE", &path, None).await?)
+    }
+
+    /// Polls a stack until the stack is gone or `is_done` returns true.
+    pub(crate) async fn wait(
+        &self,
+        name: &str,
+        id: &str,
+        is_done: impl Fn(&HeatStack) -> bool,
+    ) -> Result<Option<HeatStack>, Error> {
+        let mut interval = FIRST_POLL_INTERVAL;
+        loop {
+            match self.show(name, id).await? {
+                Some(stack) if !is_done(&stack) => tokio::time::sleep(interval).await,
+                stack => return Ok(stack),
+            }
+            interval = MAX_POLL_INTERVAL.min(interval * 2);
+        }
+    }
+
+    /// Waits until Heat has released every resource of a stack. Abandons the stack if Heat is not
+    /// doing so already.
+    pub(crate) async fn release(&self, name: &str, id: &str) -> Result<(), Error> {
+        let is_idle = |stack: &HeatStack| stack.stack_status != "DELETE_IN_PROGRESS";
+        if self.wait(name, id, is_idle).await?.is_none() {
+            return Ok(());
+        }
+        self.abandon(name, id).await?;
+        self.wait_until_abandoned(name, id).await
+    }
+
+    /// Waits for the end of an abandon request that Heat has accepted.
+    pub(crate) async fn wait_until_abandoned(&self, name: &str, id: &str) -> Result<(), Error> {
+        let has_failed = |stack: &HeatStack| stack.stack_status == "DELETE_FAILED";
+        match self.wait(name, id, has_failed).await? {
+            None => Ok(()),
+            Some(stack) => Err(Error::refused(
+                format!("Heat failed to abandon {name}: {}", stack.reason()),
+                "do not delete the stack in Heat, because that would delete its objects",
+            )),
+        }
+    }
+}
+
+fn parse<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, Error> {
+    T::deserialize(value).map_err(|error| unexpected(&error.to_string()))
+}
+
+fn checked_export(export: Value) -> Result<Value, Error> {
+    match export["template"].is_object() && export["resources"].is_object() {
+        true => Ok(export),
+        false => Err(unexpected("not a stack export")),
+    }
+}
+
+pub(crate) fn unexpected(detail: &str) -> Error {
+    Error::Cloud {
+        status: None,
+        message: format!("unexpected response from Heat: {detail}"),
+    }
+}

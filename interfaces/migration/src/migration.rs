@@ -1,0 +1,145 @@
+//! The entry point for moves, and the checks that both directions share.
+
+mod to_anneal;
+mod to_heat;
+
+use std::path::{Path, PathBuf};
+
+use anneal_client::{Client, Read, StackName, v1};
+
+use crate::backup::{Backup, Backups, Direction, MoveState};
+use crate::error::Error;
+use crate::heat::{Cloud, Heat};
+use crate::plan::{Plan, Progress};
+
+/// The first feature level at which previews verify an adoption.
+const REQUIRED_FEATURE_LEVEL: u32 = 2;
+
+/// Moves stacks between a project in Heat and a namespace in Anneal.
+pub struct Migration<'a> {
+    heat: Heat<'a>,
+    client: &'a Client,
+    cluster_id: String,
+    namespace: String,
+    backups: Backups,
+    /// Environments to add to each stack that Anneal adopts.
+    pub environments: Vec<String>,
+    /// Whether to import a stack even if Anneal will then update some of its objects.
+    pub accept_changes: bool,
+}
+
+impl<'a> Migration<'a> {
+    /// Prepares moves whose backup files are stored in `directory`. The directory should be
+    /// specific to the project, and stays locked until the value is dropped.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the directory is unusable or locked, or the cluster is unavailable or
+    /// not upgraded.
+    pub async fn new(
+        cloud: &'a dyn Cloud,
+        client: &'a Client,
+        namespace: &str,
+        directory: &Path,
+    ) -> Result<Self, Error> {
+        let status = client.cluster_status(false).await?;
+        if status.feature_level < REQUIRED_FEATURE_LEVEL {
+            return Err(Error::refused(
+                "the cluster's feature level is too low to verify a move",
+                "upgrade all members, and then run `anneal cluster upgrade`",
+            ));
+        }
+        Ok(Self {
+            heat: Heat(cloud),
+            client,
+            cluster_id: status.cluster_id,
+            namespace: namespace.to_owned(),
+            backups: Backups::open(directory)?,
+            environments: Vec::new(),
+            accept_changes: false,
+        })
+    }
+
+    /// Performs a planned move, or finishes an interrupted move.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the plan has blockers, the stack has changed since the plan, or a step
+    /// fails. If [`Self::backup_file`] exists afterwards, a new plan resumes the move.
+    pub async fn apply(&self, plan: Plan) -> Result<(), Error> {
+        if !plan.blockers.is_empty() {
+            let message = format!(
+                "{} cannot be moved: {}",
+                plan.name,
+                plan.blockers.join("; ")
+            );
+            return Err(Error::refused(message, ""));
+        }
+        let Some(mut backup) = plan.backup else {
+            return Ok(());
+        };
+        let (name, is_new) = (&plan.name, plan.progress == Progress::NotStarted);
+        match backup.state.direction {
+            Direction::ToAnneal => {
+                if is_new {
+                    self.abandon_in_heat(name, &mut backup).await?;
+                }
+                self.finish_import(name, &mut backup).await
+            }
+            Direction::ToHeat | Direction::BackToAnneal => {
+                if is_new {
+                    self.abandon_in_anneal(name, &mut backup).await?;
+                }
+                self.finish_export(name, &mut backup).await
+            }
+        }
+    }
+
+    /// Returns the backup file of the stack's unfinished move, if any.
+    #[must_use]
+    pub fn backup_file(&self, name: &str) -> Option<PathBuf> {
+        self.backups.path(name).ok().filter(|path| path.exists())
+    }
+
+    fn stack_name(&self, name: &str) -> StackName {
+        StackName::within(&self.namespace, name)
+    }
+
+    async fn anneal_stack(&self, name: &str) -> Result<Option<v1::Stack>, Error> {
+        let stack = self.stack_name(name);
+        match self.client.show_stack(&stack, Read::default()).await {
+            Ok(stack) => Ok(Some(stack)),
+            Err(anneal_client::Error::NotFound(_)) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn new_state(&self, direction: Direction) -> MoveState {
+        MoveState::new(direction, &self.cluster_id, &self.namespace)
+    }
+
+    /// Loads the backup of an unfinished move. Rejects a move that another cluster or namespace may
+    /// have adopted already, and a move in the other direction.
+    fn unfinished(&self, name: &str, to_anneal: bool) -> Result<Option<Backup>, Error> {
+        let Some(backup) = self.backups.load(name)? else {
+            return Ok(None);
+        };
+        let state = &backup.state;
+        if (&state.cluster_id, &state.namespace) != (&self.cluster_id, &self.namespace) {
+            let message = format!(
+                "{name} has an unfinished move with namespace {} of cluster {}",
+                state.namespace, state.cluster_id
+            );
+            let hint = "finish the move with the same --endpoints and --namespace";
+            return Err(Error::refused(message, hint));
+        }
+        if (state.direction == Direction::ToAnneal) != to_anneal {
+            let verb = if to_anneal { "export" } else { "import" };
+            return Err(Error::refused(
+                format!("{name} has an unfinished move in the other direction"),
+                format!("finish that move with `anneal heat {verb} {name}`"),
+            ));
+        }
+        Ok(Some(backup))
+    }
+}

@@ -1,0 +1,257 @@
+//! Moves stacks from Heat to Anneal.
+
+use std::collections::BTreeSet;
+
+use anneal_client::{
+    Ended, Goal, Read, RequestId, ResourceName, Submission, SubmitOptions, Text, v1,
+};
+
+use super::Migration;
+use crate::backup::{Backup, Direction};
+use crate::checks::{self, NESTED_TYPE};
+use crate::error::Error;
+use crate::heat::HeatStack;
+use crate::plan::{Plan, Progress};
+use crate::software;
+
+impl Migration<'_> {
+    /// Checks the move of a stack from Heat to Anneal. Has no side effects.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack does not exist, or a request fails.
+    pub async fn plan_import(&self, name: &str) -> Result<Plan, Error> {
+        if let Some(backup) = self.unfinished(name, true)? {
+            let id = backup.state.heat_id.as_deref().unwrap_or_default();
+            // If Heat never began to abandon the stack, the backup may be outdated.
+            let stack = self.heat.show(name, id).await?;
+            if stack.is_none_or(|stack| stack.is_leaving()) {
+                return Ok(Plan::interrupted(name, backup));
+            }
+        }
+        match (self.heat.find(name).await?, self.anneal_stack(name).await?) {
+            (Some(stack), None) => self.rehearse_import(&stack).await,
+            (Some(_), Some(_)) => {
+                let reason = "Anneal already has a stack with this name; use another --namespace";
+                Ok(Plan::blocked(name, reason.to_owned()))
+            }
+            (None, Some(_)) => Ok(Plan::new(name, Progress::Finished)),
+            (None, None) => Err(Error::refused(
+                format!("Heat has no stack named {name} in this project"),
+                "check OS_CLOUD, and `openstack stack list`",
+            )),
+        }
+    }
+
+    /// Checks the move of every stack in the project, including interrupted moves. A stack that
+    /// cannot be checked gets a plan with a blocker.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stacks cannot be listed.
+    pub async fn plan_project_import(&self) -> Result<Vec<Plan>, Error> {
+        let stacks = self.heat.stacks("").await?;
+        let mut names: BTreeSet<String> = self.backups.names()?.into_iter().collect();
+        names.extend(stacks.iter().map(|stack| stack.stack_name.clone()));
+        let mut plans = Vec::new();
+        for name in names {
+            let plan = self.plan_import(&name).await;
+            plans.push(plan.unwrap_or_else(|error| Plan::blocked(&name, error.to_string())));
+        }
+        let backups = plans.iter().filter_map(|plan| plan.backup.as_ref());
+        let remote: Vec<String> = backups
+            .flat_map(|backup| checks::remote_stacks(&backup.export))
+            .collect();
+        for plan in &mut plans {
+            let id = (plan.backup.as_ref()).and_then(|backup| backup.state.heat_id.as_ref());
+            if id.is_some_and(|id| remote.contains(id)) {
+                let reason = "another stack manages this stack as an OS::Heat::Stack";
+                plan.blockers.push(reason.to_owned());
+            }
+        }
+        Ok(plans)
+    }
+
+    async fn rehearse_import(&self, stack: &HeatStack) -> Result<Plan, Error> {
+        let (name, id) = (&stack.stack_name, &stack.id);
+        let mut backup = Backup {
+            export: self.heat.export(name, id).await?,
+            state: self.new_state(Direction::ToAnneal),
+        };
+        backup.state.heat_id = Some(id.clone());
+        backup.state.environments.clone_from(&self.environments);
+        let mut plan = Plan::new(name, Progress::NotStarted);
+        plan.blockers = checks::abandon_blockers(&backup.export);
+        plan.blockers.extend(self.snapshot_blocker(name, id).await?);
+        plan.warnings = checks::stale_endpoints(&backup.export, "Heat");
+        software::add_outputs(&self.heat, &mut backup.export).await?;
+        self.preview(&backup, &mut plan).await?;
+        plan.backup = Some(backup);
+        Ok(plan)
+    }
+
+    async fn snapshot_blocker(&self, name: &str, id: &str) -> Result<Option<String>, Error> {
+        let listing = self.heat.part(name, id, "snapshots").await?;
+        let has_snapshots = listing["snapshots"].get(0).is_some();
+        let reason = "the stack has snapshots, which are not moved, and which Heat deletes with \
+                      their backups when it abandons a stack; first delete the snapshots";
+        Ok(has_snapshots.then(|| reason.to_owned()))
+    }
+
+    /// Previews the adoption in Anneal, and adds the result to `plan`.
+    async fn preview(&self, backup: &Backup, plan: &mut Plan) -> Result<(), Error> {
+        let (submission, options) = self.submission(&plan.name, backup);
+        let mut preview = match self.client.preview_with(&submission, &options).await {
+            Ok(preview) => preview,
+            Err(error) if !error.problems().is_empty() => {
+                let errors = error.problems().iter();
+                let errors = errors.filter(|problem| problem.severity != "warning");
+                plan.blockers.extend(errors.map(checks::describe));
+                plan.blockers.push("Anneal rejects the template".to_owned());
+                return Ok(());
+            }
+            Err(error) => return Err(error.into()),
+        };
+        while let Some(resource) = preview.next().await? {
+            if resource.r#type != NESTED_TYPE {
+                plan.resources.push(resource);
+            }
+        }
+        let (summary, accept) = (&preview.summary, self.accept_changes);
+        let blockers = checks::preview_blockers(summary, &plan.resources, accept);
+        let warnings = summary.warnings.iter().map(checks::describe);
+        (plan.warnings).extend(warnings.filter(|warning| !blockers.contains(warning)));
+        plan.blockers.extend(blockers);
+        Ok(())
+    }
+
+    fn submission(&self, name: &str, backup: &Backup) -> (Submission, SubmitOptions) {
+        let document = Text::new(name, backup.export.to_string());
+        let mut submission = Submission::new(v1::Verb::Create, self.stack_name(name), document);
+        let environments = backup.state.environments.iter();
+        submission.environments = environments
+            .map(|text| Text::new("environment", text.clone()))
+            .collect();
+        submission.options.on_failure = v1::OnFailure::Halt.into();
+        let options = SubmitOptions {
+            is_export: true,
+            ..SubmitOptions::default()
+        };
+        (submission, options)
+    }
+
+    /// Saves the backup, and then abandons the stack in Heat.
+    pub(super) async fn abandon_in_heat(
+        &self,
+        name: &str,
+        backup: &mut Backup,
+    ) -> Result<(), Error> {
+        let id = backup.state.heat_id.clone().unwrap_or_default();
+        let has_snapshots = self.snapshot_blocker(name, &id).await?.is_some();
+        let exported = self.heat.export(name, &id).await?;
+        let mut completed = exported.clone();
+        software::add_outputs(&self.heat, &mut completed).await?;
+        if completed != backup.export || has_snapshots || self.anneal_stack(name).await?.is_some() {
+            return Err(Error::changed(name));
+        }
+        self.backups.save(name, backup)?;
+        match self.heat.abandon(name, &id).await {
+            Ok(last) if last == exported => {}
+            // Heat has no conditional abandon, so the stack can still change at the last moment.
+            // The response is then the only record of the change.
+            Ok(last) => {
+                backup.export = last;
+                self.backups.save(name, backup)?;
+            }
+            Err(error) => {
+                if error.is_rejection() {
+                    self.backups.remove(name)?;
+                }
+                return Err(error);
+            }
+        }
+        self.heat.wait_until_abandoned(name, &id).await
+    }
+
+    /// Adopts a stack that Heat has abandoned or is abandoning.
+    pub(super) async fn finish_import(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
+        if let Some(id) = &backup.state.heat_id {
+            self.heat.release(name, id).await?;
+        }
+        let stack = self.stack_name(name);
+        let (revision, index) = match self.anneal_stack(name).await? {
+            None => {
+                self.check_abandoned(name, backup).await?;
+                backup.state.request_id = Some(RequestId::fresh().to_string());
+                backup.state.adopted_id = None;
+                self.backups.save(name, backup)?;
+                self.submit(name, backup).await?
+            }
+            Some(found) if backup.state.adopted_id == Some(found.id) => {
+                (found.revision, self.retry_failed(name).await?)
+            }
+            // The response was lost, so repeat the request. Anneal returns the original response if
+            // the request created this stack, and rejects the request otherwise.
+            Some(_) => self.submit(name, backup).await?,
+        };
+        let mut follow = (self.client).follow(&stack, Goal::Converged { revision }, index);
+        match follow.to_end(None).await? {
+            Ended::Reached(_) => self.backups.remove(name),
+            Ended::Failed(stack) => Err(Error::refused(
+                format!("Anneal failed to adopt {name}: {}", stack.reason),
+                format!("see `anneal stack explain {name}`"),
+            )),
+            Ended::Gone | Ended::DeadlinePassed(_) => Err(Error::refused(
+                format!("{name} was removed from Anneal during the adoption"),
+                "",
+            )),
+        }
+    }
+
+    /// Repeats the preview, because the stack or its objects may have changed since the plan.
+    async fn check_abandoned(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
+        if backup.state.direction != Direction::ToAnneal {
+            return Ok(());
+        }
+        if !self.environments.is_empty() {
+            backup.state.environments.clone_from(&self.environments);
+        }
+        software::add_outputs(&self.heat, &mut backup.export).await?;
+        let mut plan = Plan::new(name, Progress::Interrupted);
+        self.preview(backup, &mut plan).await?;
+        match plan.blockers.is_empty() {
+            true => Ok(()),
+            false => Err(Error::refused(
+                format!("{name} cannot be adopted: {}", plan.blockers.join("; ")),
+                "remove the cause, or adopt the saved export with `anneal stack adopt`",
+            )),
+        }
+    }
+
+    /// Submits the adoption. Returns the revision and the log index of the change.
+    async fn submit(&self, name: &str, backup: &mut Backup) -> Result<(u64, u64), Error> {
+        let (mut submission, options) = self.submission(name, backup);
+        if let Some(id) = &backup.state.request_id {
+            submission.request_id = RequestId::known(id);
+        }
+        let reply = self.client.submit_with(&submission, &options).await?;
+        backup.state.adopted_id = Some(reply.stack_id);
+        self.backups.save(name, backup)?;
+        Ok((reply.revision, reply.index))
+    }
+
+    /// Retries the resources that failed in an earlier attempt. Returns the last log index.
+    async fn retry_failed(&self, name: &str) -> Result<u64, Error> {
+        let stack = self.stack_name(name);
+        let mut resources = self.client.list_resources(&stack, Read::default(), true);
+        let mut index = 0;
+        while let Some(page) = resources.next().await? {
+            for resource in page.into_iter().filter(|it| it.phase == "failed") {
+                let (stack, id) = (stack.clone(), RequestId::fresh());
+                let resource = ResourceName::new(stack, resource.name);
+                index = self.client.retry_resource(&id, &resource).await?.index;
+            }
+        }
+        Ok(index)
+    }
+}

@@ -1,0 +1,264 @@
+//! Moves a stack from Anneal to Heat. If Heat fails to adopt the stack, the stack returns to
+//! Anneal.
+
+use anneal_client::{Ended, Goal, Read, RequestId, v1};
+use serde_json::{Value, json};
+
+use super::Migration;
+use crate::backup::{Backup, Direction};
+use crate::checks::{self, NESTED_TYPE};
+use crate::error::Error;
+use crate::export::{decoded_data, entries, objects_mut, physical_id, type_name};
+use crate::heat::HeatStack;
+use crate::plan::{Plan, Progress};
+use crate::software::{self, created_id};
+
+const INTERNAL_PORTS: &str = "internal_ports";
+
+impl Migration<'_> {
+    /// Checks the move of a stack from Anneal to Heat. Has no side effects.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack does not exist, or a request fails.
+    pub async fn plan_export(&self, name: &str) -> Result<Plan, Error> {
+        let unfinished = self.unfinished(name, false)?;
+        let stack = self.anneal_stack(name).await?;
+        if let Some(backup) = unfinished {
+            let abandoned = backup.state.abandoned.map(|(id, _)| id);
+            let is_kept = |it: &v1::Stack| {
+                Some(it.id) == abandoned && it.action != "delete" && it.status != "deleting"
+            };
+            // If Anneal never began to abandon the stack, the backup may be outdated.
+            if !stack.as_ref().is_some_and(is_kept) {
+                return Ok(Plan::interrupted(name, backup));
+            }
+        }
+        match (stack, self.heat.find(name).await?) {
+            (Some(stack), None) => self.rehearse_export(&stack).await,
+            (Some(_), Some(_)) => {
+                let reason = "Heat already has a stack with this name";
+                Ok(Plan::blocked(name, reason.to_owned()))
+            }
+            (None, Some(_)) => Ok(Plan::new(name, Progress::Finished)),
+            (None, None) => Err(Error::refused(
+                format!("Anneal has no stack named {}", self.stack_name(name)),
+                "check --namespace, and `anneal stack list`",
+            )),
+        }
+    }
+
+    async fn rehearse_export(&self, stack: &v1::Stack) -> Result<Plan, Error> {
+        let name = &stack.name;
+        if stack.status != "converged" || stack.suspended {
+            let status = if stack.suspended {
+                "suspended"
+            } else {
+                &stack.status
+            };
+            let reason = format!("the stack is {status}; only a converged stack can be moved");
+            return Ok(Plan::blocked(name, reason));
+        }
+        let mut backup = Backup {
+            export: self.export_for_heat(name).await?,
+            state: self.new_state(Direction::ToHeat),
+        };
+        backup.state.abandoned = Some((stack.id, stack.revision));
+        let mut plan = Plan::new(name, Progress::NotStarted);
+        plan.blockers = checks::adoption_blockers(&backup.export);
+        plan.warnings = checks::stale_endpoints(&backup.export, "Anneal");
+        let stack_name = self.stack_name(name);
+        let snapshots = self.client.snapshots(&stack_name, Read::default()).await?;
+        if !snapshots.is_empty() {
+            let reason = "the stack has snapshots, which are not moved; first delete them";
+            plan.blockers.push(reason.to_owned());
+        }
+        let request = adoption_request(name, &backup.export);
+        match self
+            .heat
+            .require("POST", "stacks/preview", Some(&request))
+            .await
+        {
+            Err(error) if error.is_rejection() => plan.blockers.push(error.to_string()),
+            previewed => drop(previewed?),
+        }
+        let objects = entries(&backup.export).into_iter();
+        let objects = objects.filter(|(_, it)| !physical_id(it).is_empty());
+        let objects = objects.filter(|(_, it)| type_name(it) != NESTED_TYPE);
+        plan.resources = objects
+            .map(|(name, resource)| v1::PreviewResource {
+                name,
+                r#type: type_name(resource).to_owned(),
+                action: "import".to_owned(),
+                ..Default::default()
+            })
+            .collect();
+        plan.backup = Some(backup);
+        Ok(plan)
+    }
+
+    async fn export_for_heat(&self, name: &str) -> Result<Value, Error> {
+        let read = Read {
+            show_secrets: true,
+            ..Read::default()
+        };
+        let text = self
+            .client
+            .export_stack(&self.stack_name(name), read)
+            .await?;
+        let mut export: Value = serde_json::from_slice(&text).map_err(|error| {
+            Error::refused(format!("cannot parse the export of {name}: {error}"), "")
+        })?;
+        anneal_heat::to_heat_format(&mut export);
+        // Heat deletes the implicit ports of a server only if the resource data lists them.
+        for server in objects_mut(&mut export, |it| it == "OS::Nova::Server") {
+            let tagged = self.heat.0.implicit_ports(physical_id(server)).await;
+            let mut tagged = tagged.map_err(|message| Error::Cloud {
+                status: None,
+                message,
+            })?;
+            let imported = decoded_data(server, INTERNAL_PORTS);
+            let imported = imported.as_array().into_iter().flatten();
+            tagged.extend(imported.filter_map(|it| Some(it["id"].as_str()?.to_owned())));
+            tagged.sort();
+            tagged.dedup();
+            let ports: Value = tagged.iter().map(|id| json!({ "id": id })).collect();
+            server["resource_data"][INTERNAL_PORTS] = ports.to_string().into();
+        }
+        Ok(export)
+    }
+
+    /// Saves the backup, and then abandons the stack in Anneal.
+    pub(super) async fn abandon_in_anneal(
+        &self,
+        name: &str,
+        backup: &mut Backup,
+    ) -> Result<(), Error> {
+        let planned = backup.export.clone();
+        software::register(&self.heat, &mut backup.export).await?;
+        if self.heat.find(name).await?.is_some() || self.export_for_heat(name).await? != planned {
+            return Err(Error::changed(name));
+        }
+        self.backups.save(name, backup)?;
+        let revision = backup.state.abandoned.map(|(_, revision)| revision);
+        let (request_id, stack) = (RequestId::fresh(), self.stack_name(name));
+        match self
+            .client
+            .abandon_stack(&request_id, &stack, revision)
+            .await
+        {
+            Ok(_) => Ok(()),
+            Err(
+                error @ (anneal_client::Error::BaseMoved(_) | anneal_client::Error::Refused(_)),
+            ) => {
+                self.backups.remove(name)?;
+                Err(error.into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Lets Heat adopt a stack that Anneal has abandoned or is abandoning.
+    pub(super) async fn finish_export(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
+        if backup.state.direction == Direction::ToHeat {
+            self.wait_until_released(name, backup).await?;
+            let Some(failure) = self.adopt_in_heat(name, backup).await? else {
+                return self.backups.remove(name);
+            };
+            backup.state.direction = Direction::BackToAnneal;
+            backup.state.failure = failure;
+            self.backups.save(name, backup)?;
+        }
+        self.finish_import(name, backup).await?;
+        Err(Error::refused(
+            format!("Heat failed to adopt {name}: {}", backup.state.failure),
+            "Anneal has adopted the stack again, with default options and a new history",
+        ))
+    }
+
+    async fn wait_until_released(&self, name: &str, backup: &Backup) -> Result<(), Error> {
+        let Some(stack) = self.anneal_stack(name).await? else {
+            return Ok(());
+        };
+        if backup.state.abandoned.map(|(id, _)| id) == Some(stack.id) {
+            let mut follow = self.client.follow(&self.stack_name(name), Goal::Deleted, 0);
+            if let Ended::Reached(_) | Ended::Gone = follow.to_end(None).await? {
+                return Ok(());
+            }
+        }
+        Err(Error::refused(
+            format!("Anneal has a stack named {name}, which may manage the same objects"),
+            format!("see `anneal stack explain {name}`"),
+        ))
+    }
+
+    /// Adopts the stack in Heat and waits for the result. Returns the reason if Heat fails.
+    async fn adopt_in_heat(
+        &self,
+        name: &str,
+        backup: &mut Backup,
+    ) -> Result<Option<String>, Error> {
+        let id = match (backup.state.heat_id.clone(), self.heat.find(name).await?) {
+            (Some(id), _) => id,
+            (None, Some(found)) if self.is_own_adoption(&found, backup).await? => found.id,
+            (None, Some(_)) => return Ok(Some("another stack has taken the name".to_owned())),
+            (None, None) => {
+                let request = adoption_request(name, &backup.export);
+                match self.heat.require("POST", "stacks", Some(&request)).await {
+                    Err(error) if error.is_rejection() => return Ok(Some(error.to_string())),
+                    created => created_id(&created?["stack"])?,
+                }
+            }
+        };
+        backup.state.heat_id = Some(id.clone());
+        self.backups.save(name, backup)?;
+        let is_done = |it: &HeatStack| it.stack_status != "ADOPT_IN_PROGRESS";
+        match self.heat.wait(name, &id, is_done).await? {
+            Some(it) if it.stack_status == "ADOPT_FAILED" => Ok(Some(it.reason().to_owned())),
+            // Any other status means that Heat has been managing the stack since the adoption.
+            Some(_) => Ok(None),
+            None => Err(Error::refused(
+                format!("{name} was removed from Heat before the move had finished"),
+                "if its objects still exist, adopt the saved export with `anneal stack adopt`",
+            )),
+        }
+    }
+
+    /// Returns whether `stack` is the result of an adoption whose response was lost.
+    async fn is_own_adoption(&self, stack: &HeatStack, backup: &Backup) -> Result<bool, Error> {
+        let template = self.heat.part(&stack.stack_name, &stack.id, "template");
+        let is_same_template = template.await? == backup.export["template"];
+        if is_same_template && !stack.stack_status.starts_with("ADOPT_") {
+            return Err(Error::refused(
+                format!(
+                    "Heat has a stack named {} that may manage the objects",
+                    stack.stack_name
+                ),
+                "if so, the move is complete: delete the saved export",
+            ));
+        }
+        Ok(is_same_template)
+    }
+}
+
+/// Builds the request that adopts an export. Heat reads only the template, the parameters and the
+/// resources from the export itself.
+fn adoption_request(name: &str, export: &Value) -> Value {
+    let mut environment = export["environment"]
+        .as_object()
+        .cloned()
+        .unwrap_or_default();
+    environment.shift_remove("providers");
+    let data = json!({ "template": export["template"], "resources": export["resources"] });
+    let mut request = json!({
+        "stack_name": name,
+        "adopt_stack_data": data.to_string(),
+        "environment": environment,
+        "files": export["files"],
+        "disable_rollback": true,
+    });
+    if export["tags"].get(0).is_some() {
+        request["tags"] = export["tags"].clone();
+    }
+    request
+}

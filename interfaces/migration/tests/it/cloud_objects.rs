@@ -1,0 +1,203 @@
+//! Tests moves of stacks whose objects are in the fake OpenStack.
+
+use anneal_client::{StackName, Submission, SubmitOptions, Text};
+use anneal_openstack_fake::FakeOpenStack;
+use regex::Regex;
+use serde_json::{Map, Value, json};
+
+use crate::fixture::{Fixture, parameter_update, recorded};
+
+async fn start() -> (Fixture, FakeOpenStack) {
+    let (mut fixture, cloud) = (Fixture::start().await, FakeOpenStack::start().await);
+    let auth = cloud
+        .env()
+        .into_iter()
+        .filter(|(name, _)| *name != "OS_REGION_NAME");
+    let auth = auth.map(|(name, value)| (name[3..].to_lowercase(), Value::from(value)));
+    let config = json!({ "auth": auth.collect::<Map<_, _>>() });
+    let providers = json!({ "openstack": { "source": "openstack", "config": config } });
+    fixture.environments = vec![json!({ "providers": providers }).to_string()];
+    (fixture, cloud)
+}
+
+/// Returns the ids of a stack's cloud objects, sorted by path.
+fn object_ids(export: &Value) -> Vec<String> {
+    let mut resources: Vec<_> = export["resources"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .collect();
+    resources.sort_by_key(|(name, _)| *name);
+    let ids = resources.into_iter().flat_map(|(_, resource)| {
+        let is_object = |kind: &str| !kind.starts_with("OS::Heat::");
+        match resource["resource_id"].as_str() {
+            Some(id) if resource["type"].as_str().is_some_and(is_object) => vec![id.to_owned()],
+            _ => object_ids(resource),
+        }
+    });
+    ids.collect()
+}
+
+/// Creates the objects of a recorded stack in the cloud, and gives the stack to the fake Heat.
+/// Returns the export and the outputs, with the ids of the new objects.
+async fn create_in_heat(fixture: &Fixture, name: &str) -> (Value, Value) {
+    let (export, outputs) = recorded(name);
+    let stack = StackName::new(name);
+    let mut up = Submission::up(stack, "template", export["template"].to_string());
+    let mut environment = export["environment"].clone();
+    environment.as_object_mut().unwrap().remove("event_sinks");
+    environment["resource_registry"]["OS::Heat::SoftwareDeployment"] = "OS::Heat::None".into();
+    up.environments = vec![
+        Text::new("recorded", environment.to_string()),
+        Text::new("providers", fixture.environments[0].clone()),
+    ];
+    for (path, content) in export["files"].as_object().unwrap() {
+        (up.files).push(Text::new(path, content.as_str().unwrap().to_owned()));
+    }
+    // Another cluster creates the objects, because Heat's objects have no tags of this cluster.
+    let creator = Fixture::start().await;
+    creator.converge(&up, &SubmitOptions::default()).await;
+    let created = object_ids(&creator.exported(name).await);
+    creator.stop().await;
+
+    let uuid = Regex::new("[0-9a-f]{8}-[0-9a-f-]{27}").unwrap();
+    let mut text = json!([export, outputs]).to_string();
+    assert_eq!(object_ids(&export).len(), created.len());
+    for (old, new) in object_ids(&export).iter().zip(&created) {
+        // The way back depends on ids in the format that real Heat uses.
+        assert_eq!(uuid.replace_all(old, "ID"), uuid.replace_all(new, "ID"));
+        for (old, new) in uuid.find_iter(old).zip(uuid.find_iter(new)) {
+            text = text.replace(old.as_str(), new.as_str());
+        }
+    }
+    let (export, outputs): (Value, Value) = serde_json::from_str(&text).unwrap();
+    fixture.heat.add(name, &export);
+    (export, outputs)
+}
+
+/// Returns the requests since `start` that changed the cloud, as text.
+fn writes(cloud: &FakeOpenStack, start: usize) -> Vec<String> {
+    let requests = cloud.journal().into_iter().skip(start);
+    let writes = requests.filter(|it| it.method != "GET" && it.service != "identity");
+    writes
+        .map(|it| format!("{} {} {}", it.method, it.path, it.body))
+        .collect()
+}
+
+/// Imports a stack, and checks that the preview writes nothing and the import only tags.
+async fn import_unchanged(fixture: &Fixture, cloud: &FakeOpenStack, name: &str) {
+    let start = cloud.journal().len();
+    let plan = fixture.migration().await.plan_import(name).await.unwrap();
+    assert_eq!(plan.blockers, [""; 0]);
+    assert_eq!(writes(cloud, start), [""; 0]);
+    fixture.import(name).await.unwrap();
+    assert_eq!(fixture.planned_changes(name).await, []);
+    let tag = r#"^\w+ \S+ \{("\w+":\{)?"(description|anneal)":"[^"]*"\}\}?$"#;
+    let tag = Regex::new(tag).unwrap();
+    for write in writes(cloud, start) {
+        assert!(tag.is_match(&write), "{write}");
+    }
+}
+
+/// Returns the number of objects that stacks can create.
+fn object_count(cloud: &FakeOpenStack) -> usize {
+    let inventory = cloud.inventory();
+    let kinds = inventory.as_object().unwrap().iter();
+    let kinds = kinds.filter(|(kind, _)| *kind != "security_group_rules");
+    let objects = kinds.flat_map(|(_, objects)| objects.as_array().unwrap());
+    objects.filter(|object| object["name"] != "default").count()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nested_stacks_and_deployments_move_with_tags_as_the_only_writes() {
+    let (fixture, cloud) = start().await;
+    let initial = object_count(&cloud);
+    let (export, outputs) = create_in_heat(&fixture, "shop").await;
+    let id = export["resources"]["database_setup"]["resource_id"].as_str();
+    let path = format!("software_deployments/{}", id.unwrap());
+    let deployment = json!({ "output_values": { "result": "ready" } });
+    fixture.heat.state().objects.insert(path, deployment);
+
+    import_unchanged(&fixture, &cloud, "shop").await;
+    assert_eq!(fixture.outputs("shop").await, outputs);
+    let server = &fixture.exported("shop").await["resources"]["database"]["resources"]["server"];
+    let ports = server["resource_data"]["internal_ports"].as_str().unwrap();
+    assert_eq!(ports.matches("\"id\"").count(), 1, "{ports}");
+
+    let (update, options) = parameter_update("shop", &[("workers", "3"), ("release", "2")]);
+    fixture.converge(&update, &options).await;
+    let updated = fixture.outputs("shop").await;
+    assert_eq!(updated["workers"].as_array().unwrap().len(), 3);
+    for name in ["private_key", "frontend_secrets", "setup_result"] {
+        assert_eq!(updated[name], outputs[name], "{name}");
+    }
+    fixture.delete("shop").await;
+    assert_eq!(object_count(&cloud), initial);
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn links_keep_their_ids_on_a_round_trip() {
+    let (fixture, cloud) = start().await;
+    for name in ["web-server", "moving-volume"] {
+        let (export, _) = create_in_heat(&fixture, name).await;
+        import_unchanged(&fixture, &cloud, name).await;
+        let start = cloud.journal().len();
+        fixture.export(name).await.unwrap();
+        assert_eq!(writes(&cloud, start), [""; 0]);
+        let returned = fixture.heat.state().stacks[name].export.clone();
+        assert_eq!(object_ids(&returned), object_ids(&export));
+        let data = "/resources/key/resource_data";
+        assert_eq!(returned.pointer(data), export.pointer(data));
+        assert_eq!(returned["environment"].get("providers"), None);
+    }
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn preview_blocks_a_stack_whose_objects_would_change() {
+    let (fixture, cloud) = start().await;
+    let (export, _) = create_in_heat(&fixture, "web-server").await;
+    let start = cloud.journal().len();
+    let gone = json!("00000000-0000-4000-8000-000000000000");
+    let stack_id = json!({ "get_param": "OS::stack_id" });
+    for (pointer, key, value, expected) in [
+        (
+            "/template/resources/subnet/properties",
+            "cidr",
+            json!("10.0.0.0/8"),
+            "subnet: `cidr`",
+        ),
+        (
+            "/resources/server",
+            "resource_id",
+            gone,
+            "server: there is no",
+        ),
+        (
+            "/template/resources/port/properties",
+            "name",
+            stack_id,
+            "port: Anneal would update name",
+        ),
+    ] {
+        let mut export = export.clone();
+        export.pointer_mut(pointer).unwrap()[key] = value;
+        fixture.heat.add("web-server", &export);
+        let error = fixture.import("web-server").await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+        assert!(fixture.heat.has("web-server"));
+    }
+    assert_eq!(writes(&cloud, start), [""; 0]);
+
+    let mut migration = fixture.migration().await;
+    migration.accept_changes = true;
+    let plan = migration.plan_import("web-server").await.unwrap();
+    migration.apply(plan).await.unwrap();
+    drop(migration);
+    // Heat has a second stack that claims the same objects.
+    fixture.heat.add("copy", &export);
+    let error = fixture.import("copy").await.unwrap_err().to_string();
+    assert!(error.contains("already owns"), "{error}");
+    fixture.stop().await;
+}

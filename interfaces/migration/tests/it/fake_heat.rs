@@ -1,0 +1,176 @@
+//! A fake of the parts of Heat's API that a move uses.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+
+use anneal_migration::Cloud;
+use async_trait::async_trait;
+use serde_json::{Value, json};
+
+pub(crate) struct Stack {
+    pub(crate) id: String,
+    pub(crate) status: &'static str,
+    pub(crate) export: Value,
+}
+
+/// A connection failure at a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outage {
+    /// Number of requests that succeed first.
+    pub(crate) after: usize,
+    /// Whether Heat executes the request, so that only the response is lost.
+    pub(crate) takes_effect: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) stacks: BTreeMap<String, Stack>,
+    /// Software configs and deployments, by path.
+    pub(crate) objects: BTreeMap<String, Value>,
+    pub(crate) outage: Option<Outage>,
+    pub(crate) has_snapshots: bool,
+    pub(crate) forbids_abandon: bool,
+    pub(crate) fails_abandon: bool,
+    pub(crate) fails_adoption: bool,
+    /// An export that replaces the stack's export just before an abandon request.
+    pub(crate) last_moment_export: Option<Value>,
+}
+
+#[derive(Default)]
+pub(crate) struct FakeHeat(Mutex<State>);
+
+impl FakeHeat {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap()
+    }
+
+    pub(crate) fn add(&self, name: &str, export: &Value) {
+        let stack = Stack {
+            id: format!("id-of-{name}"),
+            status: "CREATE_COMPLETE",
+            export: export.clone(),
+        };
+        self.state().stacks.insert(name.to_owned(), stack);
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.state().stacks.contains_key(name)
+    }
+}
+
+fn summary(name: &str, stack: &Stack) -> Value {
+    json!({
+        "id": stack.id, "stack_name": name,
+        "stack_status": stack.status, "stack_status_reason": "out of luck",
+    })
+}
+
+impl State {
+    fn respond(&mut self, method: &str, path: &str, body: &Value) -> Option<Value> {
+        let path = path.split('?').next().unwrap();
+        match (method, &path.split('/').collect::<Vec<_>>()[..]) {
+            ("GET", ["stacks"]) => {
+                let all = self.stacks.iter().map(|(name, it)| summary(name, it));
+                Some(json!({ "stacks": all.collect::<Value>() }))
+            }
+            ("POST", ["stacks", "preview"]) => Some(json!({})),
+            ("POST", ["stacks"]) => Some(self.adopt(body)),
+            ("GET", ["stacks", name, _]) => self.show(name),
+            ("GET", ["stacks", name, _, part]) => {
+                let export = &self.stacks.get(*name)?.export;
+                Some(match *part {
+                    "export" => export.clone(),
+                    "template" => export["template"].clone(),
+                    _ if self.has_snapshots => json!({ "snapshots": [{}] }),
+                    _ => json!({ "snapshots": [] }),
+                })
+            }
+            ("DELETE", ["stacks", name, _, "abandon"]) => {
+                let stack = self.stacks.get_mut(*name)?;
+                stack.status = "DELETE_IN_PROGRESS";
+                // Heat abandons a stack by converging to an empty template.
+                let empty = json!({ "template": {}, "resources": {} });
+                let export = std::mem::replace(&mut stack.export, empty);
+                Some(self.last_moment_export.take().unwrap_or(export))
+            }
+            ("POST", [collection]) => {
+                let mut object = body.clone();
+                let id = format!("object-{}", self.objects.len());
+                object["id"] = id.as_str().into();
+                self.objects
+                    .insert(format!("{collection}/{id}"), object.clone());
+                Some(json!({ collection.trim_end_matches('s'): object }))
+            }
+            ("GET" | "PUT", [collection, _]) => {
+                let object = self.objects.get_mut(path)?;
+                for (name, value) in body.as_object().into_iter().flatten() {
+                    object[name] = value.clone();
+                }
+                Some(json!({ collection.trim_end_matches('s'): object }))
+            }
+            _ => panic!("a move must not send {method} {path}"),
+        }
+    }
+
+    /// Reports the stack's status, and then completes the action in progress.
+    fn show(&mut self, name: &str) -> Option<Value> {
+        let stack = self.stacks.get_mut(name)?;
+        let response = json!({ "stack": summary(name, stack) });
+        match stack.status {
+            "DELETE_IN_PROGRESS" if self.fails_abandon => stack.status = "DELETE_FAILED",
+            "DELETE_IN_PROGRESS" => drop(self.stacks.remove(name)),
+            "ADOPT_IN_PROGRESS" if self.fails_adoption => stack.status = "ADOPT_FAILED",
+            "ADOPT_IN_PROGRESS" => stack.status = "ADOPT_COMPLETE",
+            _ => {}
+        }
+        Some(response)
+    }
+
+    fn adopt(&mut self, request: &Value) -> Value {
+        let data = request["adopt_stack_data"].as_str().unwrap();
+        let mut export: Value = serde_json::from_str(data).unwrap();
+        export["environment"] = request["environment"].clone();
+        export["files"] = request["files"].clone();
+        (export["action"], export["status"]) = ("ADOPT".into(), "COMPLETE".into());
+        let name = request["stack_name"].as_str().unwrap();
+        let stack = Stack {
+            id: "adopted".to_owned(),
+            status: "ADOPT_IN_PROGRESS",
+            export,
+        };
+        assert!(self.stacks.insert(name.to_owned(), stack).is_none());
+        json!({ "stack": { "id": "adopted" } })
+    }
+}
+
+#[async_trait]
+impl Cloud for FakeHeat {
+    async fn request(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), String> {
+        let (mut state, body) = (self.state(), body.unwrap_or(&Value::Null));
+        if let Some(outage) = state.outage.take_if(|it| it.after == 0) {
+            if outage.takes_effect {
+                state.respond(method, path, body);
+            }
+            return Err("the connection was reset".to_owned());
+        }
+        if let Some(outage) = &mut state.outage {
+            outage.after -= 1;
+        }
+        if state.forbids_abandon && path.ends_with("/abandon") {
+            return Ok((403, json!({ "error": { "message": "not authorized" } })));
+        }
+        Ok(match state.respond(method, path, body) {
+            Some(body) => (200, body),
+            None => (404, json!({ "error": { "type": "EntityNotFound" } })),
+        })
+    }
+
+    async fn implicit_ports(&self, _server: &str) -> Result<Vec<String>, String> {
+        Ok(Vec::new())
+    }
+}

@@ -1,0 +1,10 @@
+//! Moves stacks between a fake Heat and a member in this process.
+//!
+//! The fake serves exports that real Heat produced. To record them again, run
+//! `tests/heat/move.py --record interfaces/migration/tests/recorded`.
+
+mod cloud_objects;
+mod fake_heat;
+mod fixture;
+mod to_anneal;
+mod to_heat;

@@ -1,0 +1,75 @@
+//! Builds the `resource_data` of an exported resource: the values that the next owner can neither
+//! read from the cloud nor generate again.
+//!
+//! Every value is a string, because Heat stores resource data as text.
+
+use std::io;
+
+use anneal_provider::Registry;
+use anneal_statemachine::id::InstanceId;
+use anneal_store::replica::Rows;
+use serde_json::{Map, Value};
+
+/// Attributes of a deployment that Anneal maintains, as opposed to the outputs of the agent.
+const DEPLOYMENT_INTERNALS: [&str; 3] = ["deployments", "signal_token", "show"];
+
+/// Returns the resource data of an instance. The result contains secrets.
+pub(super) fn read(
+    rows: &Rows<'_>,
+    registry: &Registry,
+    type_name: &str,
+    instance: InstanceId,
+) -> io::Result<Value> {
+    let (key, attribute) = match type_name {
+        "OS::Heat::RandomString" => ("value", "value"),
+        "OS::Heat::TestResource" => ("value", "output"),
+        "OS::Nova::KeyPair" => ("private_key", "private_key"),
+        "OS::Heat::WaitCondition" => ("data", "data"),
+        "AWS::CloudFormation::WaitCondition" => ("data", "Data"),
+        "OS::Heat::SoftwareConfig"
+        | "OS::Heat::StructuredConfig"
+        | "OS::Heat::SoftwareComponent"
+        | "OS::Heat::CloudConfig"
+        | "OS::Heat::MultipartMime" => ("definition", "definition"),
+        "OS::Heat::SoftwareDeployment" | "OS::Heat::StructuredDeployment" => {
+            return deployment(rows, instance);
+        }
+        _ => {
+            let private = rows.private(instance)?.unwrap_or_default();
+            let provider = registry.provider(type_name);
+            let data = provider.and_then(|provider| provider.handed_on(&private));
+            return Ok(data.unwrap_or_else(|| Map::new().into()));
+        }
+    };
+    let row = rows.attribute(instance, Some(&attribute.into()))?;
+    let value = row.map(|row| parse(&row.bytes)).unwrap_or_default();
+    Ok(as_strings([(key, value)]))
+}
+
+fn deployment(rows: &Rows<'_>, instance: InstanceId) -> io::Result<Value> {
+    let outputs = rows.attributes(instance)?.into_iter();
+    let outputs = outputs.filter(|(name, _)| !DEPLOYMENT_INTERNALS.contains(&&**name));
+    let outputs = outputs.map(|(name, row)| (name.to_string(), parse(&row.bytes)));
+    let properties = parse(&rows.properties(instance)?.unwrap_or_default());
+    Ok(as_strings([
+        ("output_values", Value::Object(outputs.collect())),
+        ("server", properties["server"].clone()),
+    ]))
+}
+
+fn parse(json: &[u8]) -> Value {
+    serde_json::from_slice(json).unwrap_or_default()
+}
+
+/// Builds a map of strings. Null values are omitted, and other values are encoded as JSON.
+fn as_strings<const N: usize>(entries: [(&str, Value); N]) -> Value {
+    let entries = entries.into_iter().filter_map(|(key, value)| {
+        let text = match value {
+            Value::Null => return None,
+            Value::String(text) => text,
+            other => other.to_string(),
+        };
+        Some((key.to_owned(), Value::String(text)))
+    });
+    Value::Object(entries.collect())
+}

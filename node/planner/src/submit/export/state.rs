@@ -1,0 +1,170 @@
+//! Collects the physical ids, resource data and group members of an exported stack.
+
+use std::collections::BTreeMap;
+
+use anneal_definition::{
+    ParameterValue, ParameterValues,
+    nested::{GROUP_STATE_PREFIX, RESOLVED_PREFIX},
+};
+use anneal_proto::v1;
+use anneal_template::adopt_group;
+use bytes::Bytes;
+use serde_json::{Map, Value, json};
+
+/// The state of an exported stack's resources, keyed by their Anneal names.
+#[derive(Debug, Clone, Default)]
+pub struct ExportedState {
+    /// Physical ids of the objects to import.
+    pub(crate) imports: Vec<v1::Import>,
+    /// The `resource_data` of each completed resource, as a JSON object.
+    pub(crate) resource_data: BTreeMap<String, Bytes>,
+    /// Group membership, encoded as the parameter values of a previous revision.
+    pub(crate) groups: ParameterValues,
+}
+
+impl ExportedState {
+    /// Collects the state of `resources`, which `template` declares.
+    pub(super) fn collect(template: &Value, resources: &Map<String, Value>) -> Self {
+        let mut state = Self::default();
+        for (name, resource) in resources {
+            state.collect_resource(name.clone(), (template, resources), name, resource);
+        }
+        state
+    }
+
+    /// Collects the resource `name` of a stack, and stores its state under `path`.
+    fn collect_resource(
+        &mut self,
+        path: String,
+        (template, siblings): (&Value, &Map<String, Value>),
+        name: &str,
+        resource: &Value,
+    ) {
+        let declared = declaration(template, name);
+        // Heat exports a group that never had a member as an empty map.
+        let empty = resource.as_object().filter(|it| it.is_empty());
+        let Some(members) = resource["resources"].as_object().or(empty) else {
+            let mut data = resource["resource_data"]
+                .as_object()
+                .cloned()
+                .unwrap_or_default();
+            if let Some(signals) = signal_data(declared, siblings) {
+                data.entry("data").or_insert(signals);
+            }
+            return self.collect_object(path, resource, data);
+        };
+        // Only Anneal exports the type of a nested stack, which has its aliases resolved.
+        let exported_type = resource["type"]
+            .as_str()
+            .filter(|it| it.starts_with("OS::"));
+        let declared_type = || field(declared, "type", "Type").as_str();
+        let type_name = exported_type.or_else(declared_type).unwrap_or_default();
+        let template = &resource["template"];
+        let names = oldest_first(template, members);
+        let local_names = adopt_group(&mut self.groups, &path, type_name, &names);
+        self.resolve_size(&path, type_name, template, members);
+        for (name, local_name) in names.iter().zip(local_names) {
+            let path = format!("{path}/{local_name}");
+            self.collect_resource(path, (template, members), name, &members[name]);
+        }
+    }
+
+    fn collect_object(&mut self, path: String, resource: &Value, data: Map<String, Value>) {
+        let id = resource["resource_id"].as_str().filter(|id| !id.is_empty());
+        self.imports.extend(id.map(|id| v1::Import {
+            resource: path.clone(),
+            physical_id: id.to_owned(),
+        }));
+        let type_name = resource["type"].as_str().unwrap_or_default();
+        if is_deployment_group(type_name) {
+            // Earlier releases did not expand a deployment group into members.
+            let state = json!({ "single": true });
+            self.store(format!("{GROUP_STATE_PREFIX}{path}"), state);
+        }
+        // Heat also adopts data that has no status.
+        let is_complete = match resource["status"].as_str() {
+            Some(status) => status == "COMPLETE" && resource["action"] != "INIT",
+            None => id.is_some(),
+        };
+        if is_complete {
+            let data = Value::Object(data).to_string();
+            self.resource_data.insert(path, data.into());
+        }
+    }
+
+    /// Records the property that determines a group's members, in case the property refers to
+    /// another resource. The members would otherwise be unknown in the first revision, and be
+    /// created later instead of adopted.
+    fn resolve_size(
+        &mut self,
+        path: &str,
+        type_name: &str,
+        template: &Value,
+        members: &Map<String, Value>,
+    ) {
+        let server = |(name, member): (&String, &Value)| {
+            let declared = &declaration(template, name)["properties"]["server"];
+            let server = member["resource_data"]["server"].as_str();
+            Some((name.clone(), server.or(declared.as_str())?.into()))
+        };
+        let resolved = match type_name {
+            "OS::Heat::ResourceGroup" => json!({ "count": members.len() }),
+            _ if is_deployment_group(type_name) => {
+                let servers: Map<String, Value> = members.iter().filter_map(server).collect();
+                json!({ "servers": servers })
+            }
+            _ => return,
+        };
+        self.store(format!("{RESOLVED_PREFIX}{path}"), resolved);
+    }
+
+    fn store(&mut self, name: String, value: Value) {
+        let value = ParameterValue {
+            value,
+            hidden: true,
+            given: false,
+        };
+        self.groups.insert(name, value);
+    }
+}
+
+/// Returns the names of `members` in the order of the nested stack's template, in which Heat lists
+/// the members of a scaling group by age.
+fn oldest_first(template: &Value, members: &Map<String, Value>) -> Vec<String> {
+    let declared = template["resources"].as_object().into_iter().flatten();
+    let positions: BTreeMap<&String, usize> = declared.map(|(name, _)| name).zip(0..).collect();
+    let mut names: Vec<String> = members.keys().cloned().collect();
+    names.sort_by_key(|name| positions.get(name).copied());
+    names
+}
+
+/// Returns whether the type is a deployment group, under its current or its deprecated name.
+fn is_deployment_group(type_name: &str) -> bool {
+    type_name.starts_with("OS::Heat::")
+        && (type_name.ends_with("DeploymentGroup") || type_name.ends_with("Deployments"))
+}
+
+/// Returns a field that HOT and CloudFormation spell differently.
+fn field<'a>(value: &'a Value, hot: &str, cloudformation: &str) -> &'a Value {
+    value.get(hot).unwrap_or(&value[cloudformation])
+}
+
+fn declaration<'a>(template: &'a Value, name: &str) -> &'a Value {
+    &field(template, "resources", "Resources")[name]
+}
+
+/// Returns the `data` attribute of a wait condition. Heat exports the signals as the metadata of
+/// the condition's handle.
+fn signal_data(declared: &Value, siblings: &Map<String, Value>) -> Option<Value> {
+    let type_name = field(declared, "type", "Type").as_str()?;
+    let properties = field(declared, "properties", "Properties");
+    let handle = field(field(properties, "handle", "Handle"), "get_resource", "Ref");
+    let handle = handle
+        .as_str()
+        .filter(|_| type_name.ends_with("::WaitCondition"))?;
+    let signals = siblings.get(handle)?["metadata"].as_object()?.iter();
+    let data: BTreeMap<&String, &Value> = signals
+        .map(|(id, signal)| (id, field(signal, "data", "Data")))
+        .collect();
+    Some(json!(data).to_string().into())
+}

@@ -1,0 +1,88 @@
+//! Access to a cloud's own Heat service, for moving stacks between Heat and Anneal.
+//!
+//! This module only sends requests, and knows nothing about the steps of a move.
+
+use std::sync::Arc;
+
+use anneal_provider::Failure;
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::cloud::exchange::{ServiceRequest, url_encode};
+use crate::cloud::{Cloud, Clouds, Service};
+use crate::object::ObjectRecord;
+use crate::object::tag::TagLocation;
+
+/// A session with the orchestration service of a project.
+pub struct Orchestration(Arc<Cloud>);
+
+impl Orchestration {
+    /// Logs in to the cloud that `OS_CLOUD`, or `OS_AUTH_URL` and the related variables, select.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if no cloud is configured or the login fails.
+    pub async fn connect() -> Result<Self, Failure> {
+        Clouds::default().cloud(&Value::Null).await.map(Self)
+    }
+
+    /// Returns the ID of the project that the session is scoped to.
+    #[must_use]
+    pub fn project_id(&self) -> Option<String> {
+        self.0.project_id()
+    }
+
+    /// Sends a request to Heat, and returns the status and the body of the response. `path` is
+    /// relative to the project's endpoint.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if Heat does not respond.
+    pub async fn request(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), Failure> {
+        let method = Method::from_bytes(method.as_bytes());
+        let request = ServiceRequest {
+            method: method.map_err(|error| Failure::refused(error.to_string()))?,
+            body,
+            ..ServiceRequest::get(Service::Orchestration, path)
+        };
+        let response = self.0.exchange(request).await?;
+        Ok((response.status.as_u16(), response.body))
+    }
+
+    /// Returns the IDs of the ports that Anneal created for the `networks` of a server.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the server or its ports cannot be read.
+    pub async fn implicit_ports(&self, server: &str) -> Result<Vec<String>, Failure> {
+        let id = url_encode(server);
+        let get = async |service, path: String| {
+            let request = ServiceRequest::get(service, path);
+            self.0.exchange(request).await?.into_body()
+        };
+        let server = get(Service::Compute, format!("servers/{id}")).await?;
+        let Some(owner) = TagLocation::Metadata.instance_on(&server["server"]) else {
+            return Ok(Vec::new());
+        };
+        let ports = get(Service::Network, format!("ports?device_id={id}")).await?;
+        let ports = ports["ports"].as_array().into_iter().flatten();
+        let own = ports.filter(|port| TagLocation::Description.instance_on(port) == Some(owner));
+        Ok(own
+            .filter_map(|port| Some(port["id"].as_str()?.to_owned()))
+            .collect())
+    }
+}
+
+/// Returns Heat's `resource_data` for a server whose implicit ports were imported with the server.
+/// These ports have no ownership tag, so only the record identifies them.
+pub(crate) fn resource_data(private: &[u8]) -> Option<Value> {
+    let record = ObjectRecord::from_bytes(private)?;
+    let ports = record.own["imported_ports"].as_object()?.keys();
+    let ports: Value = ports.map(|id| json!({ "id": id })).collect();
+    Some(json!({ "internal_ports": ports.to_string() }))
+}

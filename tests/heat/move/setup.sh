@@ -1,0 +1,2 @@
+#!/bin/sh
+echo ready > "$heat_outputs_path.result"
