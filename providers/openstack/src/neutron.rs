@@ -9,8 +9,10 @@ mod port;
 mod route;
 mod router;
 mod security_group;
+mod segments;
 mod table;
 mod trunk;
+mod value_specs;
 
 use crate::object::ResourceType;
 

@@ -7,7 +7,8 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::{Cluster, python};
+use anneal_openstack_fake::FakeOpenStack;
+use anneal_tests::{Cluster, binary, python};
 
 fn fixture_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -34,6 +35,25 @@ fn openstack_client_works_as_with_heat() {
     assert!(
         output.status.success(),
         "{stdout}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+}
+
+/// Replays updates that were recorded with Heat on a real cloud, and compares the results.
+#[tokio::test(flavor = "multi_thread")]
+async fn updates_match_recordings_of_heat() {
+    let cloud = FakeOpenStack::start().await;
+    let output = Command::new("python3")
+        .args(["-B", "-m", "differential", "replay", "--anneal"])
+        .arg(binary())
+        .current_dir(fixture_path(""))
+        .envs(cloud.admin_env())
+        .output()
+        .expect("python3 starts");
+    assert!(
+        output.status.success(),
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
 }

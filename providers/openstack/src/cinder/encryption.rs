@@ -61,9 +61,14 @@ impl ResourceType for EncryptedVolumeType {
         call: &Call<'_>,
         object: &Value,
         properties: &Values,
-        _changed: &BTreeSet<String>,
+        changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        let body = json!({ "encryption": fields(call, &ENCRYPTION, properties, None).await? });
+        let mut body = fields(call, &ENCRYPTION, properties, None).await?;
+        for name in changed {
+            // Cinder keeps a field that the request omits, so reset removed properties explicitly.
+            body.entry(name).or_insert(Value::Null);
+        }
+        let body = json!({ "encryption": body });
         let encryption_id = object["encryption_id"].as_str().unwrap_or_default();
         let path = format!("{}/{encryption_id}", encryption_path(id(object)?));
         call.send(ServiceRequest::put(Service::Volume, path, &body))

@@ -21,7 +21,7 @@ use crate::object::descriptor::{
 };
 use crate::object::status::{Status, poll_until};
 use crate::object::tag::TagLocation;
-use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, update_fields};
 
 /// First Cinder microversion that can extend an attached volume.
 const EXTEND_IN_USE_VERSION: &str = "3.42";
@@ -139,6 +139,8 @@ impl ResourceType for Volume {
             // and restoring it would overwrite newer data.
             if let Some(wanted) = backup.as_str().filter(|_| backup != restored) {
                 restore(call, object, wanted).await?;
+                // A restore copies the metadata of the backup's volume, including its ownership tag.
+                put_metadata(call, volume, properties).await?;
                 restored = backup;
             }
         }
@@ -175,28 +177,11 @@ impl ResourceType for Volume {
         changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
         let volume = id(object)?;
-        if changed.contains("name") || changed.contains("description") {
-            let mut named_body = Values::new();
-            set_name_and_tag(call, &VOLUME, properties, &mut named_body);
-            let description = properties.get("description").cloned();
-            let body = json!({ "volume": {
-                "name": named_body["name"], "description": description.unwrap_or_else(|| "".into()),
-            } });
-            call.send(ServiceRequest::put(
-                Service::Volume,
-                VOLUMES.object_path(volume),
-                &body,
-            ))
-            .await?;
-        }
+        let is_label = |name: &&String| matches!(name.as_str(), "name" | "description");
+        let labels: BTreeSet<String> = changed.iter().filter(is_label).cloned().collect();
+        update_fields(self, call, object, properties, &labels).await?;
         if changed.contains("metadata") {
-            let body = json!({ "metadata": metadata(call, properties) });
-            call.send(ServiceRequest::put(
-                Service::Volume,
-                format!("volumes/{volume}/metadata"),
-                &body,
-            ))
-            .await?;
+            put_metadata(call, volume, properties).await?;
         }
         if changed.contains("size") {
             extend_volume(call, self, object, properties).await?;
@@ -371,6 +356,14 @@ fn metadata(call: &Call<'_>, properties: &Values) -> Value {
     body.insert("metadata".to_owned(), declared);
     VOLUME.tag.add_to(call.ctx, &mut body);
     body.remove("metadata").unwrap_or_default()
+}
+
+/// Replaces the volume's metadata with the declared metadata and the ownership tag.
+async fn put_metadata(call: &Call<'_>, volume: &str, properties: &Values) -> Result<(), Failure> {
+    let body = json!({ "metadata": metadata(call, properties) });
+    let path = format!("volumes/{volume}/metadata");
+    let request = ServiceRequest::put(Service::Volume, path, &body);
+    call.send(request).await.map(drop)
 }
 
 async fn send_action(

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::table::{STATUS, neutron_value, put_tags};
+use super::value_specs;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
@@ -14,10 +15,10 @@ use crate::cloud::listing::Collection;
 use crate::object::Predecessor;
 use crate::object::compare::satisfies;
 use crate::object::descriptor::{
-    Field, PropertyFilter, TypeDescriptor, attributes, fields, is_wanted, resolve_ids,
+    Field, PropertyFilter, TypeDescriptor, attributes, fields, id, is_wanted, resolve_ids,
 };
 use crate::object::tag::TagLocation;
-use crate::object::{Call, ObjectRecord, ResourceType};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, update_fields};
 use crate::ordering::comes_after;
 
 const PORT: TypeDescriptor = TypeDescriptor {
@@ -39,6 +40,8 @@ const PORT: TypeDescriptor = TypeDescriptor {
     ],
     attributes: &[],
 };
+
+const DEVICE_FIELDS: [&str; 2] = ["device_id", "device_owner"];
 
 pub(super) struct Port;
 
@@ -68,9 +71,28 @@ impl ResourceType for Port {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&ObjectRecord>,
+        before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
-        put_tags(call, &PORT, object, properties, changed).await
+        let previous = before.and_then(|record| record.previous.as_ref());
+        let cleared = match previous {
+            Some(previous) => clear_device(call, object, previous, properties).await?,
+            None => None,
+        };
+        let object = cleared.as_ref().unwrap_or(object);
+        let tagged = put_tags(call, &PORT, object, properties, changed).await?;
+        Ok(tagged.or(cleared))
+    }
+
+    async fn change(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        changed: &BTreeSet<String>,
+    ) -> Result<UpdateOutcome, Failure> {
+        let properties = &value_specs::for_update(object, properties);
+        update_fields(self, call, object, properties, changed).await?;
+        Ok(UpdateOutcome::Applied)
     }
 
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
@@ -153,6 +175,30 @@ impl ResourceType for Port {
     }
 }
 
+/// Clears the device fields that the template no longer declares, and returns the updated port.
+/// A value that Nova or a router has set in the meantime is kept.
+async fn clear_device(
+    call: &Call<'_>,
+    port: &Value,
+    previous: &Values,
+    properties: &Values,
+) -> Result<Option<Value>, Failure> {
+    let is_removed = |name: &&str| {
+        port[*name] != ""
+            && previous.get(*name) == Some(&port[*name])
+            && properties.get(*name).is_none_or(|value| value == "")
+    };
+    let removed = DEVICE_FIELDS.into_iter().filter(is_removed);
+    let body: Values = removed.map(|name| (name.to_owned(), json!(""))).collect();
+    if body.is_empty() {
+        return Ok(None);
+    }
+    let body = json!({ "port": body });
+    let path = PORT.collection.object_path(id(port)?);
+    let request = ServiceRequest::put(Service::Network, path, &body);
+    Ok(Some(call.send(request).await?["port"].take()))
+}
+
 /// Builds the request fields of a port. Also used for the implicit ports of servers.
 pub(crate) async fn port_body(
     call: &Call<'_>,
@@ -184,7 +230,7 @@ pub(crate) async fn port_body(
             .await?;
         body.insert("security_groups".to_owned(), json!([default]));
     }
-    for name in ["device_id", "device_owner"] {
+    for name in DEVICE_FIELDS {
         let given = properties.get(name).filter(|value| **value != "");
         if let Some(value) = given.filter(|_| is_wanted(wanted, name)) {
             body.insert(name.to_owned(), value.clone());

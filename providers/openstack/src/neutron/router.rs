@@ -8,13 +8,14 @@ use serde_json::Value;
 
 use super::port::addresses_body;
 use super::table::{STATUS, neutron_value, put_tags};
+use super::value_specs;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::object::descriptor::{
     Field, PropertyFilter, TypeDescriptor, fields, is_wanted, resolve_ids,
 };
 use crate::object::tag::TagLocation;
-use crate::object::{Call, ObjectRecord, ResourceType};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, update_fields};
 use crate::ordering::comes_after;
 
 const ROUTER: TypeDescriptor = TypeDescriptor {
@@ -82,6 +83,18 @@ impl ResourceType for Router {
         _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
         put_tags(call, &ROUTER, object, properties, changed).await
+    }
+
+    async fn change(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        changed: &BTreeSet<String>,
+    ) -> Result<UpdateOutcome, Failure> {
+        let properties = &value_specs::for_update(object, properties);
+        update_fields(self, call, object, properties, changed).await?;
+        Ok(UpdateOutcome::Applied)
     }
 
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {

@@ -6,12 +6,13 @@ use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
+use super::{segments, value_specs};
 use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::object::compare::{Comparison, by_fields, mismatch};
 use crate::object::descriptor::{
-    Field, PropertyFilter, TypeDescriptor, fields, id, resolve_ids, string_set,
+    Field, PropertyFilter, TypeDescriptor, attributes, fields, id, resolve_ids, string_set,
 };
 use crate::object::status::Status;
 use crate::object::tag::TagLocation;
@@ -225,6 +226,9 @@ const ROWS: &[Row] = &[
 
 const RULE: &str = "OS::Neutron::SecurityGroupRule";
 
+/// The `gateway_ip` that lets Neutron choose the address when it creates a subnet.
+const AUTOMATIC: &str = "auto";
+
 /// Returns the resource types that [`ROWS`] defines.
 pub(super) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     let kind = |row: &'static Row| -> Box<dyn ResourceType> { Box::new(NetworkObject(row)) };
@@ -256,6 +260,12 @@ pub(crate) fn one_of(
 /// A resource type backed by a Neutron collection. Neutron tags are set with a separate request.
 struct NetworkObject(&'static Row);
 
+impl NetworkObject {
+    fn is_network(&self) -> bool {
+        self.descriptor().collection.path == "networks"
+    }
+}
+
 #[async_trait]
 impl ResourceType for NetworkObject {
     fn descriptor(&self) -> &TypeDescriptor {
@@ -280,6 +290,9 @@ impl ResourceType for NetworkObject {
         wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
         let mut body = fields(call, self.descriptor(), properties, wanted).await?;
+        if body.get("gateway_ip").is_some_and(|it| it == AUTOMATIC) {
+            body.remove("gateway_ip");
+        }
         if let Some(shared) = body.get("object_id")
             && let Some(named) = rbac_object_kind(properties)
         {
@@ -306,7 +319,38 @@ impl ResourceType for NetworkObject {
         if changed.contains("dhcp_agent_ids") {
             put_agents(call, object, properties).await?;
         }
-        put_tags(call, self.descriptor(), object, properties, changed).await
+        let tagged = put_tags(call, self.descriptor(), object, properties, changed).await?;
+        if !self.is_network() {
+            return Ok(tagged);
+        }
+        let mut network = tagged.unwrap_or_else(|| object.clone());
+        segments::annotate(call, &mut network).await?;
+        Ok(Some(network))
+    }
+
+    async fn annotate_import(
+        &self,
+        call: &Call<'_>,
+        object: &mut Value,
+        _properties: &Values,
+    ) -> Result<(), Failure> {
+        if self.is_network() {
+            segments::annotate(call, object).await?;
+        }
+        Ok(())
+    }
+
+    async fn attributes(
+        &self,
+        _call: &Call<'_>,
+        object: &Value,
+        record: &ObjectRecord,
+    ) -> Result<Values, Failure> {
+        let mut values = attributes(self.descriptor(), object);
+        if self.is_network() && record.own.is_array() {
+            values.insert("segments".to_owned(), record.own.clone());
+        }
+        Ok(values)
     }
 
     async fn change(
@@ -316,6 +360,16 @@ impl ResourceType for NetworkObject {
         properties: &Values,
         changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
+        if changed.contains("gateway_ip")
+            && object["gateway_ip"].is_null()
+            && properties
+                .get("gateway_ip")
+                .is_some_and(|it| it == AUTOMATIC)
+        {
+            return Err(Failure::refused(
+                "Neutron chooses a gateway only for a new subnet. Set `gateway_ip` to an address",
+            ));
+        }
         let mut changed = changed.clone();
         if self.descriptor().type_name == "OS::Neutron::FloatingIP" {
             // Ignore DNS changes. Neutron accepts these fields only on creation, and they do not
@@ -328,12 +382,15 @@ impl ResourceType for NetworkObject {
             // Neutron requires `port_id` and `fixed_ip_address` in the same request.
             changed.extend(joined.map(str::to_owned));
         }
+        let properties = &value_specs::for_update(object, properties);
         update_fields(self, call, object, properties, &changed).await?;
         Ok(UpdateOutcome::Applied)
     }
 
-    fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
-        !properties.contains_key("tags") && !properties.contains_key("dhcp_agent_ids")
+    fn is_complete(&self, object: &Value, properties: &Values) -> bool {
+        !(properties.contains_key("tags")
+            || properties.contains_key("dhcp_agent_ids")
+            || segments::are_visible(object))
     }
 
     fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
@@ -361,6 +418,7 @@ impl ResourceType for NetworkObject {
             }
             // Neutron does not report the subnet of a floating IP.
             (_, "floating_subnet") => Ok(None),
+            (_, "gateway_ip") if is_declared && properties[name] == AUTOMATIC => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }
     }

@@ -1,0 +1,108 @@
+//! Tests of updates whose correct result was established by running the same update with Heat.
+
+use serde_json::json;
+
+use crate::support::{Cloud, Resource, writes_during};
+
+const NET: &str = "OS::Neutron::Net";
+const PORT: &str = "OS::Neutron::Port";
+const SUBNET: &str = "OS::Neutron::Subnet";
+const VOLUME: &str = "OS::Cinder::Volume";
+
+#[tokio::test]
+async fn unchanged_read_only_value_spec_is_not_sent() {
+    let cloud = Cloud::start().await;
+    let declared = json!({ "value_specs": { "mtu": 1300, "availability_zone_hints": [] } });
+    let mut net = Resource::create(&cloud, "net", NET, declared).await;
+    net.declared["value_specs"]["mtu"] = 1200.into();
+    net.update().await;
+    assert_eq!(net.attribute("mtu").await, 1200);
+    net.delete().await;
+}
+
+#[tokio::test]
+async fn binding_profile_is_merged_and_null_removes_a_key() {
+    let Some(cloud) = Cloud::try_start_as_admin().await else {
+        return;
+    };
+    let net = Resource::create(&cloud, "net", NET, json!({})).await;
+    let specs = json!({ "binding:profile": { "pci_slot": "0a", "old": 1 } });
+    let declared = json!({ "network": net.id(), "value_specs": specs });
+    let mut port = Resource::create(&cloud, "port", PORT, declared).await;
+    port.declared["value_specs"]["binding:profile"] = json!({ "new": 2, "old": null });
+    port.update().await;
+    let profile = &port.attribute("show").await["binding:profile"];
+    assert_eq!(*profile, json!({ "pci_slot": "0a", "new": 2 }));
+    port.delete().await;
+    net.delete().await;
+}
+
+#[tokio::test]
+async fn removed_device_owner_is_cleared() {
+    let cloud = Cloud::start().await;
+    let declared = json!({ "network": "private", "device_owner": "vip", "device_id": "first" });
+    let mut port = Resource::create(&cloud, "port", PORT, declared).await;
+    port.declared = json!({ "network": "private", "device_id": "first" });
+    port.update().await;
+    assert_eq!(port.made.attributes["device_owner"], "");
+    assert_eq!(port.attribute("device_id").await, "first");
+    port.delete().await;
+}
+
+#[tokio::test]
+async fn automatic_gateway_applies_only_to_a_new_subnet() {
+    let cloud = Cloud::start().await;
+    let net = Resource::create(&cloud, "net", NET, json!({})).await;
+    let declared = json!({ "network": net.id(), "cidr": "10.7.0.0/24", "gateway_ip": "auto" });
+    let mut subnet = Resource::create(&cloud, "subnet", SUBNET, declared).await;
+    assert_eq!(subnet.attribute("gateway_ip").await, "10.7.0.1");
+    subnet.declared["gateway_ip"] = "".into();
+    subnet.update().await;
+    subnet.declared["gateway_ip"] = "auto".into();
+    let failure = subnet.try_update().await.expect_err("the update fails");
+    assert!(failure.message.contains("new subnet"), "{failure}");
+    subnet.delete().await;
+    net.delete().await;
+}
+
+#[tokio::test]
+async fn network_reports_its_segments_to_an_administrator() {
+    let Some(cloud) = Cloud::try_start_as_admin().await else {
+        return;
+    };
+    let net = Resource::create(&cloud, "net", NET, json!({})).await;
+    let segments = net.attribute("segments").await;
+    assert_eq!(segments.as_array().map(Vec::len), Some(1), "{segments}");
+    assert_eq!(segments[0]["network_id"], net.id());
+    net.delete().await;
+}
+
+#[tokio::test]
+async fn renaming_a_volume_leaves_its_description_alone() {
+    let cloud = Cloud::start().await;
+    let mut volume = Resource::create(&cloud, "volume", VOLUME, json!({ "size": 1 })).await;
+    volume.declared["name"] = "renamed".into();
+    let writes = writes_during(&cloud, volume.update()).await;
+    assert!(!writes.concat().contains("description"), "{writes:?}");
+    assert_eq!(volume.attribute("display_name").await, "renamed");
+    volume.delete().await;
+}
+
+#[tokio::test]
+async fn removed_encryption_setting_is_reset() {
+    let Some(cloud) = Cloud::try_start_as_admin().await else {
+        return;
+    };
+    let declared = json!({ "name": format!("encrypted-{}", std::process::id()) });
+    let kind = Resource::create(&cloud, "type", "OS::Cinder::VolumeType", declared).await;
+    let plain = json!({ "volume_type": kind.id(), "provider": "luks" });
+    let mut sized = plain.clone();
+    sized["key_size"] = 512.into();
+    let type_name = "OS::Cinder::EncryptedVolumeType";
+    let mut encryption = Resource::create(&cloud, "encryption", type_name, sized).await;
+    encryption.declared = plain;
+    encryption.update().await;
+    assert_eq!(encryption.attribute("show").await["key_size"], json!(null));
+    encryption.delete().await;
+    kind.delete().await;
+}

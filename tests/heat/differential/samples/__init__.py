@@ -1,0 +1,1 @@
+"""Property values for the generated cases, by service."""
