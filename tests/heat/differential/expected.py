@@ -27,7 +27,8 @@ EXPECTED = [
         succeeds(
             r"Neutron(Net|ProviderNet|Port)\.(dns_domain|dns_name|port_security_enabled)"
             r"|NeutronSubnetPool\.(default_quota|\w+_prefixlen)"
-            r"|CinderVolume\.(size/from_source|volume_type|backup_id)|CinderVolumeType\.description",
+            r"|CinderVolume\.(size/from_source|volume_type|backup_id)"
+            r"|CinderVolumeType\.description",
             "remove",
         ),
     ),
@@ -58,20 +59,36 @@ EXPECTED = [
         "Heat ignores an update to `desired_capacity: 0`",
         r"Scenario\.scaling_group empty (inventory\.ports|outputs\.size)",
     ),
+    Expected(
+        "Heat cannot replace a port that has a floating IP",
+        succeeds(r"Scenario\.server_updates", "replace_port"),
+    ),
+    Expected(
+        "Heat rejects the deprecated `uuid` in `networks`",
+        succeeds(r"NovaServer\.networks/uuid", "create"),
+    ),
+    Expected(
+        "a floating IP's description holds its generated name",
+        r"\S+ \w+ (objects\.ip\w*|inventory\.floatingips\.\d+)\.description: Heat '',"
+        r"|\w+FloatingIP\.\S+ \w+ objects\.subject\.description: Heat '',",
+    ),
     Expected("Heat cannot generate a key pair", succeeds(r"NovaKeyPair\.public_key", "remove")),
     Expected(
         "Anneal keeps a port that does not need to be replaced",
-        r"NeutronPort\.replacement_policy change (?!status)|NovaServer\.networks/tag change (?!status)",
+        r"NeutronPort\.replacement_policy change (?!status)"
+        r"|NovaServer\.networks/tag change (?!status)",
     ),
     Expected(
         "links and quotas have IDs in Anneal's own format",
-        r"\w+(Quota|Association|Attachment|Interface|Gateway|Route|RouteSet)\.\S+ \w+ outputs\.ref:",
+        r"\w+(Quota|Association|Attachment|Interface|Gateway|Route|RouteSet)\.\S+ \w+ "
+        r"outputs\.ref:",
     ),
     Expected(
         "an attribute reflects the object when Anneal last read the object",
         any_of(
             r"\S+ \w+ outputs\.[^:]*network\.(subnets|is_default)",
             r"Scenario\.late_attributes create outputs\.subnets",
+            r"Scenario\.server_updates create outputs\.volume:",
         ),
     ),
     Expected(
