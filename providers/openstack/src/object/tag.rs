@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::object::descriptor::TypeDescriptor;
+use crate::object::descriptor::{TypeDescriptor, is_labelled};
 use crate::object::{Call, ResourceType};
 
 /// Where a resource type stores its ownership tag.
@@ -161,7 +161,14 @@ fn probe_query(
         // These listings cannot filter by name, and omit private objects by default.
         (_, "flavors" | "types", _) => certain("is_public", "None"),
         (Service::Network, _, TagLocation::Description) if is_undeclared("description") => {
-            certain("description", &format_tag(call.ctx))
+            let tag = format_tag(call.ctx);
+            match is_labelled(descriptor) {
+                true => (
+                    certain("description", &format!("{generated} {tag}")).0,
+                    false,
+                ),
+                false => certain("description", &tag),
+            }
         }
         (Service::Volume, "volumes", TagLocation::Metadata) => certain(
             "metadata",

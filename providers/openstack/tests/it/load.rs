@@ -108,7 +108,13 @@ async fn probe_after_a_lost_create_does_not_list_the_project() {
         assert_eq!(cost(&front, collection).1, 1, "{collection}");
         let found = engine.find("never-created", type_name, &properties).await;
         assert_eq!(found, Ok(None));
-        assert_eq!(cost(&front, collection), (1, 0), "{collection}");
+        // A floating IP's description contains the resource's name, which may have changed, so
+        // only a full listing proves that the address was never created.
+        let cost = cost(&front, collection);
+        assert!(
+            cost == (1, 0) || collection == "floatingips",
+            "{collection}: {cost:?}"
+        );
     }
 }
 
