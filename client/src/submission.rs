@@ -199,6 +199,7 @@ impl Submission {
             in_full: false,
             // Without an explicit timeout, the stack has no timeout.
             usual_timeout_ms: 0,
+            heat_groups: false,
             refresh: plan.refresh,
             replace: plan.replace.clone(),
             to_revision: plan.to_revision,

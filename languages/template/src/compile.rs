@@ -17,7 +17,7 @@ use std::cell::RefCell;
 
 use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::lookup::LookupTable;
-use anneal_definition::nested::{DeployedGroups, NESTED, NestedView};
+use anneal_definition::nested::{DeployedGroups, HEAT_FORM, NESTED, NestedView};
 use anneal_definition::order::sort_topologically;
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::{
@@ -267,7 +267,11 @@ fn compile_into(
     providers.put_secrets(&mut parameters);
     if !expanded.composites.is_empty() {
         let marker = ParameterValue {
-            value: true.into(),
+            value: match input.previous.and_then(|values| values.get(NESTED)) {
+                Some(stored) => stored.value.clone(),
+                None if deployed.is_some_and(DeployedGroups::uses_heat_form) => HEAT_FORM.into(),
+                None => true.into(),
+            },
             hidden: true,
             given: false,
         };

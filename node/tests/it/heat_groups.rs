@@ -1,6 +1,7 @@
 //! Tests for groups as Heat clients see them.
 
 mod deployments;
+mod entry_points;
 mod instances;
 mod nested_updates;
 

@@ -78,6 +78,7 @@ impl Submission {
             keep_absent: mode == SubmitMode::Patch,
             clear_parameters: string_list(&body, "clear_parameters")?,
             usual_timeout_ms: DEFAULT_TIMEOUT_MS,
+            heat_groups: true,
             ..Default::default()
         };
         Ok(Self { header, texts })

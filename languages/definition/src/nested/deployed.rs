@@ -48,6 +48,12 @@ pub trait DeployedGroups {
         false
     }
 
+    /// Returns whether new groups get the form that Heat's clients expect: unique member names in
+    /// a scaling group, and a member per server in a deployment group.
+    fn uses_heat_form(&self) -> bool {
+        false
+    }
+
     /// Returns whether the deployment group at `path` is deployed as a single resource.
     fn is_single_resource(&self, _path: &str) -> bool {
         false

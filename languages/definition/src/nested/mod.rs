@@ -29,6 +29,10 @@ pub use scale::{
 /// Name of the hidden parameter that marks a stack as containing nested templates or groups.
 pub const NESTED: &str = "$nested";
 
+/// The value of [`NESTED`] if the Heat API added the stack's first nested template or group. Groups
+/// that an automatic expansion creates in such a stack get Heat's form.
+pub const HEAT_FORM: &str = "heat";
+
 /// Prefix of the hidden parameters that store the state of groups.
 pub const GROUP_STATE_PREFIX: &str = "$group.";
 

@@ -4,7 +4,7 @@
 use std::{cell::OnceCell, collections::BTreeMap};
 
 use anneal_definition::nested::{
-    ALL_GROUPS, DeployedGroups, MemberHealth, MemberReferences, reference_text,
+    ALL_GROUPS, DeployedGroups, HEAT_FORM, MemberHealth, MemberReferences, NESTED, reference_text,
 };
 use anneal_proto::v1;
 use anneal_statemachine::level::Feature;
@@ -12,7 +12,7 @@ use anneal_statemachine::level::Feature;
 use super::{
     error::SubmitError,
     nested::NestedTemplateView,
-    prepare::Compiler,
+    prepare::{Compiler, stored_parameters},
     reader::{CurrentStack, StackReader},
 };
 
@@ -27,7 +27,9 @@ pub(super) struct DeployedStack<'a> {
     /// an `OS::stack_id` output is stored only if another resource refers to it and its whole
     /// template has been created.
     groups: OnceCell<Result<Option<NestedTemplateView>, SubmitError>>,
-    /// The first error that occurred while reading a definition.
+    /// The result of [`DeployedGroups::uses_heat_form`], computed on first use.
+    uses_heat_form: OnceCell<bool>,
+    /// The first error that occurred while reading a definition or the parameters.
     read_error: OnceCell<SubmitError>,
 }
 
@@ -45,6 +47,7 @@ impl<'a> DeployedStack<'a> {
             now: current,
             read_error: OnceCell::new(),
             groups: OnceCell::new(),
+            uses_heat_form: OnceCell::new(),
         }
     }
 
@@ -72,6 +75,17 @@ impl<'a> DeployedStack<'a> {
             }
         });
         groups.as_ref().ok()?.as_ref()
+    }
+
+    /// Returns whether the Heat API added the stack's first nested template or group.
+    fn has_heat_form(&self, now: &CurrentStack) -> bool {
+        match stored_parameters(self.stored, now) {
+            Ok(values) => values.get(NESTED).is_some_and(|it| it.value == HEAT_FORM),
+            Err(error) => {
+                self.read_error.get_or_init(|| error);
+                false
+            }
+        }
     }
 
     /// Evaluates the `refs_map` of `group`. References that are not known yet are null.
@@ -125,6 +139,15 @@ impl DeployedGroups for DeployedStack<'_> {
 
     fn allows_names(&self) -> bool {
         self.stored.feature_level() >= Feature::NamedGroupMembers.since()
+    }
+
+    fn uses_heat_form(&self) -> bool {
+        let is_requested = || match (self.header.verb(), self.now) {
+            // An automatic expansion has no verb and no client.
+            (v1::Verb::Unspecified, Some(now)) => self.has_heat_form(now),
+            _ => self.header.heat_groups,
+        };
+        self.allows_names() && *self.uses_heat_form.get_or_init(is_requested)
     }
 
     fn is_single_resource(&self, path: &str) -> bool {

@@ -1,8 +1,8 @@
 //! Names the members of a scaling group.
 //!
 //! A member's name is its number, unless the group's state records another name. Clients such as
-//! Tacker find a member by its name alone, so new members get a suffix if the stack has several
-//! groups. A name never changes once a member has it.
+//! Tacker find a member by its name alone, so new members of a group in Heat's form get a suffix
+//! if the stack has several groups. A name never changes once a member has it.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +16,8 @@ pub(super) const NAMES: &str = "names";
 /// The state key that is set if `resource.N` selects a member by its position, as in Heat. Groups
 /// that an earlier release created select by number, so that their dependents do not change.
 pub(super) const BY_POSITION: &str = "by_position";
+/// The state key that is set if the group has Heat's form, so that new members may get a suffix.
+const UNIQUE: &str = "unique";
 /// Length of the suffix of a unique name, in bytes before hex encoding.
 const SUFFIX_BYTES: usize = 4;
 
@@ -47,7 +49,11 @@ pub(super) fn assign(
         return Err(("", message.into()));
     }
     let allows_names = allows_names == Some(true);
-    let is_unique = allows_names && (has_names || before.surroundings.has_peers);
+    let has_heat_form = match before.state {
+        Some(state) => has_names || state[UNIQUE] == true,
+        None => before.deployed.is_some_and(|stack| stack.uses_heat_form()),
+    };
+    let is_unique = allows_names && has_heat_form && (has_names || before.surroundings.has_peers);
     let suffix = short_digest(before.path.as_bytes(), SUFFIX_BYTES);
     let by_position = (before.state).map_or(allows_names, |state| state[BY_POSITION] == true);
     let (mut names, mut selectors, mut recorded) = (Vec::new(), BTreeMap::new(), Map::new());
@@ -74,6 +80,9 @@ pub(super) fn assign(
     }
     if by_position {
         state[BY_POSITION] = true.into();
+    }
+    if has_heat_form {
+        state[UNIQUE] = true.into();
     }
     if !recorded.is_empty() {
         state[NAMES] = recorded.into();
