@@ -42,7 +42,7 @@ COST_release = A release build takes about 11 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack test-heat test-agent debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -100,6 +100,22 @@ test-heat: debug-binary ## Run Heat's own functional tests from PyPI (ONLY=hooks
 
 test-agent: debug-binary ## Run software deployments with the real guest agent from PyPI (an administrator's OS_CLOUD adds Nova servers)
 	@scripts/test-agent.sh "$(DEBUG_BINARY)" --image "$(IMAGE)" --flavor "$(FLAVOR)"
+
+CALLERS_VENV = $(CARGO_TARGET_DIR)/heat-callers
+
+$(CALLERS_VENV)/ready: tests/heat/callers/requirements.txt tests/heat/requirements.txt
+	@python3 -m venv --clear "$(@D)"
+	@"$(@D)/bin/pip" install --quiet $(addprefix --requirement ,$^) && touch "$@"
+
+test-callers: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Compare the results of openstacksdk and Ansible with those from the Heat of OS_CLOUD
+	@"$(CALLERS_VENV)/bin/python" -B tests/heat/callers/compare.py --anneal "$(DEBUG_BINARY)"
+
+test-heat-move: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Move live stacks from the Heat of OS_CLOUD to Anneal and back
+	@"$(CALLERS_VENV)/bin/python" -B tests/heat/move.py --anneal "$(DEBUG_BINARY)"
+
+test-heat-updates: openstack-cloud debug-binary ## Compare updates with real Heat; source an administrator's openrc first (ONLY=pattern selects cases)
+	@PYTHONPATH=tests/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
+		--cache "$(CARGO_TARGET_DIR)/heat-differential"
 
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files
 	@scripts/setup.sh node-typescript
@@ -182,6 +198,10 @@ bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROU
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
 		$(if $(FAKE),--fake) --json "$(CARGO_TARGET_DIR)/openstack.json"
+
+bench-beside-heat: openstack-cloud build $(CALLERS_VENV)/ready ## Compare with the Heat of OS_CLOUD on the OpenStack examples (START_HEAT and STOP_HEAT also count Heat's API calls)
+	@"$(CALLERS_VENV)/bin/python" -B tests/heat/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
+		--public-network "$(PUBLIC_NETWORK)" --start-heat "$$START_HEAT" --stop-heat "$$STOP_HEAT"
 
 chaos-build: setup
 	@$(CARGO) build --release --locked -p anneal --bin anneal --features failpoints

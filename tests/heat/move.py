@@ -115,7 +115,8 @@ class Check:
         self.directory = directory
 
     def anneal(self, *arguments: str, code: int = 0) -> str:
-        done = subprocess.run([*self.command, *arguments], capture_output=True, text=True)
+        command = [*self.command, *arguments]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
         assert done.returncode == code, f"{arguments}: {done.stdout}{done.stderr}"
         return done.stdout + done.stderr
 

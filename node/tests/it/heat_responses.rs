@@ -279,9 +279,10 @@ async fn software_config_has_defaults_and_is_undeletable_while_deployed() {
     let payload = json!({ "name": "c", "config": "true", "inputs": [{ "name": "i" }], "outputs": [{ "name": "o" }] });
     let (_, created) = call(&world, "POST software_configs", payload).await;
     let config = &created["software_config"];
-    let input = json!({ "name": "i", "type": "String" });
+    let input = json!({ "name": "i", "type": "String", "description": null, "default": null });
     assert_eq!(config["inputs"], json!([input]));
-    let output = json!({ "name": "o", "type": "String", "error_output": false });
+    let output =
+        json!({ "name": "o", "type": "String", "description": null, "error_output": false });
     assert_eq!(config["outputs"], json!([output]));
     let config_id = config["id"].as_str().expect("an id");
 

@@ -7,8 +7,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use serde_json::json;
 
 use super::{
-    snapshot::fetch_snapshots,
-    snapshot_data,
+    snapshot::{self, fetch_snapshots},
     submission::{Submission, SubmitMode},
 };
 use crate::{
@@ -95,7 +94,7 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
     let deleted = call.member.stacks().delete(request).await;
     deleted.map_err(ApiError::for_stack(&stack.name))?;
     for snapshot in snapshots {
-        snapshot_data::delete(&call, &snapshot.id).await?;
+        snapshot::delete_with_stack(&call, &stack, &snapshot.id).await?;
     }
     empty_response(StatusCode::NO_CONTENT)
 }

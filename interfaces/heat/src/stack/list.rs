@@ -16,7 +16,7 @@ use crate::{
 /// Stacks with this tag are listed only if the request sets `show_hidden`.
 pub(crate) const HIDDEN_TAG: &str = "hidden";
 /// Query parameters that filter a stack list.
-const FILTERS: [&str; 4] = ["id", "name", "status", "action"];
+const FILTERS: [&str; 5] = ["id", "name", "status", "action", "owner_id"];
 
 /// Handles `GET /stacks`.
 pub(crate) async fn list(call: Call) -> ApiResult {
@@ -193,6 +193,7 @@ impl StackFilter {
                 "id" => *value == stack.uid,
                 "name" => *value == stack.name,
                 "action" => *value == state.action,
+                "owner_id" => stack.parent.as_ref() == Some(value),
                 // Clients may filter by the bare status (`COMPLETE`) or by action and status
                 // (`CREATE_COMPLETE`).
                 _ => *value == state.status || *value == state.label(),

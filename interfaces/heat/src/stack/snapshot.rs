@@ -5,6 +5,7 @@ use anneal_client::RequestId;
 use anneal_proto::v1;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
+use tonic::Code;
 
 use super::{show::status_reason, snapshot_data, source::export_revision};
 use crate::{
@@ -127,6 +128,23 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
     call.member.stacks().delete_snapshot(request).await?;
     snapshot_data::delete(&call, &snapshot.id).await?;
     empty_response(StatusCode::NO_CONTENT)
+}
+
+/// Deletes a snapshot of a stack that is being deleted. The record is deleted first, because the
+/// stack's deletion may fail, and a snapshot without its data would be reported as complete.
+pub(super) async fn delete_with_stack(
+    call: &Call,
+    stack: &HeatStack,
+    id: &str,
+) -> Result<(), ApiError> {
+    let request = snapshot_request(stack, id);
+    match call.member.stacks().delete_snapshot(request).await {
+        Err(status) if !matches!(status.code(), Code::NotFound | Code::InvalidArgument) => {
+            Err(status.into())
+        }
+        // The record may already be gone, together with the stack.
+        _ => snapshot_data::delete(call, id).await,
+    }
 }
 
 /// Handles `POST /stacks/{stack}/{id}/snapshots/{snapshot}/restore`.

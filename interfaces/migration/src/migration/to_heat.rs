@@ -201,7 +201,17 @@ impl Migration<'_> {
         let id = match (backup.state.heat_id.clone(), self.heat.find(name).await?) {
             (Some(id), _) => id,
             (None, Some(found)) if self.is_own_adoption(&found, backup).await? => found.id,
-            (None, Some(_)) => return Ok(Some("another stack has taken the name".to_owned())),
+            (None, Some(found)) if found.stack_status.starts_with("CREATE_") => {
+                return Ok(Some("another stack has taken the name".to_owned()));
+            }
+            // The stack may be an adoption whose response was lost, and that was updated since.
+            (None, Some(_)) => {
+                return Err(Error::refused(
+                    format!("Heat has a stack named {name} that may manage the objects"),
+                    "if it does, delete the saved export; otherwise adopt the saved export with \
+                     `anneal stack adopt`",
+                ));
+            }
             (None, None) => {
                 let request = adoption_request(name, &backup.export);
                 match self.heat.require("POST", "stacks", Some(&request)).await {

@@ -39,6 +39,9 @@ use crate::{
     status::to_status,
 };
 
+/// The tag of the stacks in which the Heat API keeps the backups of a snapshot.
+const SNAPSHOT_DATA_TAG: &str = "snapshot";
+
 /// The response stream of a preview.
 type PreviewItems = Pin<Box<dyn Stream<Item = Result<v1::PreviewItem, Status>> + Send>>;
 
@@ -197,6 +200,14 @@ impl Api {
             // An administrator's own credentials would move the objects to another project.
             let is_foreign = external_user.is_foreign_to(&header.namespace).await?;
             let stack = self.replica.stack(&header.namespace, &header.name);
+            let mut tags = header.tags.iter().flat_map(|tags| &tags.tags);
+            if is_foreign && stack.is_none() && tags.any(|tag| tag == SNAPSHOT_DATA_TAG) {
+                return Err(
+                    "a snapshot's backups would belong to your project; take the \
+                            snapshot as a member of the stack's project"
+                        .to_owned(),
+                );
+            }
             let stack = stack.filter(|_| is_foreign);
             match stack.and_then(|stack| stored_delegation(&self.replica, stack.id)) {
                 Some(stored) => Ok(stored),

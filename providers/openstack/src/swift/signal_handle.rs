@@ -156,8 +156,7 @@ impl ResourceType for SignalHandle {
         // Deleting a handle purges its container, so never import an ordinary container.
         let handle = self.read(call, given).await?;
         let is_handle = |it: &Value| {
-            given.contains('/')
-                || (it["x-versions-location"].is_string() && !it[TYPE_DATA].is_null())
+            given.contains('/') || (it["x-versions-location"] == given && !it[TYPE_DATA].is_null())
         };
         Ok(handle.filter(is_handle).map(|_| given.to_owned()))
     }
