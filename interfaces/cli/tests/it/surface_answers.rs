@@ -147,8 +147,10 @@ const COMMAND_LINES: &[&str] = &[
 ];
 
 /// Subcommands that need no cluster, or that need a cluster whose state changes. Other tests cover
-/// these with real members.
-const TESTED_ELSEWHERE: [&str; 10] = [
+/// these with real members. The `heat` commands need Heat, so `make test-heat-move` covers them.
+const TESTED_ELSEWHERE: [&str; 12] = [
+    "heat import",
+    "heat export",
     "serve",
     "ui",
     "completion",

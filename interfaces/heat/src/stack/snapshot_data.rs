@@ -241,6 +241,8 @@ pub(super) async fn restore(
         let is_repeated = in_effect[saved.restore_property] == copy.physical_id;
         let may_be_attached = saved.source == VOLUME.source && !object.required_by.is_empty();
         if is_repeated || may_be_attached {
+            // Keep the current data until the copy has been restored.
+            declared["replacement_policy"] = "create_first".into();
             replace.push(copy.name);
         }
     }
