@@ -54,8 +54,9 @@ async fn another_backup_id_is_restored_in_place() {
     volume.declared["backup_id"] = json!(OTHER_BACKUP);
     let writes = writes_during(&cloud, volume.update()).await;
     let restore = format!("{OTHER_BACKUP}/restore");
+    // A restore copies the source's metadata, so the ownership tag is written again.
     assert!(
-        matches!(&writes[..], [only] if only.contains(&restore)),
+        matches!(&writes[..], [first, tag] if first.contains(&restore) && tag.contains("/metadata")),
         "{writes:?}"
     );
 }

@@ -114,7 +114,7 @@ fn variables_override_only_the_cloud_that_they_select() {
 
 #[test]
 fn template_overrides_entry_and_variables() {
-    let given = json!({ "region_name": "east", "auth": { "project_name": "db" } });
+    let given = json!({ "cloud": "main", "region_name": "east", "auth": { "project_name": "db" } });
     let variables = [("OS_CLOUD", "main"), ("OS_REGION_NAME", "south")];
     let expected = json!({
         "region_name": "east", "interface": "internal", "project_name": "db", "project_id": null,
