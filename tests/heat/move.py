@@ -205,8 +205,8 @@ class Check:
         for name in names:
             assert not exists(self.heat, name), f"Heat still has {name}"
             assert outputs(self.member, name) == expected[name], name
-            plan = self.member.stacks.preview_update(name, existing=True)["resource_changes"]
-            assert not any(it for key, it in plan.items() if key != "unchanged"), plan
+            # Like Heat's own, the preview of the Heat API lists every nested stack as updated.
+            self.anneal("plan", name, "--detailed-exitcode")
             self.anneal("stack", "check", name, "--report-only")
         self.assert_objects(objects)
 
