@@ -138,6 +138,11 @@ impl Run {
                 (Err(Error::NotFound(_)), Err(Error::NotFound(_))) => {
                     vec![ClientAction::Shown(None)]
                 }
+                // A deletion that needs no provider call finishes even while the cluster is paused,
+                // so the stack can disappear between the two reads.
+                (Ok(shown), Err(Error::NotFound(_))) if shown.status == "deleting" => {
+                    vec![ClientAction::Shown(None)]
+                }
                 other => {
                     let reason = format!("failed to read {stack} from the new cluster: {other:?}");
                     return Err(Failure::Product(reason));
