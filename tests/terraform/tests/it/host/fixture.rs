@@ -12,7 +12,7 @@ use anneal_terraform::wire::{
     ApplyResourceChangeRequest, ConfigureRequest, DynamicValue, PlanResourceChangeRequest,
 };
 use anneal_terraform::{Client, Executable, Host, PluginTimeouts, Schemas};
-use anneal_test_support::{TEST_TIMEOUT, eventually_async, write_executable};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async, poll, write_executable};
 use anneal_tests::cloud::{CallEffect, JournalEvent, read_journal, serve};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value as Json, json};
@@ -161,8 +161,17 @@ impl PluginFixture {
     }
 }
 
+/// Kills a process and waits until it has released its locks and sockets. A dying process loses its
+/// command line first, and closes its files only when its last thread exits.
 pub(crate) fn kill(pid: i32) {
     kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
+    let exited = poll(TEST_TIMEOUT, || {
+        let threads = fs::read_dir(format!("/proc/{pid}/task"));
+        let mut statuses = (threads.into_iter().flatten().flatten())
+            .filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok());
+        statuses.all(|status| status.contains("State:\tZ"))
+    });
+    exited.expect("the killed process should exit");
 }
 
 /// A provider's schema, with helpers to encode and decode values.

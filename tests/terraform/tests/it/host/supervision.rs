@@ -221,10 +221,6 @@ async fn next_supervisor_removes_files_of_killed_supervisor() {
     let killed = fixture.host().connect(&provider, "one").await.unwrap();
     kill(fixture.supervisors()[0]);
     drop(killed);
-    eventually_async("the supervisor has exited", async || {
-        fixture.supervisors().is_empty()
-    })
-    .await;
     // Use a different configuration, so that the new supervisor gets its own directory.
     drop(fixture.host().connect(&provider, "two").await.unwrap());
     fixture.finish().await;
