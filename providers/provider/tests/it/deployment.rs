@@ -106,6 +106,10 @@ async fn agent_receives_config_and_signal_sets_attributes() {
             json!({"deploy_status_code": 0, "errors": "no disk"}),
             "errors : no disk",
         ),
+        (
+            json!({"deploy_status_code": 0, "errors": ["no disk"]}),
+            r#"errors : ["no disk"]"#,
+        ),
     ] {
         let failed =
             deliver_signals(target, (DEPLOYMENT, &ann), &made, &[("1", 11, payload)]).await;
@@ -367,4 +371,64 @@ async fn deployment_stored_by_an_earlier_release_does_not_run_again() {
     assert_eq!(made.attributes["deployments"]["s-1"], config);
     let deleted = delete(&provider, &call, DEPLOYMENT, &stored).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
+}
+
+#[tokio::test]
+async fn structured_config_can_refer_to_standard_and_unset_inputs() {
+    let (host, provider) = (Host::new(), DeploymentProvider::default());
+    let names = [
+        "deploy_server_id",
+        "deploy_action",
+        "deploy_signal_id",
+        "unset",
+    ];
+    let body = names.map(|name| json!({"get_input": name}));
+    let wanted = values(json!({
+        "config": {"config": {"all": body}, "inputs": [{"name": "unset"}]},
+        "server": "s-1",
+        "input_values_validate": "STRICT",
+    }));
+    let made = expect_waiting(create(&provider, &host.call("7", 10), STRUCTURED, &wanted).await);
+    let deployment = &made.attributes["deployments"]["s-1"];
+    let url = input(deployment, "deploy_signal_id");
+    assert_eq!(
+        deployment["config"]["all"],
+        json!(["s-1", "CREATE", url, null])
+    );
+}
+
+#[tokio::test]
+async fn empty_name_is_replaced_with_a_generated_name() {
+    let (host, provider) = (Host::new(), DeploymentProvider::default());
+    let wanted = values(json!({"config": "true", "server": "s-1", "name": ""}));
+    let made = expect_waiting(create(&provider, &host.call("7", 10), DEPLOYMENT, &wanted).await);
+    assert_ne!(made.attributes["deployments"]["s-1"]["name"], "");
+}
+
+#[tokio::test]
+async fn default_of_a_string_input_is_a_string_and_replaces_no_earlier_deployment() {
+    let (host, provider) = (Host::new(), DeploymentProvider::default());
+    let call = host.call("7", 10);
+    let inputs = json!([
+        {"name": "port", "default": 8080, "replace_on_change": true},
+        {"name": "debug", "default": true},
+        {"name": "workers", "type": "Number", "default": 2},
+    ]);
+    let wanted = values(json!({
+        "config": {"config": "true", "inputs": inputs},
+        "server": "s-1",
+        "signal_transport": "NO_SIGNAL",
+    }));
+    let mut made = expect_done(create(&provider, &call, DEPLOYMENT, &wanted).await);
+    let deployment = &made.attributes["deployments"]["s-1"];
+    let published = ["port", "debug", "workers"].map(|name| input(deployment, name));
+    assert_eq!(json!(published), json!(["8080", "True", 2]));
+
+    // Earlier releases stored the number.
+    let mut stored: Value = serde_json::from_slice(&made.private).unwrap();
+    let port = stored.pointer_mut("/to_do//inputs/0/value");
+    *port.expect("the published value") = 8080.into();
+    made.private = stored.to_string().into();
+    let target = (&provider, &call);
+    expect_done(deliver_signals(target, (DEPLOYMENT, &wanted), &made, &[]).await);
 }

@@ -82,6 +82,9 @@ pub(super) struct DeploymentSpec {
     /// The config's `id`, `group` and `options`.
     config: Map<String, Value>,
     body: Value,
+    /// The key that marks an input reference in `body`. `None` unless the config is structured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    input_key: Option<String>,
     inputs: Vec<Value>,
     /// The outputs that the configuration declares.
     pub(super) outputs: Vec<Value>,
@@ -105,18 +108,56 @@ impl DeploymentSpec {
         });
         // The agent uses the name as a file name, and the path of a nested resource has slashes.
         let default_name = || physical_name(ctx).replace('/', "-");
-        Ok(Self {
-            name: optional_text(properties, "name")?.unwrap_or_else(default_name),
+        let name = optional_text(properties, "name")?.filter(|name| !name.is_empty());
+        let input_key = optional_text(properties, "input_key")?;
+        let spec = Self {
+            name: name.unwrap_or_else(default_name),
             actions,
             awaits_signal: given(properties, TRANSPORT).is_none_or(|it| it != NO_SIGNAL),
-            body: match is_structured(type_name) {
-                true => substitute_inputs(body, properties, &inputs)?,
-                false => body,
-            },
+            body,
+            input_key: is_structured(type_name)
+                .then(|| input_key.unwrap_or_else(|| "get_input".to_owned())),
             inputs,
             outputs,
             config,
-        })
+        };
+        if given(properties, "input_values_validate").is_some_and(|it| it == "STRICT") {
+            spec.require_known_inputs(ctx)?;
+        }
+        Ok(spec)
+    }
+
+    /// Fails if the body refers to an input that is neither declared, given nor standard.
+    fn require_known_inputs(&self, ctx: &CallContext) -> Result<(), Failure> {
+        // The names of the inputs are the same for every action and server.
+        let inputs = self.all_inputs(ctx, DeployAction::Create, ("", ""), ("", &Value::Null));
+        match self.substituted_body(&inputs).1.first() {
+            Some(name) => Err(Failure::refused(format!("the input {name} has no value"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the deployment's own inputs, followed by the standard inputs.
+    fn all_inputs(
+        &self,
+        ctx: &CallContext,
+        action: DeployAction,
+        signals: (&str, &str),
+        server: (&str, &Value),
+    ) -> Vec<Value> {
+        let signals = Some(signals).filter(|_| self.awaits_signal);
+        let standard = standard_inputs(ctx, action, signals, server);
+        merge_standard_inputs(self.inputs.clone(), standard)
+    }
+
+    /// Returns the body with its input references resolved, and the referenced names that are not
+    /// among `inputs`.
+    fn substituted_body(&self, inputs: &[Value]) -> (Value, Vec<String>) {
+        let (mut body, mut unknown) = (self.body.clone(), Vec::new());
+        if let Some(key) = &self.input_key {
+            substitute(&mut body, key, inputs, &mut unknown);
+        }
+        (body, unknown)
     }
 
     pub(super) fn runs_on(&self, action: DeployAction) -> bool {
@@ -141,15 +182,14 @@ impl DeploymentSpec {
             .filter(|id| is_first && id.is_string());
         let id = id.cloned();
         let id = id.unwrap_or_else(|| digest(seed.as_bytes())[..ID_CHARACTERS].into());
-        let signals = Some(signals).filter(|_| self.awaits_signal);
-        let standard = standard_inputs(ctx, action, signals, server);
-        let inputs = merge_standard_inputs(self.inputs.clone(), standard);
+        let inputs = self.all_inputs(ctx, action, signals, server);
+        let (body, _) = self.substituted_body(&inputs);
         let setting = |name: &str| self.config.get(name).cloned();
         json!({
             "id": id,
             "name": self.name,
             "group": setting("group").unwrap_or_else(|| "Heat::Ungrouped".into()),
-            "config": self.body,
+            "config": body,
             "inputs": inputs,
             "outputs": self.outputs,
             "options": setting("options").unwrap_or_else(|| json!({})),
@@ -229,9 +269,21 @@ pub(super) fn has_replacing_input(properties: &Values, published: &Value) -> boo
     let inputs = take_inputs(&mut config_of(properties), properties);
     let replaces = |input: &&Value| as_boolean(&input["replace_on_change"]) == Some(true);
     inputs.iter().filter(replaces).any(|input| {
+        // Earlier releases published a default without converting the default to a string.
+        let differs = |old: &Value| *old != input["value"] && as_string(old) != input["value"];
         let mut previous = previous.clone();
-        previous.any(|old| old["name"] == input["name"] && old["value"] != input["value"])
+        previous.any(|old| old["name"] == input["name"] && differs(&old["value"]))
     })
+}
+
+/// Converts a number or a Boolean to the string that Heat would publish.
+fn as_string(value: &Value) -> Value {
+    match value {
+        Value::Number(number) => number.to_string().into(),
+        Value::Bool(true) => "True".into(),
+        Value::Bool(false) => "False".into(),
+        other => other.clone(),
+    }
 }
 
 /// Removes the config's inputs and returns them with their values, followed by the values that have
@@ -251,8 +303,12 @@ fn take_inputs(config: &mut Map<String, Value>, properties: &Values) -> Vec<Valu
     let mut all: Vec<Value> = declared.into_iter().chain(undeclared).collect();
     for input in &mut all {
         let given = values.get(&name_of(input)).or(input.get("value"));
-        let value = given.or(input.get("default")).cloned();
-        let value = value.unwrap_or_default();
+        // The script hook passes inputs as environment variables, and crashes on a number.
+        let value = match given {
+            Some(value) => value.clone(),
+            None if input["type"] == "String" => as_string(&input["default"]),
+            None => input["default"].clone(),
+        };
         if let Value::Object(input) = input {
             input.insert("value".to_owned(), value);
         }
@@ -329,37 +385,20 @@ fn standard_inputs(
     inputs.into_iter().map(input).collect()
 }
 
-/// Replaces the input references in a structured config with their values.
-fn substitute_inputs(body: Value, properties: &Values, inputs: &[Value]) -> Result<Value, Failure> {
-    let key = optional_text(properties, "input_key")?.unwrap_or_else(|| "get_input".to_owned());
-    let strict =
-        given(properties, "input_values_validate").and_then(Value::as_str) == Some("STRICT");
-    substitute(body, &key, strict, inputs)
-}
-
-fn substitute(value: Value, key: &str, strict: bool, inputs: &[Value]) -> Result<Value, Failure> {
-    Ok(match value {
-        Value::Object(entries) => {
-            if let (1, Some(name)) = (entries.len(), entries.get(key).and_then(as_text)) {
-                let input = inputs.iter().find(|input| input["name"] == *name);
-                let value = input.and_then(|input| input.get("value")).cloned();
-                let value = value.unwrap_or_default();
-                return match strict && value.is_null() {
-                    true => Err(Failure::refused(format!("the input {name} has no value"))),
-                    false => Ok(value),
-                };
-            }
-            let filled = entries
-                .into_iter()
-                .map(|(name, value)| Ok((name, substitute(value, key, strict, inputs)?)));
-            Value::Object(filled.collect::<Result<_, Failure>>()?)
-        }
-        Value::Array(items) => {
-            let filled = items
-                .into_iter()
-                .map(|item| substitute(item, key, strict, inputs));
-            Value::Array(filled.collect::<Result<_, _>>()?)
-        }
-        plain => plain,
-    })
+/// Replaces the input references in a structured config with their values. A reference to a missing
+/// input becomes null, and its name is added to `unknown`.
+fn substitute(value: &mut Value, key: &str, inputs: &[Value], unknown: &mut Vec<String>) {
+    let reference = value.as_object().filter(|entries| entries.len() == 1);
+    if let Some(name) = reference.and_then(|entries| as_text(entries.get(key)?)) {
+        let input = inputs.iter().find(|input| input["name"] == *name);
+        *value = input.map_or(Value::Null, |input| input["value"].clone());
+        unknown.extend(input.is_none().then_some(name));
+        return;
+    }
+    let visit = |child: &mut Value| substitute(child, key, inputs, unknown);
+    match value {
+        Value::Object(entries) => entries.values_mut().for_each(visit),
+        Value::Array(items) => items.iter_mut().for_each(visit),
+        _ => {}
+    }
 }

@@ -108,8 +108,9 @@ fn problems(payload: &Value, outputs: &[Value]) -> Vec<String> {
         .filter(|output| output["error_output"] == true)
     {
         let name = output["name"].as_str().unwrap_or_default();
-        let value = payload.get(name).and_then(as_text);
-        if let Some(value) = value.filter(|value| !value.is_empty()) {
+        let value = payload.get(name).filter(|value| !value.is_null());
+        let value = value.map(|value| as_text(value).unwrap_or_else(|| value.to_string()));
+        if let Some(value) = value.filter(|value| !matches!(value.as_str(), "" | "[]" | "{}")) {
             problems.push(format!("{name} : {value}"));
         }
     }
