@@ -7,6 +7,7 @@ mod delay;
 mod deployed_server;
 mod deployment;
 mod group;
+mod internal;
 mod launch_config;
 mod nested;
 mod none;
@@ -35,13 +36,9 @@ pub use wait_handle::WaitHandleProvider;
 use std::sync::Arc;
 
 use crate::call::CallContext;
-use crate::failure::Failure;
 use crate::name::physical_name;
 use crate::provider::Provider;
-use crate::request::{
-    ActionKind, Applied, ApplyRequest, Found, ImportRequest, ObjectState, Observed, Prior,
-    ReadRequest, Values,
-};
+use crate::request::{ImportRequest, Prior, Values};
 use crate::schema::{Capabilities, TypeSchema, When};
 
 /// Returns the providers of this module, for the registry.
@@ -80,28 +77,6 @@ fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
     }
 }
 
-/// Imports a resource whose state is derived only from its properties, by running a create and
-/// keeping the previous physical id.
-async fn import_by_create(
-    provider: &dyn Provider,
-    ctx: &CallContext,
-    request: ImportRequest<'_>,
-) -> Result<ObjectState, Failure> {
-    let create = ApplyRequest::Create {
-        type_name: request.type_name,
-        properties: request.properties,
-    };
-    match provider.apply(ctx, create).await? {
-        Applied::Done(object) => Ok(ObjectState {
-            physical_id: imported_id(ctx, &request),
-            ..object
-        }),
-        _ => Err(Failure::refused(
-            "cannot import the resource: its create did not complete immediately",
-        )),
-    }
-}
-
 /// Sets the capabilities of a type that has no external object.
 fn mark_internal(schema: &mut TypeSchema) {
     schema.capabilities = Capabilities {
@@ -113,30 +88,6 @@ fn mark_internal(schema: &mut TypeSchema) {
     // Cancelling is safe, because these types have no side effects.
     schema.cancels_safely = true;
     schema.has_no_outside = true;
-}
-
-/// Implements `read` for types without an external object, by returning the last reported state.
-/// After a lost update or delete, reports that the action has not taken effect.
-fn last_reported_state(request: ReadRequest<'_>, reference_id: Option<String>) -> Observed {
-    let prior = request.prior;
-    let Some(physical_id) = prior.physical_id else {
-        return Observed::absent();
-    };
-    let object = ObjectState {
-        physical_id: physical_id.to_owned(),
-        reference_id,
-        attributes: prior.attributes.cloned().unwrap_or_default(),
-        private: bytes::Bytes::copy_from_slice(prior.private),
-        ..ObjectState::default()
-    };
-    let as_aimed = request
-        .aim
-        .is_none_or(|aim| aim.action == ActionKind::Create);
-    Observed::Present(Box::new(Found {
-        made: object,
-        as_aimed,
-        differences: Vec::new(),
-    }))
 }
 
 /// Returns an attribute map with a single entry.

@@ -2,17 +2,18 @@
 //! read. Anneal has no such users and gives every agent a token for its own server, so the policy
 //! grants nothing.
 
+use std::convert::identity;
+
 use async_trait::async_trait;
 
-use super::{id_of, last_reported_state, mark_internal};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
-use crate::provider::Provider;
 use crate::read_values::{from_private, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    ReadRequest, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
 use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 
@@ -55,21 +56,18 @@ fn policy(ctx: &CallContext, physical_id: String, properties: &Values) -> Object
 }
 
 #[async_trait]
-impl Provider for AccessPolicyProvider {
+impl InternalProvider for AccessPolicyProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let Some(prior) = request.prior else {
-            return Ok(Plan::create());
-        };
-        let applied: PropertyDigests = from_private(prior.private).unwrap_or_default();
-        let mut comparison = Comparison::new(&request);
-        comparison.recorded(&applied, &self.schemas[0], request.properties, |_| {
-            OnChange::Replace
-        });
-        Ok(comparison.into_plan())
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        Ok(plan_by_digests(
+            &request,
+            &self.schemas[0],
+            OnChange::Replace,
+            identity,
+        ))
     }
 
     async fn apply(
@@ -95,16 +93,8 @@ impl Provider for AccessPolicyProvider {
         })
     }
 
-    async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, reference_id(ctx)))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
+    fn reference_id(&self, ctx: &CallContext, _prior: Prior<'_>) -> Option<String> {
+        reference_id(ctx)
     }
 
     /// Imports the policy under a generated id, because Heat gives a policy no physical id.

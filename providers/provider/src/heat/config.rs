@@ -7,17 +7,14 @@
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{id_of, import_by_create, last_reported_state, mark_internal, single_attribute};
+use super::internal::InternalProvider;
+use super::{id_of, mark_internal, single_attribute};
 use crate::call::CallContext;
 use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
 use crate::mime::{Part, message, raw_parts};
-use crate::provider::Provider;
 use crate::read_values::{from_private, given, optional_text, to_private};
-use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    ReadRequest, Values,
-};
+use crate::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Prior, Values};
 use crate::schema::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema,
 };
@@ -294,12 +291,12 @@ fn applied(physical_id: String, type_name: &str, properties: &Values) -> Result<
 }
 
 #[async_trait]
-impl Provider for ConfigProvider {
+impl InternalProvider for ConfigProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let mut plan = match request.prior {
             None => Plan::create(),
             Some(prior) => {
@@ -344,33 +341,8 @@ impl Provider for ConfigProvider {
         }
     }
 
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        let config = request
-            .prior
-            .attributes
-            .and_then(|attributes| attributes.get("config"));
-        let config = config.and_then(Value::as_str).map(str::to_owned);
-        Ok(last_reported_state(request, config))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
-    }
-
-    async fn import(
-        &self,
-        ctx: &CallContext,
-        request: ImportRequest<'_>,
-    ) -> Result<ObjectState, Failure> {
-        import_by_create(self, ctx, request).await
+    fn reference_id(&self, _ctx: &CallContext, prior: Prior<'_>) -> Option<String> {
+        prior.attributes?.get("config")?.as_str().map(str::to_owned)
     }
 }
 

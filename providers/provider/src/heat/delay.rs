@@ -5,16 +5,15 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{id_of, imported_id, last_reported_state, mark_internal};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, imported_id, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
-use crate::provider::Provider;
 use crate::read_values::{from_private, given, number, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
-    PlanRequest, ReadRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
 use crate::schema::{Kind, Nested, OnChange, PropertySchema, TypeSchema};
 use crate::wait::wait_seconds;
@@ -145,12 +144,12 @@ fn validate_actions(properties: &Values) -> Vec<Diagnostic> {
 }
 
 #[async_trait]
-impl Provider for DelayProvider {
+impl InternalProvider for DelayProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn validate(
+    fn validate(
         &self,
         _type_name: &str,
         properties: &Values,
@@ -161,20 +160,13 @@ impl Provider for DelayProvider {
         diagnostics
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let Some(prior) = request.prior else {
-            return Ok(Plan::create());
-        };
-        let mut comparison = Comparison::new(&request);
-        if let Some(previous) = from_private::<DelaySpec>(prior.private) {
-            comparison.recorded(
-                &previous.made_of,
-                &self.schemas[0],
-                request.properties,
-                |_| OnChange::InPlace,
-            );
-        }
-        Ok(comparison.into_plan())
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        Ok(plan_by_digests(
+            &request,
+            &self.schemas[0],
+            OnChange::InPlace,
+            |state: DelaySpec| state.made_of,
+        ))
     }
 
     async fn apply(
@@ -207,8 +199,8 @@ impl Provider for DelayProvider {
         }
     }
 
-    async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, Some(ctx.resource.to_string())))
+    fn reference_id(&self, ctx: &CallContext, _prior: Prior<'_>) -> Option<String> {
+        Some(ctx.resource.to_string())
     }
 
     /// Imports a delay that has already passed.
@@ -219,13 +211,5 @@ impl Provider for DelayProvider {
     ) -> Result<ObjectState, Failure> {
         let spec = DelaySpec::parse(request.properties)?;
         Ok(spec.to_object(imported_id(ctx, &request), ctx))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
     }
 }

@@ -6,17 +6,16 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{last_reported_state, mark_internal};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::mark_internal;
 use crate::agent;
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
 use crate::name::physical_name;
-use crate::provider::Provider;
 use crate::read_values::{digest, from_private, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    Prior, ReadRequest, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
 use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
 use crate::signal_token::{signal_token, token_digest};
@@ -128,22 +127,18 @@ fn server(
 }
 
 #[async_trait]
-impl Provider for DeployedServerProvider {
+impl InternalProvider for DeployedServerProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let Some(prior) = request.prior else {
-            return Ok(Plan::create());
-        };
-        let mut comparison = Comparison::new(&request);
-        if let Some(state) = from_private::<ServerState>(prior.private) {
-            comparison.recorded(&state.applied, &self.schemas[0], request.properties, |_| {
-                OnChange::InPlace
-            });
-        }
-        Ok(comparison.into_plan())
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        Ok(plan_by_digests(
+            &request,
+            &self.schemas[0],
+            OnChange::InPlace,
+            |state: ServerState| state.applied,
+        ))
     }
 
     async fn apply(
@@ -160,22 +155,6 @@ impl Provider for DeployedServerProvider {
             } => server(ctx, prior, properties).map(Applied::Done),
             ApplyRequest::Delete { .. } => Ok(Applied::Deleted),
         }
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
     }
 
     /// Imports the server under its previous id, with a new token for the agent.

@@ -20,16 +20,16 @@ use self::outcome::{evaluate_signals, is_complete};
 use self::rollout::{PreviousDeployment, deploy};
 use self::schema::{TYPES, is_group};
 use self::state::DeploymentState;
-use super::{id_of, imported_id, last_reported_state};
+use super::internal::InternalProvider;
+use super::{id_of, imported_id};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
-use crate::provider::Provider;
 use crate::read_values::from_private;
 use crate::request::{
-    Applied, ApplyRequest, ContinueDeleteRequest, Diagnostic, ImportRequest, LookUpRequest,
-    ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Signal, Values,
+    Applied, ApplyRequest, ContinueDeleteRequest, Diagnostic, ImportRequest, ObjectState, Plan,
+    PlanRequest, Prior, Signal, Values,
 };
 use crate::schema::{OnChange, SUSPENDED, TypeSchema};
 
@@ -148,12 +148,12 @@ impl DeploymentProvider {
 }
 
 #[async_trait]
-impl Provider for DeploymentProvider {
+impl InternalProvider for DeploymentProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn validate(
+    fn validate(
         &self,
         type_name: &str,
         properties: &Values,
@@ -172,7 +172,7 @@ impl Provider for DeploymentProvider {
         diagnostics
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
@@ -222,22 +222,6 @@ impl Provider for DeploymentProvider {
         request: ContinueDeleteRequest<'_>,
     ) -> Result<Applied, Failure> {
         lifecycle::continue_delete(ctx, request)
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
     }
 
     /// Imports the deployment as completed. The agents run no config until the next action.

@@ -1,18 +1,17 @@
 //! `AWS::AutoScaling::LaunchConfiguration`: the member definition of an instance group. The compiler
 //! copies the properties into the members, so the provider only issues a name.
 
+use std::convert::identity;
+
 use async_trait::async_trait;
 
-use super::{id_of, import_by_create, last_reported_state, mark_internal};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
-use crate::provider::Provider;
 use crate::read_values::{from_private, to_private};
-use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    ReadRequest,
-};
+use crate::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest};
 use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 
 /// The provider of `AWS::AutoScaling::LaunchConfiguration`.
@@ -46,22 +45,18 @@ impl Default for LaunchConfigProvider {
 }
 
 #[async_trait]
-impl Provider for LaunchConfigProvider {
+impl InternalProvider for LaunchConfigProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let Some(prior) = request.prior else {
-            return Ok(Plan::create());
-        };
-        let mut comparison = Comparison::new(&request);
-        if let Some(digests) = from_private::<PropertyDigests>(prior.private) {
-            comparison.recorded(&digests, &self.schemas[0], request.properties, |_| {
-                OnChange::Replace
-            });
-        }
-        Ok(comparison.into_plan())
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        Ok(plan_by_digests(
+            &request,
+            &self.schemas[0],
+            OnChange::Replace,
+            identity,
+        ))
     }
 
     async fn apply(
@@ -86,29 +81,5 @@ impl Provider for LaunchConfigProvider {
                 ..ObjectState::default()
             }),
         })
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
-    }
-
-    async fn import(
-        &self,
-        ctx: &CallContext,
-        request: ImportRequest<'_>,
-    ) -> Result<ObjectState, Failure> {
-        import_by_create(self, ctx, request).await
     }
 }

@@ -8,15 +8,15 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{id_of, last_reported_state, mark_internal};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
-use crate::provider::Provider;
 use crate::read_values::{from_private, optional_seconds, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, Prior,
-    ReadRequest, ReceivedSignals, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, ReceivedSignals,
+    Values,
 };
 use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 use crate::wait::wait_seconds;
@@ -139,27 +139,18 @@ fn remaining_pause(
 }
 
 #[async_trait]
-impl Provider for NestedProvider {
+impl InternalProvider for NestedProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let mut plan = match request.prior {
-            None => Plan::create(),
-            Some(prior) => {
-                let mut comparison = Comparison::new(&request);
-                if let Some(previous) = from_private::<NestedState>(prior.private) {
-                    comparison.recorded(
-                        &previous.made_of,
-                        &self.schemas[0],
-                        request.properties,
-                        |_| OnChange::InPlace,
-                    );
-                }
-                comparison.into_plan()
-            }
-        };
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        let mut plan = plan_by_digests(
+            &request,
+            &self.schemas[0],
+            OnChange::InPlace,
+            |state: NestedState| state.made_of,
+        );
         if request.unknown.is_empty() {
             plan.attributes = attributes(request.properties);
         }
@@ -203,23 +194,16 @@ impl Provider for NestedProvider {
         })
     }
 
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        let state = from_private::<NestedState>(request.prior.private);
-        Ok(last_reported_state(
-            request,
-            state.and_then(|state| state.get_resource()),
-        ))
+    fn reference_id(&self, _ctx: &CallContext, prior: Prior<'_>) -> Option<String> {
+        from_private::<NestedState>(prior.private)?.get_resource()
     }
 
-    async fn look_up(
+    async fn import(
         &self,
         _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let type_name = request.type_name;
+        Err(Failure::refused(format!("{type_name} cannot be imported")))
     }
 }

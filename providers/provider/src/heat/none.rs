@@ -3,14 +3,14 @@
 
 use async_trait::async_trait;
 
-use super::{imported_id, last_reported_state, mark_internal};
+use super::internal::InternalProvider;
+use super::{imported_id, mark_internal};
 use crate::call::CallContext;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
-use crate::provider::Provider;
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
-    PlanRequest, PlannedAction, ReadRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest,
+    PlannedAction, Values,
 };
 use crate::schema::TypeSchema;
 
@@ -58,12 +58,12 @@ fn new_object(ctx: &CallContext) -> ObjectState {
 }
 
 #[async_trait]
-impl Provider for NoneProvider {
+impl InternalProvider for NoneProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn validate(
+    fn validate(
         &self,
         _type_name: &str,
         _properties: &Values,
@@ -72,7 +72,7 @@ impl Provider for NoneProvider {
         Vec::new()
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         // The properties are ignored, so changing them needs no update.
         let action = if request.prior.is_some() {
             PlannedAction::Nothing
@@ -98,22 +98,6 @@ impl Provider for NoneProvider {
             }),
             ApplyRequest::Delete { .. } => Applied::Deleted,
         })
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
     }
 
     async fn import(

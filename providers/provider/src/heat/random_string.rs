@@ -6,16 +6,16 @@ use rand::{CryptoRng, RngExt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{id_of, imported_id, last_reported_state, mark_internal, single_attribute};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, imported_id, mark_internal, single_attribute};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
-use crate::provider::Provider;
 use crate::read_values::{from_private, given, number, optional_text, text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
-    PlanRequest, PlannedAction, ReadRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest,
+    PlannedAction, Prior, Values,
 };
 use crate::schema::{
     AttributeSchema, Constraint, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema,
@@ -265,12 +265,12 @@ impl RandomStringProvider {
 }
 
 #[async_trait]
-impl Provider for RandomStringProvider {
+impl InternalProvider for RandomStringProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn validate(
+    fn validate(
         &self,
         _type_name: &str,
         properties: &Values,
@@ -289,18 +289,14 @@ impl Provider for RandomStringProvider {
         diagnostics
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let Some(prior) = request.prior else {
-            return Ok(Plan::create());
-        };
-        let mut comparison = Comparison::new(&request);
-        if let Some(state) = from_private::<RandomStringState>(prior.private) {
-            comparison.recorded(&state.made_of, &self.schemas[0], request.properties, |_| {
-                OnChange::Replace
-            });
-        }
-        let mut plan = comparison.into_plan();
-        if plan.action == PlannedAction::Nothing {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        let mut plan = plan_by_digests(
+            &request,
+            &self.schemas[0],
+            OnChange::Replace,
+            |state: RandomStringState| state.made_of,
+        );
+        if let (PlannedAction::Nothing, Some(prior)) = (&plan.action, request.prior) {
             plan.attributes = prior.attributes.cloned().unwrap_or_default();
         }
         Ok(plan)
@@ -335,22 +331,8 @@ impl Provider for RandomStringProvider {
         Ok(Applied::Done(to_object(id_of(ctx, None), &state)))
     }
 
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        let value =
-            from_private::<RandomStringState>(request.prior.private).map(|state| state.value);
-        Ok(last_reported_state(request, value))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
+    fn reference_id(&self, _ctx: &CallContext, prior: Prior<'_>) -> Option<String> {
+        from_private::<RandomStringState>(prior.private).map(|state| state.value)
     }
 
     /// Keeps the exported string, if provided, and otherwise generates a new string.

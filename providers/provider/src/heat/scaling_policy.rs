@@ -5,16 +5,13 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{id_of, import_by_create, last_reported_state, mark_internal};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
-use crate::provider::Provider;
 use crate::read_values::{from_private, to_private};
-use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    ReadRequest, Values,
-};
+use crate::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Values};
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 use crate::signal_token::{SIGNAL_PATH, signal_token};
 
@@ -136,23 +133,19 @@ fn applied(type_name: &str, physical_id: String, state: &ScalingPolicyState) -> 
 }
 
 #[async_trait]
-impl Provider for ScalingPolicyProvider {
+impl InternalProvider for ScalingPolicyProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let Some(prior) = request.prior else {
-            return Ok(Plan::create());
-        };
-        let mut comparison = Comparison::new(&request);
-        if let Some(state) = from_private::<ScalingPolicyState>(prior.private) {
-            let schema = &self.schemas[usize::from(request.type_name == AWS.type_name)];
-            comparison.recorded(&state.made_of, schema, request.properties, |_| {
-                OnChange::InPlace
-            });
-        }
-        Ok(comparison.into_plan())
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        let schema = &self.schemas[usize::from(request.type_name == AWS.type_name)];
+        Ok(plan_by_digests(
+            &request,
+            schema,
+            OnChange::InPlace,
+            |state: ScalingPolicyState| state.made_of,
+        ))
     }
 
     async fn apply(
@@ -187,29 +180,5 @@ impl Provider for ScalingPolicyProvider {
             }
         };
         Ok(applied(type_name, id_of(ctx, prior), &state))
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
-    }
-
-    async fn import(
-        &self,
-        ctx: &CallContext,
-        request: ImportRequest<'_>,
-    ) -> Result<ObjectState, Failure> {
-        import_by_create(self, ctx, request).await
     }
 }

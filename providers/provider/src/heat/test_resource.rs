@@ -4,16 +4,15 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{id_of, imported_id, last_reported_state, mark_internal, single_attribute};
+use super::internal::InternalProvider;
+use super::{id_of, imported_id, mark_internal, single_attribute};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::{Failure, FailureClass};
 use crate::path::PropertyPath;
-use crate::provider::Provider;
 use crate::read_values::{boolean, from_private, given, number, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    Prior, ReadRequest, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
 use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
 use crate::wait::wait_seconds;
@@ -235,12 +234,12 @@ async fn update(
 }
 
 #[async_trait]
-impl Provider for TestResourceProvider {
+impl InternalProvider for TestResourceProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
@@ -285,22 +284,6 @@ impl Provider for TestResourceProvider {
                 Ok(Applied::Deleted)
             }
         }
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
     }
 
     /// Imports the resource without applying the configured delays or failure.

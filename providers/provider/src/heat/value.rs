@@ -1,19 +1,18 @@
 //! `OS::Heat::Value`: exposes the `value` property as an attribute, converted to the given `type`.
 
+use std::convert::identity;
+
 use async_trait::async_trait;
 use serde_json::{Map, Number, Value};
 
-use super::{id_of, import_by_create, last_reported_state, mark_internal, single_attribute};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, mark_internal, single_attribute};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
-use crate::provider::Provider;
-use crate::read_values::{from_private, optional_text, to_private};
-use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
-    PlanRequest, ReadRequest, Values,
-};
+use crate::read_values::{optional_text, to_private};
+use crate::request::{Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, Values};
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 use crate::value::as_number;
 
@@ -122,12 +121,12 @@ fn applied(physical_id: String, properties: &Values) -> Result<Applied, Failure>
 }
 
 #[async_trait]
-impl Provider for ValueProvider {
+impl InternalProvider for ValueProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn validate(
+    fn validate(
         &self,
         _type_name: &str,
         properties: &Values,
@@ -146,19 +145,8 @@ impl Provider for ValueProvider {
         diagnostics
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let mut plan = match request.prior {
-            None => Plan::create(),
-            Some(prior) => {
-                let mut comparison = Comparison::new(&request);
-                if let Some(previous) = from_private::<PropertyDigests>(prior.private) {
-                    comparison.recorded(&previous, &self.schemas[0], request.properties, |_| {
-                        OnChange::InPlace
-                    });
-                }
-                comparison.into_plan()
-            }
-        };
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        let mut plan = plan_by_digests(&request, &self.schemas[0], OnChange::InPlace, identity);
         if request.unknown.is_empty() {
             plan.attributes = single_attribute(
                 "value",
@@ -180,30 +168,6 @@ impl Provider for ValueProvider {
             } => applied(id_of(ctx, Some(prior)), properties),
             ApplyRequest::Delete { .. } => Ok(Applied::Deleted),
         }
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
-    }
-
-    async fn import(
-        &self,
-        ctx: &CallContext,
-        request: ImportRequest<'_>,
-    ) -> Result<ObjectState, Failure> {
-        import_by_create(self, ctx, request).await
     }
 }
 
@@ -238,8 +202,8 @@ mod tests {
         assert_eq!(typed(json!([1]), "json"), None);
     }
 
-    #[tokio::test]
-    async fn null_converts_to_empty_value_of_type() {
+    #[test]
+    fn null_converts_to_empty_value_of_type() {
         let provider = ValueProvider::default();
         for (type_name, wanted) in [
             (Value::Null, Value::Null),
@@ -251,14 +215,12 @@ mod tests {
         ] {
             let properties = json!({"value": null, "type": type_name});
             let properties = properties.as_object().unwrap();
-            let diagnostics = provider.validate("OS::Heat::Value", properties, &[]).await;
+            let diagnostics = provider.validate("OS::Heat::Value", properties, &[]);
             assert!(diagnostics.is_empty(), "{type_name}: {diagnostics:?}");
             assert_eq!(typed(properties), Ok(wanted), "{type_name}");
         }
         let no_properties = Values::new();
-        let diagnostics = provider
-            .validate("OS::Heat::Value", &no_properties, &[])
-            .await;
+        let diagnostics = provider.validate("OS::Heat::Value", &no_properties, &[]);
         assert_eq!(diagnostics.len(), 1, "{diagnostics:?}");
     }
 }

@@ -8,15 +8,15 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{id_of, imported_id, last_reported_state, mark_internal, single_attribute};
+use super::internal::InternalProvider;
+use super::{id_of, imported_id, mark_internal, single_attribute};
 use crate::call::CallContext;
 use crate::compare::{Comparison, PropertyDigests};
 use crate::failure::Failure;
-use crate::provider::Provider;
 use crate::read_values::{from_private, number, optional_seconds, to_private};
 use crate::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    ReadRequest, ReceivedSignals, Signal, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, ReceivedSignals, Signal,
+    Values,
 };
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 
@@ -204,12 +204,12 @@ impl WaitConditionProvider {
 }
 
 #[async_trait]
-impl Provider for WaitConditionProvider {
+impl InternalProvider for WaitConditionProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());
         };
@@ -290,22 +290,6 @@ impl Provider for WaitConditionProvider {
                     .or(Some(Duration::from_secs(1))),
             },
         })
-    }
-
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        Ok(last_reported_state(request, None))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
     }
 
     /// Imports the condition as completed. The original signal data is not available.

@@ -5,16 +5,15 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{id_of, import_by_create, last_reported_state, mark_internal};
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, mark_internal};
 use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
+use crate::compare::PropertyDigests;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
-use crate::provider::Provider;
 use crate::read_values::{from_private, optional_text, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
-    PlanRequest, PlannedAction, ReadRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, PlannedAction, Prior, Values,
 };
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, Reference, TypeSchema};
 use crate::signal_token::{SIGNAL_PATH, signal_token};
@@ -164,12 +163,12 @@ impl WaitHandleProvider {
 }
 
 #[async_trait]
-impl Provider for WaitHandleProvider {
+impl InternalProvider for WaitHandleProvider {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }
 
-    async fn validate(
+    fn validate(
         &self,
         type_name: &str,
         properties: &Values,
@@ -192,19 +191,15 @@ impl Provider for WaitHandleProvider {
         }]
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        let Some(prior) = request.prior else {
-            return Ok(Plan::create());
-        };
-        let mut comparison = Comparison::new(&request);
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let schema = self.schema(request.type_name);
-        if let Some(state) = from_private::<WaitHandleState>(prior.private) {
-            comparison.recorded(&state.made_of, schema, request.properties, |_| {
-                OnChange::Replace
-            });
-        }
-        let mut plan = comparison.into_plan();
-        if schema.renewed {
+        let mut plan = plan_by_digests(
+            &request,
+            schema,
+            OnChange::Replace,
+            |state: WaitHandleState| state.made_of,
+        );
+        if schema.renewed && request.prior.is_some() {
             plan.action = PlannedAction::Replace {
                 because: Vec::new(),
             };
@@ -244,30 +239,7 @@ impl Provider for WaitHandleProvider {
         Ok(Applied::Done(object))
     }
 
-    async fn read(
-        &self,
-        _ctx: &CallContext,
-        request: ReadRequest<'_>,
-    ) -> Result<Observed, Failure> {
-        let attributes = request.prior.attributes;
-        let url = attributes.and_then(|attributes| attributes.get("url"));
-        let url = url.and_then(Value::as_str).map(str::to_owned);
-        Ok(last_reported_state(request, url))
-    }
-
-    async fn look_up(
-        &self,
-        _ctx: &CallContext,
-        _request: LookUpRequest<'_>,
-    ) -> Result<Option<String>, Failure> {
-        Ok(None)
-    }
-
-    async fn import(
-        &self,
-        ctx: &CallContext,
-        request: ImportRequest<'_>,
-    ) -> Result<ObjectState, Failure> {
-        import_by_create(self, ctx, request).await
+    fn reference_id(&self, _ctx: &CallContext, prior: Prior<'_>) -> Option<String> {
+        prior.attributes?.get("url")?.as_str().map(str::to_owned)
     }
 }
