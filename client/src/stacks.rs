@@ -555,6 +555,7 @@ impl Client {
             name: stack.name.clone(),
             snapshot: snapshot.to_owned(),
             by: self.by.to_string(),
+            has_data: false,
         }
     }
 

@@ -122,11 +122,17 @@ pub enum Feature {
     /// `restricted_actions` also forbids the replacement that a change of type requires.
     CompositeHooks,
     /// A delete can wait for a signal, and a suspension can take several revisions. Software
-    /// deployments need both to run on `DELETE` and `SUSPEND`.
+    /// deployments need both to run on `DELETE` and `SUSPEND`. The signal that completes a create
+    /// does not count as an update.
     LifecycleDeployments,
     /// Members of groups can have names other than numbers, and nested stacks can be updated
     /// directly.
     NamedGroupMembers,
+    /// A snapshot records whether it has data, and engines can restore that data.
+    SnapshotData,
+    /// A resource that is removed from a group is not deleted until the group's rolling update has
+    /// finished.
+    RolloutsDelayDeletion,
 }
 
 impl Feature {
@@ -173,6 +179,8 @@ impl Feature {
             | Self::ConsentRequired
             | Self::CompositeHooks
             | Self::LifecycleDeployments
+            | Self::SnapshotData
+            | Self::RolloutsDelayDeletion
             | Self::NamedGroupMembers => 2,
         }
     }
@@ -183,6 +191,10 @@ impl CommandKind {
     /// must not be proposed below that level.
     pub const fn since(&self) -> u32 {
         match self {
+            Self::ChangeStack(ChangeStack {
+                change: Change::TakeSnapshot { has_data: true, .. },
+                ..
+            }) => Feature::SnapshotData.since(),
             Self::MarkHealth { .. }
             | Self::ChangeStack(ChangeStack {
                 change:

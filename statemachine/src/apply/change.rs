@@ -81,7 +81,9 @@ impl ApplyContext<'_> {
                 start_index: begun,
                 findings: found,
             } => Ok(self.end_check(id, begun, found)),
-            Change::TakeSnapshot { name } => Ok(self.take_snapshot(id, request, name)),
+            Change::TakeSnapshot { name, has_data } => {
+                Ok(self.take_snapshot(id, request, name, has_data))
+            }
             Change::DeleteSnapshot { id: snapshot } => Ok(self.delete_snapshot(id, snapshot)),
         };
         match result {

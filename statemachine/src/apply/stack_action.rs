@@ -154,7 +154,13 @@ impl ApplyContext<'_> {
 
     /// Takes a snapshot of the current revision. The snapshot is recorded as the last stack action
     /// only if the previous action completed successfully.
-    pub(crate) fn take_snapshot(&mut self, id: StackId, request: RequestId, name: Text) -> bool {
+    pub(crate) fn take_snapshot(
+        &mut self,
+        id: StackId,
+        request: RequestId,
+        name: Text,
+        has_data: bool,
+    ) -> bool {
         let wall_ms = self.stamp.wall_ms;
         let last = self.state.stack(id).row.last_action;
         let is_complete = last.is_some_and(|last| last.result == Some(StackActionResult::Complete));
@@ -172,6 +178,7 @@ impl ApplyContext<'_> {
             name,
             revision: row.revision,
             wall_ms,
+            has_data,
         });
         false
     }

@@ -452,6 +452,8 @@ pub enum Change {
     TakeSnapshot {
         /// User-defined name of the snapshot.
         name: Text,
+        /// Whether copies of the stack's volumes and servers belong to the snapshot.
+        has_data: bool,
     },
     /// Deletes a snapshot.
     DeleteSnapshot { id: RequestId },

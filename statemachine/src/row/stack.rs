@@ -90,6 +90,9 @@ pub struct Snapshot {
     pub revision: Revision,
     /// Creation time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
+    /// Whether copies of the stack's volumes and servers belong to the snapshot. The copies are the
+    /// resources of a separate stack.
+    pub has_data: bool,
 }
 
 /// The record of a deleted stack.

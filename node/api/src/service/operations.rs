@@ -116,10 +116,9 @@ pub(super) async fn take_snapshot(api: &Api, message: &v1::SnapshotRequest) -> C
              snapshot first"
         )));
     }
-    let outcome = api
-        .submitter
-        .change(&target, Change::TakeSnapshot { name })
-        .await;
+    let has_data = message.has_data;
+    let change = Change::TakeSnapshot { name, has_data };
+    let outcome = api.submitter.change(&target, change).await;
     outcome.map(change_reply).map_err(to_status)
 }
 
@@ -133,6 +132,7 @@ pub(super) fn snapshots(api: &Api, stack: StackId) -> v1::SnapshotsReply {
         name: snapshot.name.to_string(),
         revision: snapshot.revision.0,
         created_ms: snapshot.wall_ms,
+        has_data: snapshot.has_data,
     });
     v1::SnapshotsReply {
         snapshots: shown.collect(),

@@ -49,8 +49,9 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
             begun: *begun,
             found: parts::optional_text(found),
         }),
-        Change::TakeSnapshot { name } => To::TakeSnapshot(proto::TakeSnapshot {
+        Change::TakeSnapshot { name, has_data } => To::TakeSnapshot(proto::TakeSnapshot {
             name: parts::text(name),
+            has_data: *has_data,
         }),
         Change::DeleteSnapshot { id } => To::DeleteSnapshot(proto::DeleteSnapshot {
             id: parts::request(id),
@@ -100,6 +101,7 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
         },
         From::TakeSnapshot(snapshot) => Change::TakeSnapshot {
             name: snapshot.name.into(),
+            has_data: snapshot.has_data,
         },
         From::DeleteSnapshot(snapshot) => Change::DeleteSnapshot {
             id: parts::read_request(&snapshot.id)?,

@@ -91,6 +91,7 @@ pub(super) fn snapshot(snapshot: &Snapshot) -> proto::Snapshot {
         name: parts::text(&snapshot.name),
         revision: snapshot.revision.0,
         wall_ms: snapshot.wall_ms,
+        has_data: snapshot.has_data,
     }
 }
 
@@ -100,6 +101,7 @@ pub(super) fn read_snapshot(snapshot: proto::Snapshot) -> Result<Snapshot, Decod
         name: snapshot.name.into(),
         revision: Revision(snapshot.revision),
         wall_ms: snapshot.wall_ms,
+        has_data: snapshot.has_data,
     })
 }
 

@@ -389,6 +389,14 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
             "change_take_snapshot",
             Change::TakeSnapshot {
                 name: "before".into(),
+                has_data: false,
+            },
+        ),
+        (
+            "change_take_snapshot_with_data",
+            Change::TakeSnapshot {
+                name: "before".into(),
+                has_data: true,
             },
         ),
         (

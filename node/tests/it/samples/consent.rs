@@ -37,7 +37,7 @@ fn resource_with_settings() -> SetResource {
     resource
 }
 
-fn replacement_for_drift() -> CommandKind {
+fn replacement(is_repair: bool, is_requested: bool) -> CommandKind {
     let item = ReportItem {
         id_scope: Default::default(),
         instance: InstanceId(5),
@@ -45,8 +45,8 @@ fn replacement_for_drift() -> CommandKind {
         engine: ENGINE,
         result: ActionResult::NeedsReplace {
             reason: "size".into(),
-            is_repair: true,
-            is_requested: false,
+            is_repair,
+            is_requested,
             may_share_name: false,
             cascade: Vec::new(),
         },
@@ -84,7 +84,8 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
     };
     vec![
         ("approve", approve),
-        ("report_replacement_for_drift", replacement_for_drift()),
+        ("report_replacement_for_drift", replacement(true, false)),
+        ("report_requested_replacement", replacement(false, true)),
         ("change_with_plan", with_consent(plan)),
         ("change_with_removals", with_consent(Consent::Removals)),
         ("change_without_consent", with_consent(Consent::Withheld)),

@@ -654,6 +654,14 @@ fn stacks() -> Vec<Sample<Row>> {
             name: "before".into(),
             revision: Revision(3),
             wall_ms: 1_700_000_000_002,
+            has_data: false,
+        }],
+        ..stack(None, None)
+    };
+    let with_snapshot_data = StackRow {
+        snapshots: vec![Snapshot {
+            has_data: true,
+            ..operated.snapshots[0].clone()
         }],
         ..stack(None, None)
     };
@@ -682,6 +690,7 @@ fn stacks() -> Vec<Sample<Row>> {
         ("stack_unsettling", unsettling),
         ("stack_importing", importing),
         ("stack_operated", operated),
+        ("stack_with_snapshot_data", with_snapshot_data),
         (
             "stack_halted",
             stack(Some(StopReason::Halted), Some(Deadline::At(500))),

@@ -135,7 +135,10 @@ impl ScenarioRunner {
             "cancel" => self.change(Change::Cancel {
                 allow_finish: false,
             }),
-            "snapshot" => self.change(Change::TakeSnapshot { name: "s".into() }),
+            "snapshot" => self.change(Change::TakeSnapshot {
+                name: "s".into(),
+                has_data: false,
+            }),
             "pause" => self.change(Change::Pause),
             "resume" => self.change(Change::Resume),
             "assign" => self.assign(words[1], &words[2..]),

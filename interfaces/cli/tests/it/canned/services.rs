@@ -345,6 +345,7 @@ impl Stacks for Canned {
                 name: "before the move".into(),
                 revision: 2,
                 created_ms: 1_700_000_000_000,
+                has_data: false,
             }],
         }))
     }
