@@ -23,7 +23,10 @@ use crate::cloud::listing::REFERENCE;
 use crate::object::descriptor::{Conversion, TypeDescriptor, id, resolve_ids};
 use crate::object::status::{Stage, read_live};
 use crate::object::tag::TagLocation;
-use crate::object::{Call, ObjectRecord, ResourceType, TYPE_DATA, UpdateOutcome, update_fields};
+use crate::object::{
+    Call, ObjectRecord, ResourceType, TYPE_DATA, UpdateOutcome, restore, update_fields,
+};
+use crate::ownership::require_not_imported;
 
 pub(crate) use import::{link_id, names_only};
 
@@ -224,6 +227,7 @@ impl Flow<'_> {
             made_of: PropertyDigests::of(properties),
             seen: seen.collect(),
             own: type_data,
+            restores: restore::performed(properties, before),
             ..ObjectRecord::default()
         }
     }
@@ -268,6 +272,7 @@ impl Flow<'_> {
         let Some(object) = read_live(&self.call, self.kind, &physical_id).await? else {
             return Ok(Applied::Gone);
         };
+        require_not_imported(&self.call, self.descriptor(), (prior, properties), &object)?;
         let type_data = record.as_ref().map(|record| record.own.clone());
         let known = record
             .filter(|record| record.whole)
@@ -328,18 +333,25 @@ impl Flow<'_> {
             ),
         }
         changed.retain(|name| self.is_updatable(name));
+        if restore::pending(properties, known.as_ref()).is_none() {
+            changed.remove(restore::PROPERTY);
+        }
         if known.is_none() && self.stage(&object) == Stage::Failed {
             // The object failed before its creation completed and will not recover, so replace it.
             return Ok(needs_replace(vec!["status".to_owned()]));
         }
-        if self.stage(&object) == Stage::Failed {
+        let has_failed = self.stage(&object) == Stage::Failed;
+        if has_failed && !self.descriptor().recovers_from_failure() {
             let fault = self.kind.fault_message(&object);
             return Err(Failure::refused(format!(
                 "{physical_id} is in ERROR: {fault} The object was left untouched because it \
                  may hold data. Delete it in the cloud to have it recreated"
             )));
         }
-        let mut object = self.wait_ready(object).await?;
+        let mut object = match has_failed {
+            true => object,
+            false => self.wait_ready(object).await?,
+        };
         if !changed.is_empty()
             && let UpdateOutcome::NeedsReplace(because) = self
                 .kind

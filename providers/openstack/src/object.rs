@@ -4,6 +4,7 @@
 pub(crate) mod access;
 pub(crate) mod compare;
 pub(crate) mod descriptor;
+pub(crate) mod restore;
 pub(crate) mod status;
 pub(crate) mod tag;
 
@@ -74,6 +75,9 @@ pub(crate) struct ObjectRecord {
     /// Whether the object was just imported. Cleared by the update that follows every import.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) imported: bool,
+    /// The [`restore`] requests that were performed on the object, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) restores: Vec<String>,
     /// The properties of the last create or update, if the engine passed them with this call.
     #[serde(skip)]
     pub(crate) previous: Option<Values>,

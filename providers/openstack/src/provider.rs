@@ -19,7 +19,7 @@ use crate::barbican;
 use crate::cloud::Clouds;
 use crate::cloud::find;
 use crate::location::DeclaredChange;
-use crate::object::{ObjectRecord, ResourceType};
+use crate::object::{ObjectRecord, ResourceType, restore};
 use crate::operation::Operation;
 use crate::schema::TypeCatalog;
 use crate::tenant::Keystone;
@@ -96,6 +96,10 @@ impl OpenStackProvider {
     /// Applies defaults and aliases to `given`, and drops the engine's `suspended` flag.
     fn normalized(&self, type_name: &str, given: &Values) -> Values {
         let mut properties = self.types.complete(type_name, given);
+        // The catalog lists only Heat's properties, and drops all others.
+        if let Some(request) = given.get(restore::PROPERTY).filter(|it| it.is_object()) {
+            properties.insert(restore::PROPERTY.to_owned(), request.clone());
+        }
         if let Some(kind) = self.kinds.get(type_name).filter(|_| is_suspended(given)) {
             kind.apply_suspension(&mut properties);
         }

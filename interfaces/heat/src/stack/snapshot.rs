@@ -7,7 +7,10 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use tonic::Code;
 
-use super::{show::status_reason, snapshot_data, source::export_revision};
+use super::{
+    snapshot_data::{self, SnapshotData},
+    source::export_revision,
+};
 use crate::{
     call::{ApiResult, Call, empty_response, json_response, wrapped_response},
     failure::ApiError,
@@ -31,25 +34,15 @@ async fn render_with_data(
     stack: &HeatStack,
     snapshot: &v1::Snapshot,
 ) -> Result<Value, ApiError> {
-    let data = snapshot_data::find(call, &snapshot.id).await?;
-    let (state, reason) = progress(call, data.as_ref()).await?;
+    let data = SnapshotData::load(call, snapshot).await?;
+    let (state, reason) = data.progress(call).await?;
     let mut export = export_revision(call, stack, snapshot.revision).await?;
-    if let Some(data) = &data {
+    if let SnapshotData::Stack(data) = &data {
         snapshot_data::annotate(call, data, &mut export).await?;
     }
     export["action"] = "SNAPSHOT".into();
     export["status"] = state.status.as_str().into();
     Ok(render_snapshot(snapshot, &state, &reason, export))
-}
-
-/// Returns the state and the status reason of a snapshot with this data stack.
-async fn progress(call: &Call, data: Option<&HeatStack>) -> Result<(HeatState, String), ApiError> {
-    let state = snapshot_data::state(data);
-    let reason = match data.filter(|_| state.has_failed()) {
-        Some(data) => status_reason(call, data).await?,
-        None => stack_reason(&state, ""),
-    };
-    Ok((state, reason))
 }
 
 /// If the last action on `stack` was a snapshot, sets the stack's state to that of the snapshot and
@@ -69,8 +62,8 @@ pub(super) async fn show_progress(
     let Some(newest) = snapshots.last() else {
         return Ok(None);
     };
-    let data = snapshot_data::find(call, &newest.id).await?;
-    let (state, reason) = progress(call, data.as_ref()).await?;
+    let data = SnapshotData::load(call, newest).await?;
+    let (state, reason) = data.progress(call).await?;
     stack.state = state;
     Ok(Some(reason))
 }
@@ -80,11 +73,10 @@ pub(crate) async fn take(call: Call) -> ApiResult {
     let body = call.body()?;
     let name = body.get("name").and_then(Value::as_str).unwrap_or_default();
     let stack = call.root_stack().await?;
-    let request = snapshot_request(&stack, name);
+    let mut request = snapshot_request(&stack, name);
     let id = request.request_id.clone();
-    // Start the copies first. After a crash between the two steps, a snapshot without a data stack
-    // would be reported as complete.
-    snapshot_data::save(&call, &stack, &id).await?;
+    // Start the copies first, so that a snapshot is never recorded without its data stack.
+    request.has_data = snapshot_data::save(&call, &stack, &id).await?;
     if let Err(status) = call.member.stacks().take_snapshot(request).await {
         let error = ApiError::from(status);
         if error.status.is_client_error() {
@@ -131,7 +123,7 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
 }
 
 /// Deletes a snapshot of a stack that is being deleted. The record is deleted first, because the
-/// stack's deletion may fail, and a snapshot without its data would be reported as complete.
+/// stack's deletion may fail, and would then leave a snapshot without its data.
 pub(super) async fn delete_with_stack(
     call: &Call,
     stack: &HeatStack,
@@ -150,11 +142,19 @@ pub(super) async fn delete_with_stack(
 /// Handles `POST /stacks/{stack}/{id}/snapshots/{snapshot}/restore`.
 pub(crate) async fn restore(call: Call) -> ApiResult {
     let (stack, snapshot) = requested_snapshot(&call).await?;
-    match snapshot_data::find(&call, &snapshot.id).await? {
-        Some(data) => snapshot_data::restore(&call, &stack, &snapshot, &data).await?,
-        None => {
+    match SnapshotData::load(&call, &snapshot).await? {
+        SnapshotData::None => {
             let request = snapshot_request(&stack, &snapshot.id);
             call.member.stacks().restore_snapshot(request).await?;
+        }
+        SnapshotData::Stack(data) if data.state.status == "COMPLETE" => {
+            snapshot_data::restore(&call, &stack, &snapshot, &data).await?;
+        }
+        incomplete => {
+            let (HeatState { status, .. }, reason) = incomplete.progress(&call).await?;
+            let text =
+                format!("Restoring a snapshot with the status {status} is not supported: {reason}");
+            return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
         }
     }
     empty_response(StatusCode::ACCEPTED)

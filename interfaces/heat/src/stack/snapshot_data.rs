@@ -6,20 +6,25 @@
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
-use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use super::{
     list::HIDDEN_TAG,
-    show::into_object,
-    source::{export_revision, fetch_export},
+    show::{into_object, status_reason},
+    source::fetch_export,
     submission::{Submission, SubmitMode},
 };
-use crate::{call::Call, failure::ApiError, formatting::HeatState, nested::HeatStack};
+use crate::{
+    call::Call,
+    failure::ApiError,
+    formatting::{HeatState, stack_reason},
+    nested::HeatStack,
+};
 
 const DATA_TAG: &str = "snapshot";
 /// Time limit for creating a backup or an image, which copies a whole disk.
 const COPY_TIMEOUT: &str = "24h";
+const LOST_REASON: &str = "The stack that held the snapshot's backups and images no longer exists";
 
 /// Describes how the data of a resource type is saved and restored.
 struct SavedType {
@@ -28,10 +33,6 @@ struct SavedType {
     copy: &'static str,
     /// The property of the copy that holds the id of the source.
     source_property: &'static str,
-    /// The property of the source that restores a copy.
-    restore_property: &'static str,
-    /// Properties of the source that cannot be combined with `restore_property`.
-    conflicts: &'static [&'static str],
     /// The key of the copy's id in Heat's `resource_data`.
     data_key: &'static str,
 }
@@ -40,16 +41,12 @@ const VOLUME: SavedType = SavedType {
     source: "OS::Cinder::Volume",
     copy: "OS::Cinder::Backup",
     source_property: "volume_id",
-    restore_property: "backup_id",
-    conflicts: &["image", "imageRef", "source_volid", "snapshot_id"],
     data_key: "backup_id",
 };
 const SERVER: SavedType = SavedType {
     source: "OS::Nova::Server",
     copy: "OS::Nova::ServerImage",
     source_property: "server_id",
-    restore_property: "image",
-    conflicts: &[],
     data_key: "snapshot_image_id",
 };
 const SAVED_TYPES: [&SavedType; 2] = [&VOLUME, &SERVER];
@@ -58,8 +55,44 @@ fn data_stack_name(snapshot: &str) -> String {
     format!("snapshot-{snapshot}")
 }
 
-/// Returns the data stack of a snapshot, or `None` if the snapshot holds only a definition.
-pub(super) async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError> {
+/// The data of a snapshot.
+pub(super) enum SnapshotData {
+    /// The snapshot holds only a definition.
+    None,
+    /// The snapshot had a data stack, which has been deleted or abandoned.
+    Lost,
+    Stack(Box<HeatStack>),
+}
+
+impl SnapshotData {
+    pub(super) async fn load(call: &Call, snapshot: &v1::Snapshot) -> Result<Self, ApiError> {
+        if !snapshot.has_data {
+            return Ok(Self::None);
+        }
+        let data = find(call, &snapshot.id).await?;
+        let data = data.filter(|data| data.state.action != "DELETE");
+        Ok(data.map_or(Self::Lost, |data| Self::Stack(Box::new(data))))
+    }
+
+    /// Returns the state and the status reason of the snapshot.
+    pub(super) async fn progress(&self, call: &Call) -> Result<(HeatState, String), ApiError> {
+        let status = match self {
+            Self::None => "COMPLETE",
+            Self::Lost => "FAILED",
+            Self::Stack(data) => &data.state.status,
+        };
+        let state = HeatState::new("SNAPSHOT", status);
+        let reason = match self {
+            Self::Lost => LOST_REASON.to_owned(),
+            Self::Stack(data) if state.has_failed() => status_reason(call, data).await?,
+            _ => stack_reason(&state, ""),
+        };
+        Ok((state, reason))
+    }
+}
+
+/// Returns the data stack of a snapshot, if that stack exists.
+async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError> {
     let reference = v1::StackRef {
         namespace: call.project.clone(),
         name: data_stack_name(snapshot),
@@ -74,17 +107,6 @@ pub(super) async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack
         Err(status) if status.code() == tonic::Code::NotFound => Ok(None),
         Err(status) => Err(status.into()),
     }
-}
-
-/// Returns the state of a snapshot with this data stack. A snapshot whose data is being deleted
-/// has failed.
-pub(super) fn state(data: Option<&HeatStack>) -> HeatState {
-    let status = match data {
-        None => "COMPLETE",
-        Some(data) if data.state.action == "DELETE" => "FAILED",
-        Some(data) => &data.state.status,
-    };
-    HeatState::new("SNAPSHOT", status)
 }
 
 /// Lists the top-level resources of `stack` that have one of `types` and an object.
@@ -113,11 +135,12 @@ async fn export_source(call: &Call, stack: &HeatStack, revision: u64) -> Result<
     fetch_export(call, stack, reference).await
 }
 
-/// Starts to copy the volumes and servers of `stack` for a new snapshot.
-pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Result<(), ApiError> {
+/// Starts to copy the volumes and servers of `stack` for a new snapshot. Returns `false` if the
+/// stack has nothing to copy.
+pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Result<bool, ApiError> {
     let sources = objects(call, stack, SAVED_TYPES.map(|saved| saved.source)).await?;
     if sources.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let export = export_source(call, stack, 0).await?;
     let template = &export["template"];
@@ -127,7 +150,7 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
     });
     let copies: serde_json::Map<_, _> = copies.collect();
     if copies.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let mut body = json!({
         "template": {
@@ -153,7 +176,7 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
     let name = data_stack_name(snapshot);
     let submission = Submission::from_body(call, into_object(body), &name, SubmitMode::Create)?;
     call.member.stacks().submit(submission.chunks()).await?;
-    Ok(())
+    Ok(true)
 }
 
 /// Returns the definition of the copy of `source`, or `None` if `source` has no data to save.
@@ -214,33 +237,29 @@ pub(super) async fn restore(
     snapshot: &v1::Snapshot,
     data: &HeatStack,
 ) -> Result<(), ApiError> {
-    let status = state(Some(data)).status;
-    if status != "COMPLETE" {
-        let text = format!("Restoring a snapshot with the status {status} is not supported.");
-        return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
-    }
     let mut export = export_source(call, stack, snapshot.revision).await?;
-    let current = export_revision(call, stack, 0).await?;
     let existing = objects(call, stack, SAVED_TYPES.map(|saved| saved.source)).await?;
+    let request = RequestId::fresh();
     let mut replace = Vec::new();
     for (saved, copy) in copies(call, data).await? {
         let Some(declared) = export["template"]["resources"].get_mut(&copy.name) else {
             continue;
         };
+        // The other properties stay as they are, so that the user's template still matches.
         let mut properties = into_object(declared["properties"].take());
-        properties.retain(|name, _| !saved.conflicts.contains(&name.as_str()));
-        properties.insert(saved.restore_property.to_owned(), json!(copy.physical_id));
+        let restore = json!({ "from": copy.physical_id, "request": request.as_str() });
+        properties.insert("restore".to_owned(), restore);
         declared["properties"] = properties.into();
 
         let Some(object) = existing.iter().find(|object| object.name == copy.name) else {
             continue;
         };
-        // An unchanged property would restore nothing, and Cinder cannot overwrite a volume that is
+        // An ignored property would restore nothing, and Cinder cannot overwrite a volume that is
         // attached. Both cases need a new object.
-        let in_effect = &current["template"]["resources"][&copy.name]["properties"];
-        let is_repeated = in_effect[saved.restore_property] == copy.physical_id;
+        let is_ignored =
+            !(declared["ignore_changes"].is_null() || declared["ignore_changes"].is_array());
         let may_be_attached = saved.source == VOLUME.source && !object.required_by.is_empty();
-        if is_repeated || may_be_attached {
+        if is_ignored || may_be_attached {
             // Keep the current data until the copy has been restored.
             declared["replacement_policy"] = "create_first".into();
             replace.push(copy.name);

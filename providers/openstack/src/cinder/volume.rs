@@ -21,10 +21,16 @@ use crate::object::descriptor::{
 };
 use crate::object::status::{Status, poll_until};
 use crate::object::tag::TagLocation;
-use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, update_fields};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, restore, update_fields};
 
 /// First Cinder microversion that can extend an attached volume.
 const EXTEND_IN_USE_VERSION: &str = "3.42";
+
+/// The properties that supply a new volume's data, unless a snapshot's backup does.
+const SOURCES: [&str; 4] = ["image", "imageRef", "snapshot_id", "source_volid"];
+
+/// The properties that need a request after the volume was created.
+const FOLLOW_UPS: [&str; 3] = ["backup_id", restore::PROPERTY, "read_only"];
 
 const VOLUME: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Cinder::Volume",
@@ -48,6 +54,7 @@ const VOLUME: TypeDescriptor = TypeDescriptor {
         Field::id_of("volume_type", "volume_type", Named::VolumeType),
         Field::custom("metadata"),
         Field::custom("backup_id"),
+        Field::custom(restore::PROPERTY),
         Field::custom("read_only"),
         Field::custom("multiattach"),
         Field::custom("scheduler_hints"),
@@ -69,6 +76,7 @@ impl ResourceType for Volume {
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
+        schema.properties.push(restore::schema("backup"));
         for property in &mut schema.properties {
             if matches!(property.name.as_str(), "volume_type" | "size") {
                 property.update = OnChange::Depends;
@@ -93,13 +101,17 @@ impl ResourceType for Volume {
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let mut body = fields(call, &VOLUME, properties, None).await?;
+        let snapshot_backup = restore::source(properties);
+        let mut requested = properties.clone();
+        // The original source may have been deleted since the snapshot was taken.
+        requested.retain(|name, _| snapshot_backup.is_none() || !SOURCES.contains(&name.as_str()));
+        let mut body = fields(call, &VOLUME, &requested, None).await?;
         set_name_and_tag(call, &VOLUME, properties, &mut body);
         body.insert("metadata".to_owned(), metadata(call, properties));
         if properties.get("multiattach") == Some(&Value::Bool(true)) {
             body.insert("multiattach".to_owned(), true.into());
         }
-        if let Some(backup) = properties.get("backup_id")
+        if let Some(backup) = snapshot_backup.or(properties.get("backup_id"))
             && !body.contains_key("size")
         {
             let backup = resolve_ids(call, Named::Backup, backup).await?;
@@ -129,7 +141,15 @@ impl ResourceType for Volume {
     ) -> Result<Option<Value>, Failure> {
         let volume = id(object)?;
         let mut restored = before.map(|record| record.own.clone()).unwrap_or_default();
-        if changed.contains("backup_id") {
+        let snapshot_backup = restore::source(properties).and_then(Value::as_str);
+        let snapshot_backup = snapshot_backup.filter(|_| changed.contains(restore::PROPERTY));
+        if let Some(backup) = snapshot_backup {
+            overwrite(call, object, backup, properties).await?;
+            // The snapshot is newer than the declared backup, which must not overwrite it later.
+            if let declared @ Value::String(_) = declared_backup(call, properties).await? {
+                restored = declared;
+            }
+        } else if changed.contains("backup_id") {
             let previous = before.and_then(|record| record.previous.as_ref());
             if let Some(previous) = previous.filter(|_| restored.is_null()) {
                 restored = declared_backup(call, previous).await?;
@@ -138,9 +158,7 @@ impl ResourceType for Volume {
             // Skip a backup that was already restored. A rollback declares the same backup again,
             // and restoring it would overwrite newer data.
             if let Some(wanted) = backup.as_str().filter(|_| backup != restored) {
-                restore(call, object, wanted).await?;
-                // A restore copies the metadata of the backup's volume, including its ownership tag.
-                put_metadata(call, volume, properties).await?;
+                overwrite(call, object, wanted, properties).await?;
                 restored = backup;
             }
         }
@@ -155,7 +173,7 @@ impl ResourceType for Volume {
             )
             .await?;
         }
-        if changed.contains("backup_id") || changed.contains("read_only") {
+        if FOLLOW_UPS.iter().any(|name| changed.contains(*name)) {
             let mut updated = self.read(call, volume).await?;
             if let Some(updated) = &mut updated {
                 updated[TYPE_DATA] = restored;
@@ -166,7 +184,7 @@ impl ResourceType for Volume {
     }
 
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
-        !properties.contains_key("backup_id") && !properties.contains_key("read_only")
+        !FOLLOW_UPS.iter().any(|name| properties.contains_key(*name))
     }
 
     async fn change(
@@ -290,6 +308,8 @@ impl ResourceType for Volume {
             },
             // `multiattach` is determined by the volume type, so it is not compared.
             ("multiattach", _) => Ok(None),
+            // A volume that was created from a snapshot's backup does not report these sources.
+            _ if SOURCES.contains(&name) && restore::source(properties).is_some() => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }
     }
@@ -317,12 +337,17 @@ async fn declared_backup(call: &Call<'_>, properties: &Values) -> Result<Value, 
 }
 
 /// Overwrites the volume with a backup.
-async fn restore(call: &Call<'_>, volume: &Value, backup: &str) -> Result<(), Failure> {
+async fn overwrite(
+    call: &Call<'_>,
+    volume: &Value,
+    backup: &str,
+    properties: &Values,
+) -> Result<(), Failure> {
     let volume_id = id(volume)?;
     if volume["status"] == "in-use" {
         return Err(Failure::refused(format!(
             "cannot restore backup {backup} into volume {volume_id}, because the volume is attached. \
-             Detach it first, or restore the previous `backup_id`"
+             Detach it first, or undo the change to `backup_id` or `restore`"
         )));
     }
     let path = format!(
@@ -333,9 +358,9 @@ async fn restore(call: &Call<'_>, volume: &Value, backup: &str) -> Result<(), Fa
     call.send(ServiceRequest::post(Service::Volume, path, &body))
         .await?;
     let is_restored = |volume: &Value| volume["status"] != "restoring-backup";
-    poll_until(call, &Volume, volume_id, is_restored)
-        .await
-        .map(drop)
+    poll_until(call, &Volume, volume_id, is_restored).await?;
+    // A restore copies the metadata of the backup's volume, including its ownership tag.
+    put_metadata(call, volume_id, properties).await
 }
 
 /// Returns whether `volume` already has the type with this name or ID. Cinder reports the type by

@@ -9,11 +9,11 @@ use super::networks::{PORTS, needs_implicit_port};
 use super::selector::{Matching, selectors};
 use super::server::{Server, metadata};
 use crate::cloud::Service;
-use crate::cloud::exchange::ServiceRequest;
+use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::find::Named;
 use crate::object::compare::{Comparison, Mismatch, by_fields, if_resolved, mismatch, missing};
 use crate::object::descriptor::{id, resolve_ids, string_set};
-use crate::object::tag::TagLocation;
+use crate::object::tag::{TagLocation, format_tag};
 use crate::object::{Call, ObjectRecord};
 
 /// Key in [`ObjectRecord::own`] that maps the ID of each imported implicit port to its
@@ -81,6 +81,25 @@ pub(super) async fn compare(
         "config_drive" => None,
         _ => by_fields(&Server, call, server, properties, name).await?,
     })
+}
+
+/// Takes over the implicit ports that the server's previous instance created. Only the server's
+/// current tag identifies these ports, so the ports must be tagged before the server.
+pub(super) async fn tag_ports(call: &Call<'_>, server: &Value) -> Result<(), Failure> {
+    let previous = TagLocation::Metadata.instance_on(server);
+    let Some(previous) = previous.filter(|it| *it != call.ctx.instance_id) else {
+        return Ok(());
+    };
+    let attached = format!("device_id={}", url_encode(id(server)?));
+    for port in call.cloud.list(&PORTS, &attached).await? {
+        if TagLocation::Description.instance_on(&port) == Some(previous) {
+            let body = json!({ "port": { "description": format_tag(call.ctx) } });
+            let path = PORTS.object_path(id(&port)?);
+            call.send(ServiceRequest::put(Service::Network, path, &body))
+                .await?;
+        }
+    }
+    Ok(())
 }
 
 /// Records the interfaces that the template declares, and their implicit ports. Any other interface

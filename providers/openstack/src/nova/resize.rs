@@ -13,7 +13,7 @@ use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::object::descriptor::{id, resolve_ids};
 use crate::object::status::poll_until;
-use crate::object::{Call, ResourceType};
+use crate::object::{Call, ResourceType, restore};
 
 /// First Nova microversion in which a rebuild accepts new user data.
 const REBUILD_USER_DATA_VERSION: &str = "2.57";
@@ -63,6 +63,13 @@ pub(super) fn needs_rebuild(properties: &Values, changed: &BTreeSet<String>) -> 
     changed.contains("image")
         || (changed.contains("user_data")
             && policy(properties, "user_data_update_policy") == "REBUILD")
+}
+
+/// Returns `properties` with `image` set to the snapshot's image, if they request a restore.
+pub(super) fn with_restored_image(properties: &Values) -> Values {
+    let mut restored = properties.clone();
+    restored.extend(restore::source(properties).map(|image| ("image".to_owned(), image.clone())));
+    restored
 }
 
 /// Sends a server action request to Nova.

@@ -29,7 +29,7 @@ use crate::object::descriptor::{
 use crate::object::status::{Status, poll_until};
 use crate::object::tag;
 use crate::object::tag::TagLocation;
-use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, restore};
 use crate::ordering::comes_after;
 
 const SERVER: TypeDescriptor = TypeDescriptor {
@@ -74,6 +74,7 @@ const SERVER: TypeDescriptor = TypeDescriptor {
         Field::custom("software_config_transport"),
         Field::custom("deployment_swift_data"),
         Field::custom("admin_user"),
+        Field::custom(restore::PROPERTY),
     ],
     attributes: &[("instance_name", "OS-EXT-SRV-ATTR:instance_name")],
 };
@@ -91,6 +92,7 @@ impl ResourceType for Server {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         schema.suspends = true;
+        schema.properties.push(restore::schema("image"));
         comes_after(
             schema,
             &[("OS::Neutron::Subnet", "networks[].network|uuid", "network")],
@@ -133,7 +135,8 @@ impl ResourceType for Server {
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let mut body = fields(call, &SERVER, properties, None).await?;
+        let requested = resize::with_restored_image(properties);
+        let mut body = fields(call, &SERVER, &requested, None).await?;
         set_name_and_tag(call, &SERVER, properties, &mut body);
         let agent = AgentConfig::for_server(call.ctx, properties);
         let digest = agent.as_ref().map(|agent| &*agent.digest);
@@ -294,7 +297,9 @@ impl ResourceType for Server {
             let flavor = resolve_ids(call, Named::Flavor, &flavor).await?;
             resize::resize(call, self, object, &flavor).await?;
         }
-        if resize::needs_rebuild(properties, changed) {
+        if changed.contains(restore::PROPERTY) {
+            resize::rebuild(call, self, object, &resize::with_restored_image(properties)).await?;
+        } else if resize::needs_rebuild(properties, changed) {
             resize::rebuild(call, self, object, properties).await?;
         }
         Ok(UpdateOutcome::Applied)
@@ -432,6 +437,11 @@ impl ResourceType for Server {
         properties: &Values,
     ) -> Result<(), Failure> {
         import::annotate(call, object, properties).await
+    }
+
+    async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        import::tag_ports(call, object).await?;
+        tag::tag_existing(call, &SERVER, object).await
     }
 
     async fn hand_over(

@@ -19,6 +19,7 @@ mod names;
 mod networks;
 mod ownership;
 mod replacements;
+mod restore;
 mod security_groups;
 mod servers;
 mod support;

@@ -11,8 +11,8 @@ const TEMPLATE: &str = "heat_template_version: 2021-04-16
 parameters:
   password: { type: string, hidden: true }
 resources:
-  spare: { type: OS::Cinder::Volume, properties: { size: 1, name: spare } }
-  data: { type: OS::Cinder::Volume, properties: { size: 1, name: data } }
+  spare: { type: OS::Cinder::Volume, properties: { size: 1, name: spare, image: tiny } }
+  data: { type: OS::Cinder::Volume, properties: { size: 1, name: data, image: tiny } }
   web:
     type: OS::Nova::Server
     properties:
@@ -25,11 +25,14 @@ resources:
     properties: { instance_uuid: { get_resource: web }, volume_id: { get_resource: data } }
 ";
 
+fn original_request() -> Value {
+    let parameters = json!({ "password": "correct horse" });
+    json!({ "stack_name": "shop", "template": TEMPLATE, "parameters": parameters })
+}
+
 /// Creates the stack `shop`, and returns its path.
 fn create(user: &KeystoneUser) -> String {
-    let parameters = json!({ "password": "correct horse" });
-    let body = json!({ "stack_name": "shop", "template": TEMPLATE, "parameters": parameters });
-    let (status, created) = user.call(Method::POST, "/stacks", body);
+    let (status, created) = user.call(Method::POST, "/stacks", original_request());
     assert_eq!(status, StatusCode::CREATED, "{created}");
     user.wait_for("shop", "CREATE_COMPLETE");
     format!("/stacks/shop/{}", created["stack"]["id"].as_str().unwrap())
@@ -45,6 +48,25 @@ fn take(user: &KeystoneUser, stack: &str, state: &str) -> String {
 
 fn restore(user: &KeystoneUser, snapshot: &str) -> (StatusCode, Value) {
     user.call(Method::POST, &format!("{snapshot}/restore"), json!({}))
+}
+
+/// Returns the paths of the stacks that hold the data of snapshots.
+fn data_stacks(user: &KeystoneUser) -> Vec<String> {
+    let listed = user.call(Method::GET, "/stacks?show_hidden=true", Value::Null);
+    let stacks = listed.1["stacks"].as_array().unwrap().iter();
+    let stacks = stacks.filter(|stack| stack["stack_name"] != "shop");
+    let path = |stack: &Value| {
+        let [name, id] = ["stack_name", "id"].map(|key| stack[key].as_str().unwrap());
+        format!("/stacks/{name}/{id}")
+    };
+    stacks.map(path).collect()
+}
+
+fn wait_until_data_stacks_are_deleted(user: &KeystoneUser) {
+    eventually("the deletion", TEST_TIMEOUT, || match data_stacks(user) {
+        left if left.is_empty() => Ok(()),
+        left => Err(format!("{left:?}")),
+    });
 }
 
 fn physical_id(user: &KeystoneUser, stack: &str, resource: &str) -> Value {
@@ -97,7 +119,13 @@ fn snapshot_saves_restores_and_deletes_backups_and_images() {
     assert!(server.contains(image.as_str().unwrap()), "{server}");
     assert!(server.contains("correct horse"), "{server}");
 
-    // The template no longer changes, but the data must be restored again.
+    // The original template must not discard the restored data.
+    let updated = user.call(Method::PUT, &stack, original_request());
+    assert_eq!(updated.0, StatusCode::ACCEPTED, "{updated:?}");
+    user.wait_for("shop", "UPDATE_COMPLETE");
+    assert_eq!(ids(), restored);
+    assert_eq!(cloud.inventory()["servers"][0]["image"]["id"], image);
+
     assert_eq!(restore(&user, &snapshot).0, StatusCode::ACCEPTED);
     user.wait_for("shop", "RESTORE_COMPLETE");
     assert_eq!(restores_of(&cloud, &saved("spare", "backup_id")), 2);
@@ -128,14 +156,52 @@ fn snapshot_fails_and_cannot_be_restored_if_a_backup_fails() {
 
     let deleted = user.call(Method::DELETE, &snapshot, Value::Null);
     assert_eq!(deleted.0, StatusCode::NO_CONTENT);
-    eventually("the deletion", TEST_TIMEOUT, || {
-        let all = user
-            .call(Method::GET, "/stacks?show_hidden=true", Value::Null)
-            .1;
-        match all["stacks"].as_array().unwrap().len() {
-            1 => Ok(()),
-            _ => Err(all.to_string()),
-        }
-    });
+    wait_until_data_stacks_are_deleted(&user);
     assert_eq!(count(&cloud, "images"), images);
+}
+
+#[test]
+fn snapshot_whose_data_stack_is_lost_cannot_be_restored() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let user = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let stack = create(&user);
+    let snapshot = take(&user, &stack, "SNAPSHOT_COMPLETE");
+    let deleted = user.call(Method::DELETE, &data_stacks(&user)[0], Value::Null);
+    assert_eq!(deleted.0, StatusCode::NO_CONTENT);
+    wait_until_data_stacks_are_deleted(&user);
+
+    let shown = user.call(Method::GET, &snapshot, Value::Null).1;
+    assert_eq!(shown["snapshot"]["status"], "FAILED");
+    let (status, error) = restore(&user, &snapshot);
+    assert_eq!(status, StatusCode::BAD_REQUEST);
+    assert!(error.to_string().contains("no longer exists"), "{error}");
+    let deleted = user.call(Method::DELETE, &snapshot, Value::Null);
+    assert_eq!(deleted.0, StatusCode::NO_CONTENT);
+}
+
+#[test]
+fn rejected_snapshot_leaves_neither_a_record_nor_data() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let address = cluster.members[0].address();
+    let user = KeystoneUser::log_in(&cloud, "demo", address);
+    let admin = KeystoneUser::log_in(&cloud, "admin", address);
+    let path = format!("{}/snapshots", create(&user));
+
+    // The data stack is rejected, because its backups would belong to the administrator's project.
+    let (status, error) = admin.call_in(&user.project, Method::POST, &path, json!({}));
+    assert!(status.is_client_error(), "{status} {error}");
+    assert!(error.to_string().contains("as a member"), "{error}");
+    assert_eq!(data_stacks(&user), [""; 0]);
+    assert_eq!(count(&cloud, "backups"), 0);
+
+    // The record is rejected after the data stack was created.
+    let (status, error) = user.call(Method::POST, &path, json!({ "name": "two\nlines" }));
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{error}");
+    wait_until_data_stacks_are_deleted(&user);
+    assert_eq!(count(&cloud, "backups"), 0);
+
+    let listed = user.call(Method::GET, &path, Value::Null).1;
+    assert_eq!(listed["snapshots"], json!([]));
 }

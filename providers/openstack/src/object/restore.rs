@@ -1,0 +1,54 @@
+//! The `restore` property, through which a stack snapshot restores a volume or a server.
+//!
+//! The property requests a single action instead of describing the object, so removing the property
+//! changes nothing. If a restore edited `image` or `backup_id`, as in Heat, an update with the
+//! original template would discard the restored data.
+
+use anneal_provider::{Kind, Nested, PropertySchema, Values};
+use serde_json::Value;
+
+use super::ObjectRecord;
+
+pub(crate) const PROPERTY: &str = "restore";
+
+/// Maximum number of requests that a record remembers. A rollback can declare an earlier request
+/// again, but only from a revision that is still retained.
+const MAX_REMEMBERED: usize = 32;
+
+/// Returns the property's schema. `copy` names the kind of object that holds the data.
+pub(crate) fn schema(copy: &str) -> PropertySchema {
+    let key = |name, text: &str| PropertySchema::new(name, &[Kind::String], text).required();
+    let description = format!(
+        "Overwrites the data with the {copy} of a stack snapshot, once for each request. Set by \
+         restoring a snapshot; removing the property has no effect."
+    );
+    PropertySchema {
+        nested: Some(Nested::Keys(vec![
+            key("from", &format!("The ID of the {copy}.")),
+            key("request", "A unique ID for this restore."),
+        ])),
+        ..PropertySchema::new(PROPERTY, &[Kind::Map], &description)
+    }
+}
+
+/// Returns the ID of the backup or image to restore, if the properties request a restore.
+pub(crate) fn source(properties: &Values) -> Option<&Value> {
+    properties.get(PROPERTY)?.get("from")
+}
+
+/// Returns the declared request, unless `record` shows that the request was already performed.
+pub(crate) fn pending<'a>(
+    properties: &'a Values,
+    record: Option<&ObjectRecord>,
+) -> Option<&'a str> {
+    let request = properties.get(PROPERTY)?["request"].as_str()?;
+    let is_performed = record.is_some_and(|it| it.restores.iter().any(|known| known == request));
+    (!is_performed).then_some(request)
+}
+
+/// Returns the value of [`ObjectRecord::restores`] for an object that matches `properties`.
+pub(crate) fn performed(properties: &Values, before: Option<&ObjectRecord>) -> Vec<String> {
+    let mut requests = before.map(|it| it.restores.clone()).unwrap_or_default();
+    requests.extend(pending(properties, before).map(str::to_owned));
+    requests.split_off(requests.len().saturating_sub(MAX_REMEMBERED))
+}
