@@ -8,7 +8,7 @@ mod signal;
 mod signal_handle;
 mod temp_url;
 
-use anneal_provider::{Failure, FailureClass, Values};
+use anneal_provider::{Failure, FailureClass, FailureEffect, Values};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -135,7 +135,9 @@ async fn read_container(call: &Call<'_>, name: &str) -> Result<Option<Value>, Fa
 
 /// Creates a container with the ownership tag and `headers`.
 ///
-/// Swift's `PUT` also succeeds for an existing container, so this function checks for one first.
+/// Swift has no conditional create: `PUT` also succeeds for an existing container, and applies its
+/// headers to that container. If another client could use the same name, the headers are therefore
+/// sent only after the status 201 has proved that the container is new.
 async fn create_container(
     call: &Call<'_>,
     name: &str,
@@ -143,7 +145,7 @@ async fn create_container(
 ) -> Result<Value, Failure> {
     let exists = || {
         Failure::refused(format!(
-            "container `{name}` already exists and does not belong to this resource; choose \
+            "container `{name}` already exists and lacks this resource's ownership tag; choose \
              another name, or import the container with `--import {}={name}`",
             call.ctx.resource
         ))
@@ -153,17 +155,36 @@ async fn create_container(
         return is_own.then_some(container).ok_or_else(exists);
     }
     headers.push((TAG_HEADER.to_owned(), call.ctx.instance_id.clone()));
-    let response = send(call, Method::PUT, &segment(name)?, &headers).await?;
-    if response.status == StatusCode::ACCEPTED {
-        // Another client created the container after the check.
-        set_headers(call, name, &[(TAG_HEADER.to_owned(), String::new())]).await?;
-        return Err(exists());
+    if name == generated_name(call) {
+        let response = send(call, Method::PUT, &segment(name)?, &headers).await?;
+        response.into_body()?;
+    } else {
+        let response = send(call, Method::PUT, &segment(name)?, &[]).await?;
+        if response.status == StatusCode::ACCEPTED {
+            // Another client created the container after the check.
+            return Err(exists());
+        }
+        response.into_body()?;
+        tag_new_container(call, name, &headers).await?;
     }
-    response.into_body()?;
     let created = read_container(call, name).await;
     let lost = |message| Failure::unknown_outcome(FailureClass::Transient, message);
     let created = created.map_err(|failure| lost(failure.message))?;
     created.ok_or_else(|| lost(format!("container `{name}` is not visible yet")))
+}
+
+/// Sets the first headers of a container that this call created. If Swift rejects the headers, the
+/// container is deleted, because the next attempt could not recognize it.
+async fn tag_new_container(
+    call: &Call<'_>,
+    name: &str,
+    headers: &[(String, String)],
+) -> Result<(), Failure> {
+    let tagged = set_headers(call, name, headers).await;
+    if (tagged.as_ref()).is_err_and(|failure| failure.verdict == FailureEffect::NothingDone) {
+        delete_if_empty(call, name).await?;
+    }
+    tagged
 }
 
 /// Sets headers on a container. An empty value removes the header.

@@ -136,6 +136,10 @@ async fn execute_with_faults(
     }
     let mut state = lock(&state);
     let mut response = match (effects.before, effects.body) {
+        // Swift marks its own responses with a header instead of a body.
+        (Some(status), Some(body)) if entry.service == "object-store" => {
+            ApiResponse::new(status, body).with_header("x-trans-id", "tx0")
+        }
         (Some(status), Some(body)) => ApiResponse::new(status, body),
         (Some(status), None) => injected_error(status),
         (None, _) => state.dispatch(region.as_deref(), &entry.service, request),

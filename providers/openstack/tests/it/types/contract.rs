@@ -52,7 +52,8 @@ pub(super) async fn lose_create(
     properties: &Value,
 ) -> bool {
     let method = match service {
-        "object-store" => "PUT",
+        // A container with a declared name is tagged by a second request.
+        "object-store" if properties["name"].is_null() => "PUT",
         _ => "POST",
     };
     if !cloud.fault(Fault::on(service, method, ".").fail_after(504).times(1)) {

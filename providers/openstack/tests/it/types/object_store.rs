@@ -1,5 +1,6 @@
 //! Tests of Swift containers and signals.
 
+use anneal_openstack_fake::{FakeOpenStack, Fault};
 use anneal_provider::{ApplyRequest, FailureEffect, ImportRequest, Observed, Provider};
 use serde_json::{Value, json};
 
@@ -17,6 +18,26 @@ async fn upload(url: &Value, body: &'static str) {
     let request = request.header("content-length", body.len()).body(body);
     let response = request.send().await.expect("Swift is reachable");
     assert_eq!(response.status(), 201);
+}
+
+/// Makes a container store earlier versions in `archive`, which no resource property can do.
+async fn enable_versioning(fake: &FakeOpenStack, container: &str, archive: &str) {
+    let (http, domain) = (reqwest::Client::new(), json!({ "id": "default" }));
+    let user = json!({ "name": "demo", "domain": domain, "password": "secret" });
+    let login = json!({ "auth": {
+        "identity": { "methods": ["password"], "password": { "user": user } },
+        "scope": { "project": { "name": "demo", "domain": domain } },
+    }});
+    let request = http.post(format!("{}/auth/tokens", fake.auth_url()));
+    let response = request.body(login.to_string()).send().await.unwrap();
+    let token = response.headers()["x-subject-token"].clone();
+    let body: Value = serde_json::from_str(&response.text().await.unwrap()).unwrap();
+    let project = body["token"]["project"]["id"].as_str().unwrap();
+    let path = format!("/object-store/v1/AUTH_{project}/{container}");
+    let request = http.post(fake.auth_url().replace("/identity/v3", &path));
+    let request = request.header("x-auth-token", token);
+    let response = request.header("x-versions-location", archive).send().await;
+    assert_eq!(response.unwrap().status(), 204);
 }
 
 /// Creates a handle that has received `signals`, and returns the handle and its URL.
@@ -80,6 +101,64 @@ async fn container_with_the_same_name_is_neither_changed_nor_deleted() {
     let headers = owner.attribute("HeadContainer").await;
     assert_eq!(headers["x-container-read"], Value::Null);
     owner.delete().await;
+}
+
+#[tokio::test]
+async fn container_that_appears_during_a_create_is_never_claimed() {
+    let Some(cloud) = cloud_with(CONTAINER).await.filter(|it| it.fake.is_some()) else {
+        return;
+    };
+    let owner = Resource::create(&cloud, "owner", CONTAINER, json!({ "name": "logs" })).await;
+    let declared = json!({ "name": "logs", "PurgeOnDelete": true });
+    for is_response_lost in [false, true] {
+        // The check finds no container, as if the owner created it just afterwards.
+        let check = Fault::on("object-store", "HEAD", "logs");
+        cloud.fault(check.responds(404, Value::Null).times(1));
+        if is_response_lost {
+            cloud.fault(
+                Fault::on("object-store", "PUT", "logs")
+                    .fail_after(504)
+                    .times(1),
+            );
+        }
+        let late = cloud.try_create("late", CONTAINER, &declared).await;
+        let late = late.expect_err("the name is in use");
+        let expected = if is_response_lost { "504" } else { "exists" };
+        assert!(late.message.contains(expected), "{late}");
+        let probed = cloud.probe("late", CONTAINER, &declared).await;
+        assert!(matches!(probed, Observed::Absent { .. }), "{probed:?}");
+    }
+    // The owner can delete its container only if the tag is intact.
+    owner.delete().await;
+    assert_none_left(&cloud, "containers");
+
+    cloud.fault(
+        Fault::on("object-store", "POST", "logs")
+            .refused(403)
+            .times(1),
+    );
+    let untagged = cloud.try_create("untagged", CONTAINER, &declared).await;
+    untagged.expect_err("the tag was rejected");
+    assert_none_left(&cloud, "containers");
+}
+
+#[tokio::test]
+async fn handle_imports_only_a_container_that_archives_into_itself() {
+    let cloud = Cloud::start().await;
+    let Some(fake) = &cloud.fake else {
+        return;
+    };
+    let (handle, _) = handle(&cloud, &[]).await;
+    // Like a handle's container, this ordinary container has a URL key and is versioned.
+    let declared = json!({ "name": "documents", "X-Container-Meta": { "Temp-URL-Key": "key" } });
+    let documents = Resource::create(&cloud, "documents", CONTAINER, declared).await;
+    enable_versioning(fake, &documents.id(), "archive").await;
+    let mut imported = handle.in_new_cluster();
+    let refused = imported.try_import(&documents.id()).await;
+    refused.expect_err("deleting the handle would purge the documents");
+    imported.import(&handle.id()).await;
+    imported.delete().await;
+    documents.delete().await;
 }
 
 #[tokio::test]
