@@ -182,7 +182,11 @@ impl ResourceType for Alarm {
         _properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let name = url_encode(&physical_name(call.ctx));
-        let alarms = list(call, &format!("q.field=name&q.op=eq&q.value={name}")).await?;
+        let mut alarms = list(call, &format!("q.field=name&q.op=eq&q.value={name}")).await?;
+        if alarms.is_empty() {
+            // The resource may have been renamed since the create was lost.
+            alarms = list(call, "").await?;
+        }
         crate::object::tag::find_owned(self, call, None, &alarms).await
     }
 

@@ -121,7 +121,10 @@ async fn list(
     collection: Collection,
     name: Option<&str>,
 ) -> Result<Vec<Value>, Failure> {
-    let filter = name.map_or_else(String::new, |name| format!("&name={}", url_encode(name)));
+    // Barbican decodes the filter twice and uses it as an SQL pattern, so a name with one of these
+    // characters may not match itself.
+    let filter = name.filter(|name| !name.contains(['+', '%', '\\']));
+    let filter = filter.map_or_else(String::new, |name| format!("&name={}", url_encode(name)));
     let mut all: Vec<Value> = Vec::new();
     loop {
         let (path, offset) = (collection.path, all.len());

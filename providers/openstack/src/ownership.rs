@@ -1,9 +1,9 @@
-//! Checks that an object still belongs to its instance before the object is deleted.
+//! Checks that an object still belongs to its instance before the object is updated or deleted.
 //!
 //! A stored ID does not prove ownership. Another cluster may have imported the object, and
 //! user-chosen IDs (key pair names, flavor IDs, region IDs) can be reused for an unrelated object.
 
-use anneal_provider::{Failure, Prior};
+use anneal_provider::{Failure, Prior, Values};
 use serde_json::Value;
 
 use crate::cloud::Service;
@@ -38,7 +38,11 @@ pub(crate) async fn objection(
     let Some(id) = prior.physical_id.filter(|_| has_tag || field.is_some()) else {
         return Ok(None);
     };
-    let Some(object) = kind.read(call, id).await? else {
+    let object = match call.cloud.server_metadata(&descriptor.collection, id).await {
+        Some(metadata) => Some(metadata),
+        None => kind.read(call, id).await?,
+    };
+    let Some(object) = object else {
         return Ok(None);
     };
     let reported = last_reported(prior).unwrap_or(&Value::Null);
@@ -59,6 +63,33 @@ pub(crate) async fn objection(
         None if reported_owner.is_none() || is_generated(descriptor, id) => None,
         None => Some("it has no ownership tag, so it may be another object with that id".into()),
     })
+}
+
+/// Fails if another instance has imported `object` since this instance last reported the object.
+///
+/// An update would revert the new owner's changes. The update would also report the new owner's
+/// tag, after which [`objection`] would allow a delete.
+pub(crate) fn require_not_imported(
+    call: &Call<'_>,
+    descriptor: &TypeDescriptor,
+    (prior, properties): (Prior<'_>, &Values),
+    object: &Value,
+) -> Result<(), Failure> {
+    let reported = last_reported(prior).and_then(|it| owner(descriptor, it));
+    let is_other = |owner: &&str| *owner != call.ctx.instance_id && Some(*owner) != reported;
+    // An interrupted restore leaves a volume with the tag of the backup's volume.
+    let is_set = |name| properties.get(name).is_some_and(|it| *it != "");
+    let may_be_restored = descriptor.collection.service == Service::Volume
+        && (is_set("backup_id") || is_set("restore"));
+    match owner(descriptor, object).filter(is_other) {
+        Some(owner) if !may_be_restored => Err(Failure::refused(format!(
+            "{} {} is tagged as belonging to instance {owner}, so it was left untouched. Remove \
+             the resource from this stack, which does not delete the object",
+            call.schema.name,
+            prior.physical_id.unwrap_or_default()
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn is_generated(descriptor: &TypeDescriptor, id: &str) -> bool {

@@ -275,7 +275,8 @@ impl Keystone {
             .header(TOKEN_HEADER, &token)
             .header(SUBJECT_HEADER, &token)
             .body(body.map(Value::to_string).unwrap_or_default());
-        let response = request.send().await.map_err(|error| error_chain(&error))?;
+        let response = transport::send(request).await;
+        let response = response.map_err(|error| error_chain(&error))?;
         let status = response.status();
         let body = response
             .bytes()

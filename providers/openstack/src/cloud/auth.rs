@@ -4,6 +4,9 @@
 
 mod oidc;
 
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 use reqwest::{Client, RequestBuilder, Url};
@@ -15,6 +18,10 @@ use crate::cloud::{error_chain, transport};
 
 pub(crate) const TOKEN_HEADER: &str = "x-auth-token";
 pub(crate) const SUBJECT_HEADER: &str = "x-subject-token";
+
+/// How long before its expiry a token is renewed. Nova and Cinder call other services with the
+/// caller's token, so a token that expires just after a request makes the operation fail.
+const RENEWAL_MARGIN: Duration = Duration::from_secs(120);
 
 /// Why a login produced no token.
 #[derive(Debug)]
@@ -33,6 +40,26 @@ pub(crate) struct Connection {
     pub(crate) token: HeaderValue,
     /// The token's user, project, roles and catalog.
     pub(crate) description: Value,
+    /// `None` if the token has no known expiry, or if its early renewal was already attempted.
+    renew_at: Mutex<Option<Instant>>,
+}
+
+impl Connection {
+    /// Returns `true` to the first caller that finds the token about to expire.
+    pub(crate) fn claim_renewal(&self) -> bool {
+        let mut renew_at = self.renew_at.lock().expect("lock poisoned");
+        renew_at.take_if(|at| *at <= Instant::now()).is_some()
+    }
+}
+
+/// Returns how long a new token is used before its renewal. Both timestamps come from Keystone's
+/// clock, so the engine's clock may differ.
+fn renewal_delay(token: &Value) -> Option<Duration> {
+    let time = |field: &str| humantime::parse_rfc3339(token[field].as_str()?).ok();
+    let lifetime = time("expires_at")?
+        .duration_since(time("issued_at")?)
+        .ok()?;
+    Some(lifetime.saturating_sub(RENEWAL_MARGIN).max(lifetime / 2))
 }
 
 /// Logs in with the method and scope in `settings`.
@@ -62,10 +89,12 @@ pub(crate) async fn connect(settings: &Settings) -> Result<Connection, LoginErro
         let mut response = send(request.header(TOKEN_HEADER, &token)).await?;
         description["catalog"] = response.take("catalog");
     }
+    let renew_at = renewal_delay(&description).and_then(|it| Instant::now().checked_add(it));
     Ok(Connection {
         http,
         token,
         description,
+        renew_at: Mutex::new(renew_at),
     })
 }
 
@@ -209,7 +238,7 @@ impl LoginResponse {
 async fn send(request: RequestBuilder) -> Result<LoginResponse, LoginError> {
     let unavailable = |error: reqwest::Error| LoginError::Unavailable(error_chain(&error));
     let request = request.header(ACCEPT, "application/json");
-    let response = request.send().await.map_err(unavailable)?;
+    let response = transport::send(request).await.map_err(unavailable)?;
     let status = response.status();
     let token = response.headers().get(SUBJECT_HEADER).cloned();
     let body = response.bytes().await.map_err(unavailable)?;
@@ -237,5 +266,21 @@ async fn request_token(request: RequestBuilder) -> Result<(HeaderValue, Value), 
         _ => Err(LoginError::Unavailable(
             "the response has no token; check `auth_url`".to_owned(),
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewal_precedes_expiry_but_leaves_half_of_a_short_lifetime() {
+        let delay = |expiry: &str| {
+            let token = json!({ "issued_at": "2030-01-01T00:00:00.000000Z", "expires_at": expiry });
+            renewal_delay(&token).map(|delay| delay.as_secs())
+        };
+        assert_eq!(delay("2030-01-01T01:00:00.000000Z"), Some(3480));
+        assert_eq!(delay("2030-01-01T00:01:00.000000Z"), Some(30));
+        assert_eq!(delay("never"), None);
     }
 }

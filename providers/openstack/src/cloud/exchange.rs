@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::cloud::absence;
 use crate::cloud::auth::{Connection, TOKEN_HEADER};
 use crate::cloud::waiting::Poller;
-use crate::cloud::{Cloud, Service, error_chain};
+use crate::cloud::{Cloud, Service, error_chain, transport};
 
 /// Maximum number of bytes of a service's error message or response body to include in a failure.
 const ERROR_MESSAGE_MAX_BYTES: usize = 1024;
@@ -332,7 +332,7 @@ impl Cloud {
         &self,
         request: ServiceRequest<'_>,
     ) -> Result<ServiceResponse, Failure> {
-        let connection = self.session.connection();
+        let connection = self.session.fresh_connection().await;
         let mut response = self.send(&connection, &request).await?;
         if response.status == StatusCode::UNAUTHORIZED {
             self.session.renew(&connection).await?;
@@ -361,7 +361,7 @@ impl Cloud {
         request: &ServiceRequest<'_>,
     ) -> Result<ServiceResponse, Failure> {
         let failure = |error| transport_failure(request, &error);
-        let sent = self.build_request(connection, request)?.send().await;
+        let sent = transport::send(self.build_request(connection, request)?).await;
         let mut response = sent.map_err(failure)?;
         let (status, headers) = (response.status(), std::mem::take(response.headers_mut()));
         let bytes = response.bytes().await.map_err(failure)?;

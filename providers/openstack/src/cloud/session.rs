@@ -73,7 +73,19 @@ impl Session {
         Arc::clone(&self.connection.lock().expect("lock poisoned"))
     }
 
-    /// Logs in again after a service rejected the token of `expired`.
+    /// Like [`Self::connection`], but first renews a token that is about to expire. If that renewal
+    /// fails, the old token is used until a service rejects the token.
+    pub(crate) async fn fresh_connection(&self) -> Arc<Connection> {
+        let current = self.connection();
+        if current.claim_renewal()
+            && let Err(failure) = self.renew(&current).await
+        {
+            tracing::debug!(%failure, "cannot renew the token before its expiry");
+        }
+        self.connection()
+    }
+
+    /// Logs in again to replace the token of `expired`.
     ///
     /// All failures are transient, so that a password rotation does not make an operation abandon
     /// the server it is waiting for.

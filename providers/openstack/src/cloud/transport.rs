@@ -1,10 +1,13 @@
-//! Builds the HTTP client for a cloud from its TLS settings.
+//! Builds the HTTP client for a cloud from its TLS settings, and follows redirects.
 
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, fs};
 
-use reqwest::{Certificate, Client, Identity};
+use http::StatusCode;
+use http::header::{AUTHORIZATION, LOCATION};
+use reqwest::redirect::Policy;
+use reqwest::{Certificate, Client, Identity, Request, RequestBuilder, Response};
 
 use crate::cloud::config::settings::Settings;
 use crate::cloud::error_chain;
@@ -18,6 +21,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_CONNECTIONS: usize = 32;
 /// How long an idle connection is kept open. Shorter than the limit of common load balancers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of redirects per request, which ends a redirect loop.
+const MAX_REDIRECTS: usize = 10;
 
 /// Distinguishes inline PEM data from a file path.
 const PEM_PREFIX: &str = "-----BEGIN ";
@@ -29,11 +34,12 @@ pub(crate) fn local_file_setting(settings: &Settings) -> Option<&'static str> {
 }
 
 /// Creates a client that trusts the system's certificate authorities and those in `cacert`, and
-/// presents the client certificate in `cert` and `key`.
+/// presents the client certificate in `cert` and `key`. Send its requests with [`send`].
 pub(crate) fn client(settings: &Settings) -> Result<Client, String> {
     anneal_provider::choose_tls();
     let mut builder = Client::builder()
         .user_agent(concat!("anneal/", env!("CARGO_PKG_VERSION")))
+        .redirect(Policy::none())
         .timeout(REQUEST_TIMEOUT)
         .connect_timeout(CONNECT_TIMEOUT)
         .pool_max_idle_per_host(IDLE_CONNECTIONS)
@@ -58,6 +64,46 @@ pub(crate) fn client(settings: &Settings) -> Result<Client, String> {
     }
     let client = builder.build();
     client.map_err(|error| format!("invalid TLS settings: {}", error_chain(&error)))
+}
+
+/// Sends a request, and repeats the request with the same method and body after a redirect.
+///
+/// The HTTP client's own policy would turn a `POST` into a `GET`, whose success would be mistaken
+/// for the success of the `POST`.
+pub(crate) async fn send(request: RequestBuilder) -> reqwest::Result<Response> {
+    let (client, request) = request.build_split();
+    let mut request = request?;
+    for _ in 0..MAX_REDIRECTS {
+        let copy = request.try_clone();
+        let response = client.execute(request).await?;
+        match copy.and_then(|copy| redirected(copy, &response)) {
+            Some(next) => request = next,
+            None => return Ok(response),
+        }
+    }
+    client.execute(request).await
+}
+
+/// Points `request` at the target of a redirect. Returns `None` if `response` is final.
+fn redirected(mut request: Request, response: &Response) -> Option<Request> {
+    let location = response.headers().get(LOCATION)?.to_str().ok()?;
+    let (source, target) = (request.url(), request.url().join(location).ok()?);
+    let loses_tls = source.scheme() == "https" && target.scheme() != "https";
+    let is_same_server = source.host_str() == target.host_str() && !loses_tls;
+    let is_read = request.method().is_safe();
+    let may_follow = match response.status() {
+        StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => true,
+        // Another host may be a login page, which must not receive the secrets in a body.
+        StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND => is_read || is_same_server,
+        // A write may already have been executed.
+        StatusCode::SEE_OTHER => is_read,
+        _ => false,
+    };
+    if !is_same_server {
+        request.headers_mut().remove(AUTHORIZATION);
+    }
+    *request.url_mut() = target;
+    may_follow.then_some(request)
 }
 
 fn is_pem(value: &str) -> bool {

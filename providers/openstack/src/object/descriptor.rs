@@ -47,6 +47,12 @@ impl TypeDescriptor {
             attributes: &[],
         }
     }
+
+    /// Returns whether a failed object still accepts updates. Designate reports `ERROR` while a name
+    /// server is unreachable, and keeps retrying.
+    pub(crate) fn recovers_from_failure(&self) -> bool {
+        self.collection.service == Service::Dns
+    }
 }
 
 /// Maps a property to a request field.

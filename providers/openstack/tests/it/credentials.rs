@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
+use anneal_openstack_fake::Fault;
 use anneal_provider::FailureClass;
 use rcgen::generate_simple_self_signed;
 use serde_json::{Value, json};
@@ -164,6 +165,41 @@ async fn password_that_the_identity_provider_rejects_is_sent_once() {
         assert!(failure.message.contains("invalid_grant"), "{failure}");
     }
     assert_eq!(front.take_exchanges().len(), 1);
+}
+
+#[tokio::test]
+async fn redirected_login_and_create_keep_their_method_and_body() {
+    let cloud = Cloud::start().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let front = Front::start(fake).await;
+    let redirected = engine.with(|config| {
+        config["auth"]["auth_url"] = format!("{}/moved/identity", front.url).into();
+        config["network_endpoint_override"] = format!("{}/moved/network", front.url).into();
+    });
+    let net = redirected.create("net", NET, json!({})).await;
+    assert_eq!(redirected.exists(&net).await, Ok(true));
+}
+
+#[tokio::test]
+async fn token_is_renewed_before_a_service_rejects_it() {
+    let cloud = Cloud::start().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let net = engine.create("net", NET, json!({})).await;
+    let front = Front::start(fake).await;
+    let url = format!("{}/expiring/identity", front.url);
+    let expiring = engine.with(|config| config["auth"]["auth_url"] = url.into());
+    assert_eq!(expiring.exists(&net).await, Ok(true));
+    front.take_exchanges();
+    assert_eq!(expiring.exists(&net).await, Ok(true));
+    assert!(!front.take_exchanges().is_empty(), "no second login");
+
+    // A failed renewal does not fail a request whose token is still valid.
+    fake.fault(Fault::on("identity", "POST", "tokens$").refused(503));
+    assert_eq!(expiring.exists(&net).await, Ok(true));
 }
 
 /// Forwards TLS connections to `upstream` if the client presents `client`'s certificate. Returns

@@ -10,8 +10,8 @@ const RULE: &str = "OS::Neutron::SecurityGroupRule";
 const PORT: &str = "OS::Neutron::Port";
 const SERVER: &str = "OS::Nova::Server";
 
-/// Imports an object as a second instance, so that a test can modify the object out of band.
-async fn import_as_other(cloud: &Cloud, type_name: &str, physical_id: &str) -> ObjectState {
+/// Imports an object as the instance `name`, so that a test can modify the object out of band.
+async fn import_as(cloud: &Cloud, name: &str, type_name: &str, physical_id: &str) -> ObjectState {
     let properties = values(&json!({}));
     let request = ImportRequest {
         type_name,
@@ -19,7 +19,7 @@ async fn import_as_other(cloud: &Cloud, type_name: &str, physical_id: &str) -> O
         properties: &properties,
         private: &[],
     };
-    let taken = cloud.provider.import(&cloud.call("other"), request).await;
+    let taken = cloud.provider.import(&cloud.call(name), request).await;
     taken.unwrap_or_else(|failure| panic!("{failure}"))
 }
 
@@ -48,8 +48,9 @@ async fn removed_rule_is_detected_and_restored() {
         .iter()
         .find(|rule| rule["port_range_min"] == 22)
         .expect("the SSH rule exists");
-    let rule = import_as_other(
+    let rule = import_as(
         &cloud,
+        "other",
         RULE,
         rule["id"].as_str().expect("the rule has an ID"),
     )
@@ -114,10 +115,12 @@ async fn externally_attached_interface_is_reported_but_not_detached() {
     let port = json!({ "network": net });
     let port = cloud.create("port", PORT, &port).await;
     let made = cloud.create("server", SERVER, &server()).await;
-    let other = import_as_other(&cloud, SERVER, &made.physical_id).await;
+    let other = import_as(&cloud, "other", SERVER, &made.physical_id).await;
     let mut more = server();
     more["networks"] = json!([{ "network": "private" }, { "port": port.physical_id }]);
     done(cloud.update("other", SERVER, &other, &more).await);
+    // A manual change would not have replaced the ownership tag.
+    import_as(&cloud, "server", SERVER, &made.physical_id).await;
     let server_of_port = async || {
         let read = found(cloud.read("port", PORT, &port).await);
         read.made.attributes["show"]["device_id"].clone()
@@ -145,7 +148,7 @@ async fn external_rename_is_ignored_and_deletion_is_detected() {
     let cloud = Cloud::start().await;
     let declared = server();
     let made = cloud.create("server", SERVER, &declared).await;
-    let other = import_as_other(&cloud, SERVER, &made.physical_id).await;
+    let other = import_as(&cloud, "other", SERVER, &made.physical_id).await;
     let mut renamed = declared.clone();
     renamed["name"] = json!("renamed by hand");
     done(cloud.update("other", SERVER, &other, &renamed).await);

@@ -1,5 +1,8 @@
 //! A reverse proxy in front of the fake cloud. The proxy records its traffic, and also plays an
 //! OpenID Connect provider and Keystone's federation endpoint.
+//!
+//! Paths under `/moved` redirect to the rest of the path. Tokens that are issued under `/expiring`
+//! report that they are about to expire.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,6 +10,7 @@ use anneal_openstack_fake::FakeOpenStack;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
+use axum::http::header::{CONTENT_LENGTH, LOCATION};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use serde_json::{Value, json};
@@ -99,6 +103,19 @@ async fn handle(
             let login = json!({ "auth": { "identity": identity } }).to_string();
             let path = "/identity/v3/auth/tokens";
             (front.forward(method, path, HeaderMap::new(), login.into())).await
+        }
+        path if path.starts_with("/moved/") => {
+            let target = uri.to_string().replacen("/moved", "", 1);
+            let headers = HeaderMap::from_iter([(LOCATION, target.parse().expect("a path"))]);
+            (StatusCode::MOVED_PERMANENTLY, headers, Bytes::new())
+        }
+        "/expiring/identity/v3/auth/tokens" => {
+            let path = "/identity/v3/auth/tokens";
+            let (status, mut headers, body) = front.forward(method, path, headers, body).await;
+            let mut body: Value = serde_json::from_slice(&body).expect("JSON");
+            body["token"]["expires_at"] = body["token"]["issued_at"].clone();
+            headers.remove(CONTENT_LENGTH);
+            (status, headers, body.to_string().into())
         }
         _ => front.forward(method, &uri.to_string(), headers, body).await,
     };

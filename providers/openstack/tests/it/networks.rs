@@ -23,6 +23,8 @@ async fn update_out_of_band(
 ) {
     let known = ObjectState {
         physical_id: made.physical_id.clone(),
+        // The reported ownership tag allows the update.
+        attributes: made.attributes.clone(),
         ..ObjectState::default()
     };
     done(

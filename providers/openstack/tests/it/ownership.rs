@@ -1,5 +1,5 @@
-//! Tests that an instance adopts and deletes only its own objects, even if a listing or an ID is
-//! misleading.
+//! Tests that an instance adopts, updates and deletes only its own objects, even if a listing or an
+//! ID is misleading.
 
 use anneal_openstack_fake::Fault;
 use anneal_provider::Applied;
@@ -69,6 +69,27 @@ async fn object_imported_by_another_cluster_is_not_deleted() {
         assert_eq!(engine.exists(&imported).await, Ok(true), "{type_name}");
         assert_eq!(engine.delete(&imported).await, Ok(Applied::Deleted));
         assert_eq!(engine.exists(&imported).await, Ok(false), "{type_name}");
+    }
+}
+
+#[tokio::test]
+async fn object_imported_by_another_cluster_is_not_updated() {
+    let cloud = Cloud::start().await;
+    let Some((engine, _)) = Engine::on(&cloud) else {
+        return;
+    };
+    for (type_name, properties) in [
+        (NET, json!({})),
+        (VOLUME, json!({ "size": 1 })),
+        ("OS::Aodh::EventAlarm", json!({})),
+    ] {
+        let original = engine.create("original", type_name, properties).await;
+        let imported = engine.import("imported", &original).await;
+        let refused = engine.update(&original).await;
+        let message = refused.expect_err("the object has a new owner").message;
+        assert!(message.contains("-imported"), "{type_name}: {message}");
+        let updated = engine.update(&imported).await;
+        assert!(matches!(updated, Ok(Applied::Done(_))), "{updated:?}");
     }
 }
 

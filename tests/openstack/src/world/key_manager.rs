@@ -115,8 +115,12 @@ fn list<'a>(
     objects: impl Iterator<Item = &'a Value>,
 ) -> ApiResult {
     let number = |name| request.query_param(name)?.parse::<usize>().ok();
-    let name = request.query_param("name");
-    let named = objects.filter(|it| name.is_none_or(|name| it["name"] == name));
+    // Barbican decodes the name of a secret a second time.
+    let name = request.query_param("name").map(|name| match key {
+        "secrets" => name.replace('+', " "),
+        _ => name.to_owned(),
+    });
+    let named = objects.filter(|it| name.as_deref().is_none_or(|name| it["name"] == name));
     let all: Vec<Value> = named.map(shown).collect();
     let offset = number("offset").unwrap_or_default();
     let limit = number("limit").unwrap_or(DEFAULT_LIMIT);

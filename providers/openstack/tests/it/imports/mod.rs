@@ -21,9 +21,12 @@ const SUBNET: &str = "OS::Neutron::Subnet";
 const SNAPSHOT_TYPES: [&str; 2] = ["OS::Cinder::Backup", "OS::Nova::ServerImage"];
 const NO_DRIFT: [&str; 0] = [];
 
-/// Asserts that at most one write was sent, and that the write contains only the ownership tag.
+/// Asserts that each write contains only the ownership tag, and that at most one write was sent
+/// besides those to a server's implicit ports.
 fn assert_only_tagged(writes: &[String], type_name: &str) {
-    assert!(writes.len() <= 1, "{type_name}: {writes:#?}");
+    let is_own = |write: &&String| type_name != SERVER || !write.contains("/ports/");
+    let own = writes.iter().filter(is_own).count();
+    assert!(own <= 1, "{type_name}: {writes:#?}");
     for write in writes {
         let is_tag = write.contains("newtest-") && !write.starts_with("DELETE");
         let is_one_field = !write.contains(',') || write.contains(r#""path":"/anneal""#);
@@ -271,7 +274,8 @@ async fn an_imported_rule_is_removed_when_it_leaves_the_template() {
     assert_eq!(open_ports(&group).await, BTreeSet::from([80, 443]));
     assert_eq!(group.drift().await, NO_DRIFT);
 
-    // The previous owner deletes the remaining imported rule.
+    // The previous owner, which has seen the new tag, deletes the remaining imported rule.
+    original.made.attributes.clone_from(&group.made.attributes);
     original.declared["rules"] = rules(&[80]);
     original.update().await;
     assert_eq!(group.drift().await, ["rules"]);

@@ -1,5 +1,6 @@
 //! Tests of the Aodh types.
 
+use anneal_provider::{LookUpRequest, Provider};
 use serde_json::{Value, json};
 
 use super::contract::{assert_none_left, cloud_with, errors};
@@ -164,5 +165,22 @@ async fn trust_prefix_is_removed_only_from_signal_urls() {
     let alarm = Resource::create(&cloud, "a", EVENT, declared).await;
     let shown = alarm.attribute("show").await;
     assert_eq!(shown["alarm_actions"], json!([signal, other]));
+    alarm.delete().await;
+}
+
+#[tokio::test]
+async fn probe_finds_an_alarm_after_its_resource_was_renamed() {
+    let Some(cloud) = cloud_with(EVENT).await else {
+        return;
+    };
+    let alarm = Resource::create(&cloud, "old", EVENT, json!({ "enabled": false })).await;
+    let mut renamed = cloud.call("old");
+    renamed.resource = "new".into();
+    let request = LookUpRequest {
+        type_name: EVENT,
+        properties: None,
+    };
+    let found = cloud.provider.look_up(&renamed, request).await;
+    assert_eq!(found, Ok(Some(alarm.id())));
     alarm.delete().await;
 }

@@ -1,5 +1,6 @@
 //! Tests of the Designate types.
 
+use anneal_openstack_fake::Fault;
 use anneal_provider::{ConstraintCheck, FailureEffect, Observed};
 use serde_json::{Value, json};
 
@@ -73,4 +74,22 @@ async fn zone_with_the_same_name_is_not_taken_over() {
     let probed = cloud.probe("second", ZONE, &declared).await;
     assert!(matches!(probed, Observed::Absent { .. }));
     first.delete().await;
+}
+
+#[tokio::test]
+async fn zone_in_error_accepts_an_update() {
+    let Some(cloud) = cloud_with(ZONE).await else {
+        return;
+    };
+    let mut zone = Resource::create(&cloud, "zone", ZONE, zone(&cloud)).await;
+    let failed = with(&zone.attribute("show").await, &json!({ "status": "ERROR" }));
+    cloud.fault(
+        Fault::on("dns", "GET", &zone.id())
+            .responds(200, failed)
+            .times(1),
+    );
+    zone.declared["ttl"] = 600.into();
+    zone.update().await;
+    assert_eq!(zone.attribute("show").await["ttl"], 600);
+    zone.delete().await;
 }

@@ -168,3 +168,13 @@ async fn lost_create_without_room_for_a_tag_is_left_to_the_operator() {
         );
     }
 }
+
+#[tokio::test]
+async fn lost_secret_is_found_if_barbican_would_misread_its_name() {
+    let Some(cloud) = cloud_with(SECRET).await else {
+        return;
+    };
+    let named = json!({ "payload": "x", "name": unique_name(&cloud, "cert+key") });
+    let case = lifecycle(SECRET, named, json!({}), json!({}), json!({}));
+    case.check_lost_create(&cloud, "key-manager").await;
+}
