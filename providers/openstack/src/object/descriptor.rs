@@ -48,8 +48,8 @@ impl TypeDescriptor {
         }
     }
 
-    /// Returns whether a failed object still accepts updates. Designate reports `ERROR` while a name
-    /// server is unreachable, and keeps retrying.
+    /// Returns whether a failed object still accepts updates. Designate reports `ERROR` while a
+    /// name server is unreachable, and keeps retrying.
     pub(crate) fn recovers_from_failure(&self) -> bool {
         self.collection.service == Service::Dns
     }
