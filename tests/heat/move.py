@@ -39,6 +39,8 @@ CASES: dict[str, tuple[Path, dict[str, Any], dict[str, Any] | None]] = {
     "moving-volume": (EXAMPLES / "moving-volume.yaml", {"at": "green"}, {"at": "blue"}),
     "three-tiers": (EXAMPLES / "three-tiers.yaml", {}, {}),
 }
+# The case that also starts in Anneal. Its servers have ports that the template does not declare.
+ROUND_TRIP = "three-tiers"
 # The signals that a guest would send: the waiting resource, the receiver and the payload.
 SIGNALS = {
     "secrets": ("ready", "handle", {"status": "SUCCESS", "data": "up", "id": "a"}),
@@ -230,6 +232,18 @@ class Check:
         api.stacks.delete(name)
         until(f"the deletion of {name}", lambda: not exists(api, name))
 
+    def check_round_trip(self, name: str) -> None:
+        """Creates the stack in Anneal, moves the stack to Heat and back, and deletes the stack."""
+        files, template = template_utils.get_template_contents(str(CASES[name][0]))
+        self.member.stacks.create(stack_name=name, template=template, files=files)
+        finished(self.member, name, "CREATE")
+        objects = self.objects()
+        self.move("export", name, "--yes")
+        self.move("import", name, "--yes")
+        self.assert_objects(objects)
+        self.delete(self.member, name)
+        print(f"ok: {name} moved from Anneal to Heat and back", flush=True)
+
     def run(self, names: list[str], go_back: bool, recordings: Path | None) -> None:
         assert not list(self.heat.stacks.list()), "the project must not have any stacks"
         empty = self.objects()
@@ -243,6 +257,8 @@ class Check:
         for name in names:
             self.delete(self.update_and_export(name) if go_back else self.member, name)
             print(f"ok: {name} was deleted", flush=True)
+        if go_back and ROUND_TRIP in names:
+            self.check_round_trip(ROUND_TRIP)
         self.assert_objects(empty)
         print("ok: nothing is left")
 

@@ -138,13 +138,17 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
         let wanted = entries(export).into_iter().filter(|(_, it)| is_wanted(it));
         wanted.map(|(path, _)| path).collect::<Vec<_>>().join(", ")
     };
-    let deployments = paths(|it| type_name(it).contains("Deployment") && !is_nested_stack(it));
+    let agents = paths(|it| {
+        // Only Heat exports the configuration of a server's agent.
+        let has_agent = it["metadata"]["os-collect-config"].is_object();
+        has_agent || (type_name(it).contains("Deployment") && !is_nested_stack(it))
+    });
     let receivers = paths(|it| SIGNAL_RECEIVERS.contains(&type_name(it)));
     let mut warnings = Vec::new();
-    if !deployments.is_empty() {
+    if !agents.is_empty() {
         warnings.push(format!(
-            "{deployments}: the agents on the servers keep polling {previous_owner}, so a changed \
-             deployment reaches a server only after the server is replaced"
+            "{agents}: the agents on the servers keep polling {previous_owner}, so a new or \
+             changed deployment reaches a server only after the server is replaced"
         ));
     }
     if !receivers.is_empty() {

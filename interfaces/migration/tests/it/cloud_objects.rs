@@ -118,6 +118,12 @@ async fn nested_stacks_and_deployments_move_with_tags_as_the_only_writes() {
     let deployment = json!({ "output_values": { "result": "ready" } });
     fixture.heat.state().objects.insert(path, deployment);
 
+    // The frontend servers have agents, but no deployments yet.
+    let plan = fixture.migration().await.plan_import("shop").await.unwrap();
+    let warning = plan.warnings.iter().find(|it| it.contains("polling Heat"));
+    let (servers, _) = warning.unwrap().split_once(':').unwrap();
+    assert_eq!(servers.matches("/server").count(), 3, "{servers}");
+
     import_unchanged(&fixture, &cloud, "shop").await;
     assert_eq!(fixture.outputs("shop").await, outputs);
     let server = &fixture.exported("shop").await["resources"]["database"]["resources"]["server"];
@@ -151,6 +157,30 @@ async fn links_keep_their_ids_on_a_round_trip() {
         assert_eq!(returned.pointer(data), export.pointer(data));
         assert_eq!(returned["environment"].get("providers"), None);
     }
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stack_that_returns_to_its_cluster_still_deletes_its_implicit_ports() {
+    let (fixture, cloud) = start().await;
+    let initial = object_count(&cloud);
+    let template = "
+heat_template_version: 2021-04-16
+resources:
+  web:
+    type: OS::Nova::Server
+    properties:
+      image: tiny
+      flavor: m1.nano
+      networks: [{network: private, port_extra_properties: {admin_state_up: true}}]
+";
+    let mut up = Submission::up(StackName::new("web"), "web.yaml", template);
+    up.environments = vec![Text::new("providers", fixture.environments[0].clone())];
+    fixture.converge(&up, &SubmitOptions::default()).await;
+    fixture.export("web").await.unwrap();
+    import_unchanged(&fixture, &cloud, "web").await;
+    fixture.delete("web").await;
+    assert_eq!(object_count(&cloud), initial);
     fixture.stop().await;
 }
 

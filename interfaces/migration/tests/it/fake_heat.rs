@@ -32,6 +32,7 @@ pub(crate) struct State {
     pub(crate) forbids_abandon: bool,
     pub(crate) fails_abandon: bool,
     pub(crate) fails_adoption: bool,
+    pub(crate) loses_adoption_response: bool,
     /// An export that replaces the stack's export just before an abandon request.
     pub(crate) last_moment_export: Option<Value>,
 }
@@ -152,6 +153,12 @@ impl Cloud for FakeHeat {
         body: Option<&Value>,
     ) -> Result<(u16, Value), String> {
         let (mut state, body) = (self.state(), body.unwrap_or(&Value::Null));
+        if state.loses_adoption_response && (method, path) == ("POST", "stacks") {
+            state.outage = Some(Outage {
+                after: 0,
+                takes_effect: true,
+            });
+        }
         if let Some(outage) = state.outage.take_if(|it| it.after == 0) {
             if outage.takes_effect {
                 state.respond(method, path, body);

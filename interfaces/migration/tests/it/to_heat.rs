@@ -86,6 +86,25 @@ async fn stack_returns_to_anneal_if_heat_fails_to_adopt_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn resumed_export_does_not_reclaim_a_stack_that_heat_has_adopted_and_updated() {
+    let fixture = Fixture::start().await;
+    create(&fixture).await;
+    fixture.heat.state().loses_adoption_response = true;
+    fixture.export(NAME).await.unwrap_err();
+    {
+        let mut heat = fixture.heat.state();
+        let stack = heat.stacks.get_mut(NAME).unwrap();
+        stack.status = "UPDATE_COMPLETE";
+        stack.export["template"]["description"] = "edited in Heat".into();
+    }
+    let error = fixture.export(NAME).await.unwrap_err().to_string();
+    assert!(error.contains("may manage the objects"), "{error}");
+    assert!(fixture.heat.has(NAME) && !fixture.has(NAME).await);
+    assert!(fixture.backup_file(NAME).exists());
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn groups_that_heat_cannot_adopt_block_the_export() {
     let fixture = Fixture::start().await;
     fixture.heat.add("secrets", &recorded("secrets").0);
