@@ -1,10 +1,13 @@
 //! `OS::Neutron::Trunk`: a parent port that carries the traffic of subports on other networks.
 //!
 //! Subports are added and removed with dedicated requests.
+//!
+//! The create request writes the ownership tag to the description. Templates cannot set a trunk's
+//! Neutron tags, so the tag then moves there if the trunk has a description of its own.
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, TypeSchema, Values};
+use anneal_provider::{Failure, FailureClass, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
@@ -12,8 +15,8 @@ use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::Named;
 use crate::cloud::listing::Collection;
 use crate::object::descriptor::{Field, PropertyFilter, TypeDescriptor, fields, id, resolve_ids};
-use crate::object::tag::TagLocation;
-use crate::object::{Call, ResourceType, UpdateOutcome, update_fields};
+use crate::object::tag::{self, TagLocation, format_tag, instance_in, strip_tag};
+use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, update_fields};
 
 const TRUNK: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Neutron::Trunk",
@@ -40,6 +43,41 @@ async fn sub_ports(call: &Call<'_>, properties: &Values) -> Result<Vec<Value>, F
     Ok(sub_ports)
 }
 
+fn description(trunk: &Value) -> &str {
+    trunk["description"].as_str().unwrap_or_default()
+}
+
+/// Returns whether the ownership tag is still appended to a description.
+fn has_tag_to_move(trunk: &Value) -> bool {
+    instance_in(description(trunk)).is_some() && !strip_tag(description(trunk)).is_empty()
+}
+
+/// Writes the ownership tag to the trunk's Neutron tags, and then removes any ownership tag from
+/// the description. Returns the updated trunk, or `None` if Neutron refuses the tags.
+async fn move_tag(call: &Call<'_>, trunk: &Value) -> Result<Option<Value>, Failure> {
+    let service = TRUNK.collection.service;
+    let path = TRUNK.collection.object_path(id(trunk)?);
+    let mut tags = trunk["tags"].as_array().cloned().unwrap_or_default();
+    tags.retain(|tag| tag.as_str().and_then(instance_in).is_none());
+    tags.push(format_tag(call.ctx).into());
+    let mut moved = trunk.clone();
+    moved["tags"] = tags.into();
+    if moved["tags"] != trunk["tags"] {
+        let body = json!({ "tags": moved["tags"] });
+        let request = ServiceRequest::put(service, format!("{path}/tags"), &body);
+        match call.send(request).await {
+            Err(failure) if failure.class == FailureClass::Permanent => return Ok(None),
+            response => response?,
+        };
+    }
+    if instance_in(description(trunk)).is_some() {
+        moved["description"] = strip_tag(description(trunk)).into();
+        let body = json!({ "trunk": { "description": moved["description"] } });
+        call.send(ServiceRequest::put(service, path, &body)).await?;
+    }
+    Ok(Some(moved))
+}
+
 #[async_trait]
 impl ResourceType for Trunk {
     fn descriptor(&self) -> &TypeDescriptor {
@@ -62,6 +100,33 @@ impl ResourceType for Trunk {
             body.insert("sub_ports".to_owned(), sub_ports.into());
         }
         Ok(body)
+    }
+
+    async fn complete(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        _properties: &Values,
+        _changed: &BTreeSet<String>,
+        _before: Option<&ObjectRecord>,
+    ) -> Result<Option<Value>, Failure> {
+        match has_tag_to_move(object) && TRUNK.tag.is_on(call.ctx, object) {
+            true => move_tag(call, object).await,
+            false => Ok(None),
+        }
+    }
+
+    fn is_complete(&self, object: &Value, _properties: &Values) -> bool {
+        !has_tag_to_move(object)
+    }
+
+    async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        let uses_tags =
+            !strip_tag(description(object)).is_empty() || tag::instance_in_tags(object).is_some();
+        if uses_tags && move_tag(call, object).await?.is_some() {
+            return Ok(());
+        }
+        tag::tag_existing(call, &TRUNK, object).await
     }
 
     async fn change(

@@ -15,7 +15,7 @@ use crate::object::{Call, ResourceType};
 /// Where a resource type stores its ownership tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TagLocation {
-    /// The tag is appended to the description.
+    /// The tag is appended to the description. A trunk may move the tag to its Neutron tags.
     Description,
     /// The tag is a metadata entry with the key [`KEY`].
     Metadata,
@@ -50,6 +50,12 @@ pub(crate) fn strip_tag(text: &str) -> &str {
 /// Extracts the instance ID from the ownership tag at the end of `text`.
 pub(crate) fn instance_in(text: &str) -> Option<&str> {
     text.rsplit_once(TAG_PREFIX)?.1.strip_suffix(']')
+}
+
+/// Returns the instance ID from the ownership tag among an object's Neutron tags.
+pub(crate) fn instance_in_tags(object: &Value) -> Option<&str> {
+    let mut tags = object["tags"].as_array()?.iter();
+    tags.find_map(|tag| instance_in(tag.as_str()?))
 }
 
 impl TagLocation {
@@ -100,7 +106,10 @@ impl TagLocation {
     /// Returns the ID of the instance that the object's tag names.
     pub(crate) fn instance_on(self, object: &Value) -> Option<&str> {
         match self {
-            Self::Description => instance_in(object["description"].as_str()?),
+            Self::Description => {
+                let in_description = object["description"].as_str().and_then(instance_in);
+                in_description.or_else(|| instance_in_tags(object))
+            }
             Self::Metadata => object["metadata"][KEY].as_str(),
             Self::Name | Self::UniqueFields(_) | Self::None => None,
         }
@@ -109,9 +118,7 @@ impl TagLocation {
     /// Returns whether the object carries the tag of the calling instance.
     pub(crate) fn is_on(self, ctx: &CallContext, object: &Value) -> bool {
         match self {
-            Self::Description => object["description"]
-                .as_str()
-                .is_some_and(|description| description.ends_with(&format_tag(ctx))),
+            Self::Description => self.instance_on(object) == Some(&*ctx.instance_id),
             Self::Metadata => object["metadata"][KEY] == ctx.instance_id,
             Self::Name => object["name"] == physical_name(ctx),
             Self::UniqueFields(_) | Self::None => false,

@@ -119,10 +119,20 @@ async fn trunk_and_port_forwarding_lifecycle() {
         "OS::Neutron::Trunk",
         json!({ "port": one, "sub_ports": [sub_port(&two, 7)] }),
         json!({ "sub_ports": [sub_port(&three, 7)], "description": "for one" }),
-        json!({ "sub_ports": [shown(&three, 7)] }),
+        json!({ "sub_ports": [shown(&three, 7)], "description": "for one" }),
         json!({}),
     )
     .run(&cloud)
+    .await;
+    // The ownership tag of a trunk with a description is stored in the Neutron tags.
+    lifecycle(
+        "OS::Neutron::Trunk",
+        json!({ "port": one, "description": "first" }),
+        json!({ "description": "second" }),
+        json!({ "description": "second" }),
+        json!({}),
+    )
+    .check_contract(&cloud, "network")
     .await;
 
     let out = json!({ "external_gateway_info": { "network": "public" } });
