@@ -3,7 +3,7 @@
 //! The cluster flattens them into a single graph, in which resources have path names such as
 //! `group/0/server`. Heat clients expect each level to be a stack with its own name and id.
 
-use std::ops::Deref;
+use std::{collections::BTreeSet, ops::Deref};
 
 use anneal_proto::v1;
 use axum::http::StatusCode;
@@ -68,11 +68,29 @@ impl HeatStack {
         (!local_name.contains('/')).then_some(local_name)
     }
 
+    /// Converts the full names of the `dependents` of the child `name` to Heat's `required_by`. A
+    /// dependent inside a nested stack is represented by the child that expands to that stack.
+    pub(crate) fn required_by<'a>(
+        &self,
+        name: &str,
+        dependents: impl Iterator<Item = &'a String>,
+    ) -> BTreeSet<&'a str> {
+        dependents
+            .filter_map(|dependent| dependent.strip_prefix(&self.path)?.split('/').next())
+            // The names of the compiler's helper resources have an empty segment.
+            .filter(|child| !child.is_empty() && *child != name)
+            .collect()
+    }
+
     /// Returns the nested stack that `resource` expands to.
     pub(crate) fn child(&self, uids: UuidCodec, resource: &v1::Resource) -> Self {
         let path = format!("{}/", resource.name);
         let local_name = self.relative_name(&resource.name).unwrap_or(&resource.name);
-        let nested_id = path_id(&path);
+        // A group gets a new id whenever it is replaced.
+        let nested_id = match resource.generation {
+            0 => path_id(&path),
+            generation => path_id(&format!("{path}/{generation}")),
+        };
         let mut inner = self.inner.clone();
         inner.name = nested_stack_name(&self.name, local_name, &path);
         inner.outputs.clear();
@@ -284,14 +302,16 @@ impl Call {
         }
     }
 
-    /// Finds the nested stack under `root` whose path hashes to `nested_id`.
+    /// Finds the nested stack under `root` with the id `nested_id`. A replaced group is also found
+    /// by its first id, which the links of events and exports use.
     pub(crate) async fn find_nested_by_id(
         &self,
         root: HeatStack,
         nested_id: u64,
     ) -> Result<Option<HeatStack>, ApiError> {
-        self.find_nested(root, |stack, _| path_id(&stack.path) == nested_id)
-            .await
+        let uid = self.uids.encode(root.id, nested_id);
+        let has_id = |stack: &HeatStack| stack.uid == uid || path_id(&stack.path) == nested_id;
+        self.find_nested(root, |stack, _| has_id(stack)).await
     }
 
     /// Finds a nested stack by name. The name starts with the root stack's name, so each prefix is

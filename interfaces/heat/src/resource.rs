@@ -220,6 +220,7 @@ async fn fetch_resource(
         Some(found) => v1::Resource {
             r#type: listed.r#type,
             nests: listed.nests,
+            generation: listed.generation,
             last_action: listed.last_action,
             last_action_status: listed.last_action_status,
             failed: listed.failed,
@@ -310,10 +311,7 @@ fn render_resource(call: &Call, stack: &HeatStack, resource: &v1::Resource) -> J
     let name = stack
         .relative_name(&resource.name)
         .unwrap_or(&resource.name);
-    let required_by = resource.required_by.iter();
-    let required_by: Vec<&str> = required_by
-        .filter_map(|name| stack.relative_name(name))
-        .collect();
+    let required_by = stack.required_by(name, resource.required_by.iter());
     let address = call.stack_url(stack);
     let self_url = format!("{address}/resources/{}", encode_segment(name));
     let mut links = vec![link("self", &self_url), link("stack", &address)];

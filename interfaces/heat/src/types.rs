@@ -75,10 +75,19 @@ async fn fetch_types(call: &Call, name: &str) -> Result<Vec<v1::ProviderType>, A
 /// Fetches the schema of the resource type named in the request path.
 async fn fetch_schema(call: &Call) -> Result<Value, ApiError> {
     let name = call.path_param("type");
-    let types = fetch_types(call, name).await;
-    let found = types
-        .ok()
-        .and_then(|types| types.into_iter().find(|entry| entry.r#type == name));
+    find_schema(name, fetch_types(call, name).await)
+}
+
+/// Selects the schema of the type `name` from a listing, which fails if the type does not exist.
+fn find_schema(
+    name: &str,
+    listing: Result<Vec<v1::ProviderType>, ApiError>,
+) -> Result<Value, ApiError> {
+    let types = match listing {
+        Err(error) if error.status == StatusCode::NOT_FOUND => Vec::new(),
+        listing => listing?,
+    };
+    let found = types.into_iter().find(|entry| entry.r#type == name);
     let found = found.ok_or_else(|| {
         let text = format!("The Resource Type ({name}) could not be found.");
         ApiError::new(StatusCode::NOT_FOUND, "EntityNotFound", text)
@@ -96,7 +105,6 @@ fn named_entries<'a>(schema: &'a Value, list: &str) -> impl Iterator<Item = (&'a
 
 /// Handles `GET /resource_types/{type}`.
 pub(crate) async fn show(call: Call) -> ApiResult {
-    call.authenticate().await?;
     let schema = fetch_schema(&call).await?;
     let properties = named_entries(&schema, "properties");
     let properties: JsonObject = properties
@@ -244,4 +252,21 @@ fn parameter_declaration(entry: &Value, is_hot: bool) -> Value {
         rendered[if is_hot { "default" } else { "Default" }] = entry["default"].clone();
     }
     rendered
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Status;
+
+    use super::*;
+
+    #[test]
+    fn only_a_missing_type_is_reported_as_not_found() {
+        let error = |status: Status| find_schema("T", Err(status.into())).unwrap_err();
+        assert_eq!(error(Status::not_found("")).kind, "EntityNotFound");
+        let outage = error(Status::unavailable("no leader"));
+        assert_eq!(outage.status, StatusCode::SERVICE_UNAVAILABLE);
+        let anonymous = error(Status::unauthenticated(""));
+        assert_eq!(anonymous.status, StatusCode::UNAUTHORIZED);
+    }
 }

@@ -22,6 +22,7 @@ from keystone_member import keystone_member
 CALLERS = {"sdk": sdk_calls.run, "ansible": ansible_calls.run}
 
 # The results in which Anneal differs on purpose, as patterns of their paths.
+# docs/reference/heat-api.md lists each of them.
 EXPECTED = [
     # Anneal records the author of each revision, but a stack has no owner.
     r"\.owner_id$",

@@ -52,7 +52,9 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("binary", help="the anneal binary")
     parser.add_argument("--only", action="append", help="run the tests whose name contains this string")
     parser.add_argument("--jobs", type=int, default=12, help="number of concurrent tests")
-    parser.add_argument("--timeout", type=int, default=120, help="seconds that a test waits for a status")
+    parser.add_argument("--cloud-jobs", type=int, default=2, help="the same for the tests that need a cloud")
+    timeout = 600 if os.environ.get("OS_CLOUD") else 120
+    parser.add_argument("--timeout", type=int, default=timeout, help="seconds that a test waits for a status")
     parser.add_argument("--image", default="tiny")
     parser.add_argument("--flavor", default="m1.nano")
     parser.add_argument("--larger-flavor", default="m1.tiny")
@@ -155,11 +157,13 @@ def run_test(job: tuple[str, int]) -> Result:
 def run_all(names: list[str], arguments: argparse.Namespace) -> bool:
     """Runs and reports the tests. Returns whether every result is as expected."""
     started, results = time.monotonic(), []
-    with FORK.Pool(arguments.jobs, maxtasksperchild=1) as pool:
-        for result in pool.imap_unordered(run_test, [(name, arguments.timeout) for name in names]):
-            reason = f": {result.details}" if result.outcome == "skipped" else ""
-            print(f"{result.outcome:8}{result.seconds:6.1f} s  {result.name}{reason}", flush=True)
-            results.append(result)
+    for needs_cloud, jobs in (False, arguments.jobs), (True, arguments.cloud_jobs):
+        batch = [(name, arguments.timeout) for name in names if cases.has_rule(name, "cloud") == needs_cloud]
+        with FORK.Pool(jobs, maxtasksperchild=1) as pool:
+            for result in pool.imap_unordered(run_test, batch):
+                reason = f": {result.details}" if result.outcome == "skipped" else ""
+                print(f"{result.outcome:8}{result.seconds:6.1f} s  {result.name}{reason}", flush=True)
+                results.append(result)
     failures = [result for result in results if result.outcome == "FAILED"]
     for failure in failures:
         print(f"\n---- {failure.name} ----\n{failure.details}")

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use anneal_client::RequestId;
-use anneal_proto::v1;
+use anneal_proto::{codes, v1};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
+use tonic::Code;
 
 use super::{
     DEPLOYMENT_GROUP_TYPES, DEPLOYMENT_TYPES, SECRET_CONFIG, Software, config,
@@ -16,7 +17,6 @@ use crate::{
     call::{ApiResult, Call, JsonObject, wrapped_response},
     failure::ApiError,
     formatting::format_time,
-    signal::fetch_metadata,
     stack::{show::into_object, submission::SubmitMode},
 };
 
@@ -261,10 +261,17 @@ impl Software {
         ["settled", "failed", "on_hold"].contains(&self.resource.phase.as_str())
     }
 
+    /// Returns whether the stack timed out while the deployment was running.
+    fn is_cancelled(&self) -> bool {
+        let failure = self.resource.failure_detail.as_ref();
+        failure.is_some_and(|failure| failure.code == codes::ACTION_ABORTED)
+    }
+
     fn status(&self) -> &'static str {
         match self.resource.phase.as_str() {
             "settled" => "COMPLETE",
             "failed" | "on_hold" => "FAILED",
+            _ if self.is_cancelled() => "FAILED",
             _ => "IN_PROGRESS",
         }
     }
@@ -290,13 +297,13 @@ impl Software {
 
     async fn as_deployment(&self, call: &Call) -> Result<JsonObject, ApiError> {
         let spec = self.spec.clone().unwrap_or_else(|| self.equivalent_spec());
-        let mut outputs = match self.has_ended() {
-            true => self.outputs(call).await?,
-            false => JsonObject::new(),
-        };
-        let reason = outputs.remove(REASON);
+        // As in Heat, a running deployment reports the outputs of its previous run, if any.
+        let (mut outputs, signalled_ms) = self.latest_signal(call).await?;
+        let reason = outputs.remove(REASON).filter(|_| self.has_ended());
+        let has_outputs = self.has_ended() || !outputs.is_empty();
         let reason = reason.unwrap_or_else(|| match self.status() {
             "COMPLETE" => "Outputs received".into(),
+            "FAILED" if self.is_cancelled() => "Deployment cancelled.".into(),
             "FAILED" => self.resource.reason.as_str().into(),
             _ => field_or(&spec, REASON, "Deploy data available".into()),
         });
@@ -305,12 +312,12 @@ impl Software {
             "server_id": self.server(),
             "config_id": spec["config_id"],
             "input_values": spec["input_values"],
-            "output_values": self.has_ended().then_some(outputs),
+            "output_values": has_outputs.then_some(outputs),
             "action": spec["action"],
             "status": self.status(),
             "status_reason": reason,
             "creation_time": format_time(self.created_ms()),
-            "updated_time": format_time(self.resource.updated_ms),
+            "updated_time": format_time(self.resource.updated_ms.max(signalled_ms)),
         })))
     }
 
@@ -333,22 +340,33 @@ impl Software {
         into_object(json!({ "config_id": self.id, "input_values": values, "action": action }))
     }
 
-    /// Returns the payload of the latest signal, or an empty object if the caller may not read
-    /// signals.
-    async fn outputs(&self, call: &Call) -> Result<JsonObject, ApiError> {
-        let signals = match fetch_metadata(call, &self.stack, &self.resource.name).await {
-            Ok(signals) => into_object(signals),
-            Err(status) if status.code() == tonic::Code::PermissionDenied => JsonObject::new(),
+    /// Returns the payload and the time of the latest signal. Returns an empty object and 0 if the
+    /// deployment has no signal, or if the caller may not read signals.
+    async fn latest_signal(&self, call: &Call) -> Result<(JsonObject, u64), ApiError> {
+        if self.resource.instance == 0 {
+            return Ok(Default::default());
+        }
+        let request = v1::MetadataRequest {
+            stack: Some(self.stack.reference()),
+            name: self.resource.name.clone(),
+            ..Default::default()
+        };
+        let reply = match call.member.signals().metadata(request).await {
+            Ok(reply) => reply.into_inner(),
+            // The deployment may have been deleted since it was listed.
+            Err(status) if matches!(status.code(), Code::PermissionDenied | Code::NotFound) => {
+                return Ok(Default::default());
+            }
             Err(status) => return Err(status.into()),
         };
+        let signals: JsonObject = serde_json::from_str(&reply.json).unwrap_or_default();
         // Signals without an explicit id are numbered sequentially, so the highest number is the
         // latest.
         let numbered = signals
             .into_iter()
             .filter_map(|(id, payload)| Some((id.parse::<u64>().ok()?, payload)));
         let last = numbered.max_by_key(|(number, _)| *number);
-        Ok(last
-            .map(|(_, payload)| into_object(payload))
-            .unwrap_or_default())
+        let payload = last.map(|(_, payload)| into_object(payload));
+        Ok((payload.unwrap_or_default(), reply.changed_ms))
     }
 }

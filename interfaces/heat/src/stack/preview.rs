@@ -188,10 +188,8 @@ fn render_resource(
         .relative_name(&resource.name)
         .unwrap_or(&resource.name);
     let requires = |other: &&v1::PreviewResource| other.requires.contains(&resource.name);
-    let required_by = preview.resources.iter().filter(requires);
-    let required_by: Vec<&str> = required_by
-        .filter_map(|other| stack.relative_name(&other.name))
-        .collect();
+    let dependents = preview.resources.iter().filter(requires);
+    let required_by = stack.required_by(name, dependents.map(|other| &other.name));
     let properties = serde_json::from_str(&resource.values_json);
     let properties = properties.unwrap_or_else(|_| json!({}));
     let stack_identity = json!({

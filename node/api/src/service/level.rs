@@ -20,8 +20,11 @@ use tonic::Status;
 use super::{
     Api,
     coded::{coded, resource_reason, set_failure},
+    group_history::{GroupHistory, is_added_by_rollout},
     page_token::{self, ResourcePage},
-    resource::{ResourceDetail, ResourceSnapshot, last_error_message, snapshot_resource},
+    resource::{
+        ResourceDetail, ResourceSnapshot, is_running, last_error_message, snapshot_resource,
+    },
     stack_action::{action_at_hook, container_action},
 };
 use crate::status::{storage_error_status, to_status};
@@ -50,6 +53,8 @@ struct LevelEntry {
     action: Option<LastAction>,
     /// The hook at which the entry is waiting.
     hook: Option<Hook>,
+    /// The result of [`GroupHistory::source`].
+    history: Option<Digest>,
 }
 
 /// Summary of an entry's nested resources, based on the first `MAX_NESTED_SCANNED` of them.
@@ -135,17 +140,23 @@ impl Api {
         if !resource.r#type.is_empty() && !is_container(&resource) {
             return Ok(Some(resource));
         }
+        let history = GroupHistory::read(&self.replica, found.history, &found.name, found.action);
+        let history = history.map_err(to_status)?;
+        resource.generation = history.generation;
+        let mut is_new = found.is_new;
         if let Some(fragment) = found.fragment {
             let fragment = self.replica.blob(fragment).map_err(to_status)?;
             let fragment = read_fragment(&fragment).map_err(to_status)?;
             resource.r#type = fragment_field(&fragment.text, "type");
             resource.nests = fragment.nests;
+            is_new &= phase != Phase::Settled || !is_added_by_rollout(&fragment.text);
         }
         resource.nests |= found.nested.is_some();
         let has_update = found.nested.as_ref().is_some_and(|it| it.has_update);
         let (action, status) = match found.hook {
             Some(hook) => action_at_hook(hook, has_update),
-            None => container_action(found.action, phase, found.is_new),
+            None if history.is_scaled => ("update", container_action(None, phase, false).1),
+            None => container_action(found.action, phase, is_new),
         };
         resource.hook = found.hook.map_or("", Hook::as_str).to_owned();
         (resource.last_action, resource.last_action_status) = (action.into(), status.into());
@@ -247,6 +258,7 @@ fn next_entries(
             hook: state.hook_at(stack, &name),
             snapshot: id.and_then(|id| snapshot_resource(state, id, detail)),
             fragment: state.declared(stack, &name).map(|desired| desired.fragment),
+            history: (below.as_ref()).and_then(|_| GroupHistory::source(state, stack, &name)),
             nested: below,
             name,
             resume_after: last.clone(),
@@ -265,11 +277,13 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
         .filter_map(|id| state.resource(id))
         .take_while(|resource| resource.name.starts_with(&*path));
     let mut found: Option<NestedSummary> = None;
+    let mut is_any_running = false;
     for resource in resources {
         let Some(phase) = resource.phase else {
             continue;
         };
         let phase = state.displayed_phase(resource.id, phase);
+        is_any_running |= is_running(phase, &resource);
         let below = found.get_or_insert(NestedSummary {
             phase,
             failed: None,
@@ -303,7 +317,7 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
         }
     }
     // Report actions that are still running after the stack's timeout as failed.
-    if let Some(below) = found.as_mut().filter(|it| it.phase == Phase::InFlight)
+    if let Some(below) = found.as_mut().filter(|_| is_any_running)
         && state.is_timed_out(stack)
     {
         below.phase = Phase::Failed;

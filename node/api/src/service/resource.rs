@@ -98,7 +98,7 @@ pub(crate) fn snapshot_resource(
     let last = last_action(phase, current.map(|current| current.row), pending);
     // Report an action as failed once it runs past the stack's timeout, even though it may still
     // succeed.
-    let is_timed_out = phase == Phase::InFlight && state.is_timed_out(view.stack);
+    let is_timed_out = is_running(phase, &view) && state.is_timed_out(view.stack);
     let last = if is_timed_out {
         (last.0, "failed")
     } else {
@@ -178,6 +178,7 @@ pub(crate) fn snapshot_resource(
         held_action: (current.into_iter().chain(&deposed))
             .find_map(|instance| state.hold_reason(instance.id))
             .map_or_else(String::new, |reason| reason.action().to_owned()),
+        generation: 0,
     };
     let (requires, required_by) = match detail.edges {
         false => Default::default(),
@@ -208,6 +209,17 @@ pub(crate) fn snapshot_resource(
         blocking_instance: replaced.map(|(instance, _)| instance),
         held_repair: held_repair(state, &view),
     })
+}
+
+/// Returns whether a create or update is in flight or is waiting for a signal.
+pub(super) fn is_running(phase: Phase, view: &ResourceView<'_>) -> bool {
+    match phase {
+        Phase::InFlight => true,
+        Phase::Waiting | Phase::Ready => {
+            view.current.is_some_and(|it| it.row.signal_wait.is_some())
+        }
+        _ => false,
+    }
 }
 
 /// Returns the time of the next attempt, or `None` if none is scheduled or the stack is stopped.

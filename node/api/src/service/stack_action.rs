@@ -65,6 +65,7 @@ pub(super) fn container_action(
     let action = match last.map(|last| last.action) {
         None | Some(StackAction::Create | StackAction::Adopt) => "create",
         Some(StackAction::Delete) => "delete",
+        Some(action @ (StackAction::Suspend | StackAction::Resume)) => action.as_str(),
         Some(_) if is_new => "create",
         Some(_) => "update",
     };
@@ -133,6 +134,10 @@ mod tests {
         assert_eq!(
             container_action(suspended, Phase::Settled, false),
             ("suspend", "complete")
+        );
+        assert_eq!(
+            container_action(last(StackAction::Resume, None), Phase::Waiting, false),
+            ("resume", "in_progress")
         );
     }
 }

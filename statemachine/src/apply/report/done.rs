@@ -38,8 +38,14 @@ impl ApplyContext<'_> {
         let is_quiet = self.is_unchanged_reread(id, assignment, &done);
         let now_s = self.wall_s();
         let realm = self.realm_of(id, assignment.definition);
+        // The call that processes the signals of a create is part of that create.
+        let wait = self.state.instance(id).row.signal_wait.as_deref();
+        let continues_create = self.state.has(Feature::LifecycleDeployments)
+            && wait.is_some_and(|wait| {
+                wait.action == Action::Create && wait.fingerprint == applied_fingerprint
+            });
         self.edit(id, |row| {
-            if assignment.action == Action::Update {
+            if assignment.action == Action::Update && !continues_create {
                 row.updated_s = now_s;
             }
             row.traits.realm = realm;
