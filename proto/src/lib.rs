@@ -1,10 +1,13 @@
 //! Protobuf definitions for the client API, engine and peer traffic, and the durable log format.
 //!
-//! Everything except [`codes`] is generated from `proto/proto/*.proto`, where each message is
+//! Every module except [`codes`] is generated from `proto/proto/*.proto`, where each message is
 //! documented. This crate does not depend on the state machine: crates that use both convert
 //! between the types themselves.
 
 pub mod codes;
+
+/// The id of a signal to a scaling policy that has no effect because the stack is suspended.
+pub const SUSPENDED_SIGNAL_ID: &str = "ignored-while-suspended";
 
 /// The client API, `anneal.v1`.
 #[allow(

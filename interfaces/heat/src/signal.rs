@@ -14,6 +14,7 @@ use crate::{
     call::{ApiResult, Call, JsonObject, empty_response, json_response, wrapped_response},
     failure::ApiError,
     nested::HeatStack,
+    resource::requested_resource,
 };
 
 /// Body key that turns a signal request into a request to clear a hook.
@@ -67,7 +68,21 @@ pub(crate) async fn signal(call: Call) -> ApiResult {
         ),
         _ => status.into(),
     })?;
+    if hook.is_none() && is_suspended_policy(&call, &stack).await? {
+        // The signal was sent nevertheless, because Heat records the attempt as an event.
+        let text = "Signal resource during SUSPEND is not supported. Resume the stack first.";
+        return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
+    }
     empty_response(StatusCode::OK)
+}
+
+/// Returns whether the requested resource is a scaling policy, and its stack was suspended both
+/// before the signal and now. `stack` is the stack as it was before the signal.
+async fn is_suspended_policy(call: &Call, stack: &HeatStack) -> Result<bool, ApiError> {
+    let is_suspended = |stack: &HeatStack| stack.state.action == "SUSPEND";
+    Ok(is_suspended(stack)
+        && (requested_resource(call, stack).await?.r#type).ends_with("::ScalingPolicy")
+        && is_suspended(&call.live_stack().await?))
 }
 
 fn signal_payload(body: JsonObject) -> String {
@@ -91,7 +106,7 @@ pub(crate) async fn metadata(call: Call) -> ApiResult {
 
 /// Fetches a resource's metadata, which contains the signals that the resource has received. `name`
 /// is the resource's full path.
-pub(crate) async fn fetch_metadata(
+async fn fetch_metadata(
     call: &Call,
     stack: &HeatStack,
     name: &str,

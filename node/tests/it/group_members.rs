@@ -8,6 +8,7 @@ use anneal_client::{Read, ResourceName, StackName, Submission, v1};
 use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
+use crate::heat_responses::create_stack;
 use crate::service::{TestServer, file, id, template, up};
 
 const STACK: &str = "web";
@@ -332,8 +333,13 @@ async fn removed_members_stay_removed_when_the_count_is_deferred_or_the_group_is
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn group_cooldown_starts_with_an_update() {
-    let stack = Fixture::with(&scaling_group(2)).await;
+async fn group_cooldown_starts_with_an_update_in_a_group_of_the_heat_api() {
+    let stack = Fixture::new().await;
+    let member = MEMBER.replace("HOME", &stack.0.path("members").display().to_string());
+    let body = json!({
+        "template": template(&scaling_group(2)), "files": { "member.yaml": template(&member) },
+    });
+    create_stack(&stack.0, STACK, body, "CREATE_COMPLETE").await;
     stack.apply(&patch(&json!({ "cooldown": 3600 }))).await;
     stack.signal("more").await;
     stack.signal("less").await;
@@ -393,8 +399,7 @@ async fn cooldown_starts_when_scaling_ends() {
     stack
         .apply(&patch(&json!({ "delay": 4, "cooldown": 3 })))
         .await;
-    // Wait out the cooldown of the update.
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    // The update itself starts no cooldown, because the group was not created by the Heat API.
     stack.signal("more").await;
     stack.wait_for(3, "converged").await;
     // The first signal is older than the cooldown by now.

@@ -1,10 +1,12 @@
 //! Tests for groups as Heat clients see them.
 
+mod capacity;
 mod deployments;
 mod entry_points;
 mod instances;
 mod nested_updates;
 
+use anneal_client::{ResourceName, StackName, v1};
 use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
@@ -75,6 +77,13 @@ impl Heat {
         let link = links.iter().find(|link| link["rel"] == "nested").unwrap();
         let url = link["href"].as_str().unwrap();
         url[url.find("stacks/").unwrap()..].to_owned()
+    }
+
+    /// Returns a resource as the native API shows it.
+    async fn native(&self, name: &str) -> v1::Resource {
+        let name = ResourceName::new(StackName::new("s"), name);
+        let shown = self.world.client.show_resource(&name, Default::default());
+        shown.await.unwrap()
     }
 
     /// Returns `field` of each resource of the stack at `path`.
@@ -183,7 +192,5 @@ resources:
 }
 
 async fn dependencies(heat: &Heat, name: &str) -> Vec<String> {
-    let name = anneal_client::ResourceName::new(anneal_client::StackName::new("s"), name);
-    let shown = heat.world.client.show_resource(&name, Default::default());
-    shown.await.unwrap().requires
+    heat.native(name).await.requires
 }

@@ -137,8 +137,8 @@ async fn update_hooks_added_to_a_group_delay_the_removal_of_members() {
             "CREATE_COMPLETE"
         );
         let removed = native(&world, &format!("group/{count}")).await;
-        let is_untouched = removed.observed == "present" && removed.action.is_empty();
-        assert!(is_untouched, "{removed:?}");
+        assert!(removed.reason.contains("pre-update"), "{removed:?}");
+        assert_eq!((&*removed.observed, &*removed.action), ("present", ""));
         for hook in ["pre-update", "post-update"] {
             until_paused(&world, &stack, "group", hook).await;
             clear(&world, &stack, "group", hook).await;

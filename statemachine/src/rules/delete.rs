@@ -1,7 +1,7 @@
 //! Decides whether an obsolete instance can be deleted now, or why it must wait. Deletion is
 //! irreversible, and dependents are deleted first.
 
-use crate::command::DeletionPolicy;
+use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
@@ -11,7 +11,8 @@ use crate::row::{Action, Role};
 use crate::rules::Readiness;
 use crate::rules::failure::retry_readiness;
 use crate::rules::hold::hold_reason;
-use crate::rules::hook::hook_readiness;
+use crate::rules::hook::{awaits_enclosing_update, hook_readiness};
+use crate::rules::rollout::awaits_enclosing_rollout;
 use crate::rules::signal::delete_signal_readiness;
 use crate::state::State;
 use crate::state::displacement::name_claimant;
@@ -74,6 +75,12 @@ fn delete_blocker(
             .requirers_of(id)
             .find(|requirer| !covered(*requirer) && blocks_early_delete(state, *requirer))
             .map(still_required);
+    }
+    if !desired && awaits_enclosing_update(state, row.resource) {
+        return Some(WaitReason::Hook(Hook::PreUpdate));
+    }
+    if !desired && !row.tainted && awaits_enclosing_rollout(state, row.resource) {
+        return Some(WaitReason::SuccessorNotSettled);
     }
     if let Role::Deposed { .. } = row.role
         && desired

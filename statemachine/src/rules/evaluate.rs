@@ -35,6 +35,7 @@ impl ApplyContext<'_> {
         self.release_outdated_hold(id);
         self.reach_hook(id);
         self.try_settle(id);
+        self.wake_retired_members(id);
         self.update_slots(id);
         self.queue_retention(id);
         self.update_phase(id);

@@ -3,9 +3,9 @@
 
 mod composite;
 
-pub(crate) use composite::waiting_hook;
+pub(crate) use composite::{awaits_enclosing_update, waiting_hook};
 
-use self::composite::{awaits_enclosing_update, contents, is_gate};
+use self::composite::{contents, is_gate};
 use crate::command::{ConsentScope, Hook, Hooks, Policy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;

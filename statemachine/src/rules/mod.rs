@@ -21,6 +21,7 @@ pub(crate) mod phase;
 pub(crate) mod placement;
 pub(crate) mod probe;
 pub(crate) mod propagation;
+pub(crate) mod rollout;
 pub(crate) mod settle;
 pub(crate) mod signal;
 pub(crate) mod slots;

@@ -1,6 +1,6 @@
 //! Translates a single cluster event into Heat events.
 
-use anneal_proto::{codes, v1};
+use anneal_proto::{SUSPENDED_SIGNAL_ID, codes, v1};
 
 use crate::formatting::{HeatState, coded_stack_reason, failure_reason, stack_reason};
 
@@ -142,12 +142,17 @@ fn status_reason(event: &v1::Event, state: &HeatState) -> String {
             format!("{action} paused until Hook {hook} is cleared")
         }
         codes::HOOK_CLEARED => format!("Hook {} is cleared", argument("hook")),
+        _ if is_rejected_signal(event) => "Cannot signal resource during SUSPEND".to_owned(),
         _ if state.has_failed() => {
             let own = event.resource.rsplit('/').next().unwrap_or_default();
             failure_reason(own, &event.message())
         }
         _ => STATE_CHANGED.to_owned(),
     }
+}
+
+fn is_rejected_signal(event: &v1::Event) -> bool {
+    event.kind == "signalled" && event.argument("id") == Some(SUSPENDED_SIGNAL_ID)
 }
 
 /// Returns the state to report for a resource that is waiting at a hook. A hook does not change
@@ -193,6 +198,7 @@ fn event_state(event: &v1::Event) -> Option<HeatState> {
             // A held repair leaves the resource settled.
             _ => HeatState::new("check", "failed"),
         },
+        _ if is_rejected_signal(event) => HeatState::new("suspend", "complete"),
         "signalled" => HeatState::new("signal", "complete"),
         "drifted" if event.code == codes::MARKED_HEALTHY => HeatState::new("check", "complete"),
         "gone" | "drifted" => HeatState::new("check", "failed"),

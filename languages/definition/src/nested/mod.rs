@@ -22,8 +22,8 @@ pub use overrides::{
     OVERRIDE_BASE, OVERRIDE_PREFIX, clear_overrides, override_file, store_override,
 };
 pub use scale::{
-    COOLDOWN, GROUP_COOLDOWN, LAST_SCALING, LastScaling, SCALED_MS, SCALED_TO, Scale,
-    declared_cooldown,
+    COOLDOWN, GENERATION, GROUP_COOLDOWN, LAST_SCALING, LastScaling, SCALED_MS, SCALED_TO, Scale,
+    declared_cooldown, generation,
 };
 
 /// Name of the hidden parameter that marks a stack as containing nested templates or groups.
@@ -47,6 +47,13 @@ pub const RESOLVED_PREFIX: &str = "$known.";
 /// Suffix of the helper resources that resolve deferred properties. User-defined names cannot
 /// contain `/`, so they cannot collide.
 pub const RESOLVER_SUFFIX: &str = "//known";
+
+/// Suffix of the helper resource that completes when a group's rolling update has finished. The
+/// state machine recognizes the same suffix, and deletes removed members only afterwards.
+pub const ROLLOUT_SUFFIX: &str = "//rollout";
+
+/// The key that is set in the fragment of a member that a rolling update has added.
+pub const ADDED_BY_ROLLOUT: &str = "added_by_rollout";
 
 /// The resource type that scales a group when signalled. Resources of this type are also recorded
 /// as using the parameter [`RESOLVED_PREFIX`].

@@ -16,15 +16,24 @@ pub const SCALED_MS: &str = "scaled_ms";
 pub const LAST_SCALING: &str = "last_scaling";
 /// The state key for [`LastScaling::group_cooldown`].
 pub const GROUP_COOLDOWN: &str = "group_cooldown";
-/// The state key for [`declared_cooldown`]. Omitted if the group has no cooldown.
+/// The state key for [`declared_cooldown`]. Omitted if the duration is 0.
 pub const COOLDOWN: &str = "cooldown";
+/// The state key for [`generation`]. Omitted if the group has never been replaced.
+pub const GENERATION: &str = "generation";
 
-/// Returns the `cooldown` property of `group` in seconds.
+/// Returns the duration of the cooldown that follows a create or update of `group`, in seconds.
 pub fn declared_cooldown(values: &ParameterValues, group: &str) -> u64 {
+    number_or_zero(values, group, COOLDOWN)
+}
+
+/// Returns how many times `group` has been replaced.
+pub fn generation(values: &ParameterValues, group: &str) -> u64 {
+    number_or_zero(values, group, GENERATION)
+}
+
+fn number_or_zero(values: &ParameterValues, group: &str, key: &str) -> u64 {
     let state = values.get(&format!("{GROUP_STATE_PREFIX}{group}"));
-    state
-        .and_then(|it| it.value[COOLDOWN].as_u64())
-        .unwrap_or(0)
+    state.and_then(|it| it.value[key].as_u64()).unwrap_or(0)
 }
 
 /// The size and bounds of a group.

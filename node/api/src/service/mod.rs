@@ -22,6 +22,7 @@ mod filter;
 mod fixtures;
 mod forward;
 mod graph;
+mod group_history;
 mod history;
 mod in_progress;
 mod level;

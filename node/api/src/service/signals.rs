@@ -3,7 +3,10 @@
 
 use anneal_definition::nested::is_scaling_policy;
 use anneal_planner::submit::{SubmitError, metadata, namespace, request_id};
-use anneal_proto::v1::{self, signals_client::SignalsClient, signals_server::Signals};
+use anneal_proto::{
+    SUSPENDED_SIGNAL_ID,
+    v1::{self, signals_client::SignalsClient, signals_server::Signals},
+};
 use anneal_provider::{signalled_instance, token_digest};
 use anneal_resource::values::canonical;
 use anneal_statemachine::{
@@ -266,8 +269,13 @@ impl Api {
                 &format!("resource {name} has type {type_name}, which does not accept signals"),
             ));
         }
-        // Each signal to a scaling policy counts separately, so each gets a unique id.
+        let is_suspended = |state: &StateMachine| {
+            let stack = state.stack(found.stack);
+            stack.is_some_and(|it| it.row.options.suspended) || state.is_suspending(found.stack)
+        };
         let id = match is_scaling_policy(&found.type_name) {
+            true if self.replica.read(is_suspended) => Some(SUSPENDED_SIGNAL_ID.into()),
+            // Each signal to a scaling policy counts separately, so each gets a unique id.
             true => Some(Text::from(random_signal_id(&request).to_string())),
             false => id,
         };

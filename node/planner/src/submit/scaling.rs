@@ -10,6 +10,7 @@ use anneal_definition::{
     Evaluator, Lookup, ParameterValue, ParameterValues,
     nested::{LAST_SIGNAL_PREFIX, LastScaling, Scale, declared_cooldown, is_scaling_policy},
 };
+use anneal_proto::SUSPENDED_SIGNAL_ID;
 use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
 use anneal_store::replica::Replica;
 use serde_json::{Map, Value, json};
@@ -59,6 +60,7 @@ pub(crate) fn policy(
     };
     let signals = replica.rows().newest().signals(instance);
     let signals = signals.map_err(SubmitError::storage)?.into_iter();
+    let signals = signals.filter(|(id, _)| &**id != SUSPENDED_SIGNAL_ID);
     Ok(Some(Policy {
         name: name.clone(),
         group: group.clone(),

@@ -1,7 +1,5 @@
 //! Tests that the interface which creates a group decides its form, and that the form then stays.
 
-use anneal_client::{ResourceName, StackName};
-
 use super::*;
 
 /// Has a group of each kind, and a deployment group that only an automatic expansion creates.

@@ -207,7 +207,7 @@ fn scaled_group() -> TypeSchema {
         ),
         size(
             "cooldown",
-            "Seconds for which signals are ignored after the group is created, updated or scaled.",
+            "Seconds for which signals are ignored after the group is scaled.",
         ),
         PropertySchema {
             nested: Some(Nested::Keys(batch)),
@@ -248,7 +248,13 @@ fn launched_group(name: &str, description: &str, own: Vec<PropertySchema>) -> Ty
             "A reference to the launch configuration, which must be in the same template.",
         )
         .required(),
-        PropertySchema::new("AvailabilityZones", &[Kind::List], "Ignored.").required(),
+        PropertySchema::new(
+            "AvailabilityZones",
+            &[Kind::List],
+            "Has no effect on placement, but a change replaces the group.",
+        )
+        .required()
+        .on_change(OnChange::Replace),
         PropertySchema::new("Tags", &[Kind::List], "The tags of each member."),
     ];
     schema.properties.extend(own);

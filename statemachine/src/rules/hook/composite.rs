@@ -52,7 +52,7 @@ pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<
 
 /// Returns whether a composite around the resource has yet to pass its `pre-update` hook. A removed
 /// resource does not depend on the gate, but must not be deleted before the hook is cleared.
-pub(super) fn awaits_enclosing_update(state: &State, id: ResourceId) -> bool {
+pub(crate) fn awaits_enclosing_update(state: &State, id: ResourceId) -> bool {
     let row = &state.resource(id).row;
     if state.stack(row.stack).hooked.is_empty() {
         return false;

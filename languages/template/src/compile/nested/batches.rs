@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 use anneal_definition::body::{self, BodyExtras};
-use anneal_definition::nested::GROUP_STATE_PREFIX;
+use anneal_definition::nested::{GROUP_STATE_PREFIX, ROLLOUT_SUFFIX};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledResource, Fragment, ParameterValues};
 use serde_json::{Value as Json, json};
@@ -17,6 +17,8 @@ use super::join;
 /// The key under which a group's state stores its last rollout. A null value means that the members
 /// were adopted.
 pub(super) const ROLLOUT: &str = "rolled";
+/// The key under which a rollout stores the start and end of [`Batches::added`].
+const ADDED: &str = "added";
 
 /// The batching plan for a group's rollout.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -30,6 +32,12 @@ pub(super) struct Batches {
     pause: f64,
     /// Digest of the member definition. A different digest starts a new rollout.
     rollout_id: String,
+    /// The numbers of the members that the rollout adds. Set only if the deletion of removed members
+    /// waits for the rollout.
+    added: Option<Range<u64>>,
+    /// Whether this revision starts a rollout that leaves fewer than `min_in_service` members in
+    /// service.
+    pub(super) falls_short: bool,
 }
 
 /// The dependency that delays a member until its batch starts.
@@ -75,14 +83,54 @@ impl Batches {
             }),
         };
         let number = |name: &str| rollout[name].as_u64().map(|number| number as usize);
+        let added = rollout[ADDED][0].as_u64().zip(rollout[ADDED][1].as_u64());
+        let in_service = policy["min_in_service"].as_u64().unwrap_or(0);
         let batches = Self {
             batch_size: number("at_a_time"),
             members: number("members"),
             pause: rollout["pause"].as_f64().unwrap_or(0.0),
             rollout_id: round,
+            added: added.map(|(start, end)| start..end),
+            falls_short: Self::is_due(member, before) && (1..=in_service).contains(&(count as u64)),
         };
         state[ROLLOUT] = rollout;
         batches
+    }
+
+    /// Returns whether the definition `member` differs from that of the last rollout in `before`.
+    pub(super) fn is_due(member: &Member, before: Option<&Json>) -> bool {
+        let last = before.and_then(|before| before[ROLLOUT]["round"].as_str());
+        last.is_some_and(|last| last != digest(member))
+    }
+
+    /// Keeps removed members until the rollout has finished, and records this in `state`. `added`
+    /// holds the numbers of the members that the rollout creates first.
+    pub(super) fn delay_removals(&mut self, added: Range<u64>, state: &mut Json) {
+        state[ROLLOUT][ADDED] = json!([added.start, added.end]);
+        self.added = Some(added);
+    }
+
+    /// Returns whether the rollout has added the member with this number.
+    pub(super) fn has_added(&self, number: u64) -> bool {
+        self.added.as_ref().is_some_and(|it| it.contains(&number))
+    }
+
+    /// Builds the resource that completes when the rollout of `group` has finished, if removed
+    /// members must wait for that. `members` holds the member names in the order of the rollout.
+    pub(super) fn marker(&self, group: &str, members: &[String]) -> Option<CompiledResource> {
+        let added = self.added.as_ref()?;
+        // A definition can be rolled out again, but member numbers are never reused.
+        let round = format!("{}-{}", self.rollout_id, added.end);
+        let end = members.len().min(self.members.unwrap_or(usize::MAX));
+        // The last members depend on all earlier members.
+        let last = members[self.previous_batch(end)].iter();
+        let last = last.map(|name| format!("{group}/{name}")).collect();
+        let properties = [("round".to_owned(), Value::Text(round))];
+        Some(helper(
+            format!("{group}{ROLLOUT_SUFFIX}"),
+            properties.into(),
+            last,
+        ))
     }
 
     /// Returns the dependency of the member at `index`.
@@ -118,14 +166,22 @@ impl Batches {
             ("pause".to_owned(), seconds),
             ("round".to_owned(), Value::Text(self.rollout_id.clone())),
         ];
-        CompiledResource {
-            name,
-            fragment: Fragment {
-                text: "{}".to_owned(),
-                ..Fragment::default()
-            },
-            definition: Some(join::helper_definition(Entries::new(), extra.into(), ended)),
-        }
+        helper(name, extra.into(), ended)
+    }
+}
+
+fn helper(name: String, properties: Entries, depends_on: Vec<String>) -> CompiledResource {
+    CompiledResource {
+        name,
+        fragment: Fragment {
+            text: "{}".to_owned(),
+            ..Fragment::default()
+        },
+        definition: Some(join::helper_definition(
+            Entries::new(),
+            properties,
+            depends_on,
+        )),
     }
 }
 

@@ -9,6 +9,7 @@ mod launch;
 mod names;
 mod removal;
 mod schema;
+mod surge;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,6 +62,10 @@ pub(super) struct Members {
     pub(super) listed: BTreeSet<String>,
     /// Warnings about `removal_policies` entries that do not remove any member.
     pub(super) warnings: Vec<String>,
+    /// Whether `desired_capacity` changed to 0, and the group keeps its members nevertheless.
+    pub(super) ignores_zero_capacity: bool,
+    /// Names of the members that the last rolling update added.
+    pub(super) added: BTreeSet<String>,
     /// Maps the `N` of `resource.N` to a member name, where the two differ.
     pub(super) selectors: BTreeMap<String, String>,
     /// Digest of the member definition of a scaling group.
@@ -110,6 +115,8 @@ pub(super) struct Surroundings {
     pub(super) inputs: String,
     /// The launch configuration that the group references.
     pub(super) launch_config: Option<Member>,
+    /// Whether `restricted_actions` forbids replacing the group.
+    pub(super) is_irreplaceable: bool,
     /// The name of the group's nested stack.
     pub(super) stack_name: String,
 }
@@ -217,7 +224,7 @@ impl Group {
         match self {
             Self::Resource => group_properties.resource_group(&policy, previous),
             Self::Chain => group_properties.chain(),
-            Self::AutoScaling => auto_scaling::members(&group_properties, previous),
+            Self::AutoScaling => auto_scaling::members(&group_properties, None, previous),
             _ => deployment::members(self, properties, &policy, previous),
         }
     }

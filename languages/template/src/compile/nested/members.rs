@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_definition::body::write_text;
-use anneal_definition::nested::GROUP_STATE_PREFIX;
+use anneal_definition::nested::{ADDED_BY_ROLLOUT, GROUP_STATE_PREFIX};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledResource, Fragment, Meta, budget};
 use serde_json::{Value as Json, json};
@@ -13,7 +13,7 @@ use super::batches::BatchDependency;
 use super::cost::{member_bytes, member_count};
 use super::expand::{Composite, ExpandedResources};
 use super::group::{
-    Group, Member, PreviousGroup, REMOVAL_POLICIES, SERVERS, Surroundings, adopted_servers,
+    Group, Member, Members, PreviousGroup, REMOVAL_POLICIES, SERVERS, Surroundings, adopted_servers,
 };
 use super::join::{CompositeContents, references_in};
 use crate::compile::fold::{Scope, Uses};
@@ -114,11 +114,7 @@ impl ResourceCompiler<'_, '_> {
             }
         };
         self.override_members(&mut found, composite, expanded)?;
-        for message in found.warnings {
-            let (own, position) = (composite.entry.name(), composite.entry.value.position());
-            let path = format!("resources.{own}.properties.{REMOVAL_POLICIES}");
-            self.collector.warning(self.source, position, path, message);
-        }
+        self.report_warnings(&found, composite);
         if !found.state.is_null() {
             expanded.keep(GROUP_STATE_PREFIX, &composite.name, found.state);
         }
@@ -131,17 +127,22 @@ impl ResourceCompiler<'_, '_> {
             .iter()
             .map(|member| member.name.clone())
             .collect();
+        // The members that a rolling update adds come first, so that they serve during the update.
+        found
+            .members
+            .sort_by_key(|it| !found.added.contains(&it.name));
+        let order: Vec<String> = found.members.iter().map(|it| it.name.clone()).collect();
         let errors_before = self.collector.errors();
         for (index, member) in found.members.into_iter().enumerate() {
             let after = found.batches.dependency_of(index);
             let after = after.map(|after| match after {
                 BatchDependency::Member(earlier) => {
-                    format!("{}/{}", composite.name, names[earlier])
+                    format!("{}/{}", composite.name, order[earlier])
                 }
                 BatchDependency::Pause(batch) => {
                     let name = format!("{}//pause{batch}", composite.name);
                     if found.batches.starts_batch(index) {
-                        let ended = names[found.batches.previous_batch(index)]
+                        let ended = order[found.batches.previous_batch(index)]
                             .iter()
                             .map(|name| format!("{}/{name}", composite.name));
                         let pause = found.batches.pause(name.clone(), ended.collect());
@@ -150,11 +151,15 @@ impl ResourceCompiler<'_, '_> {
                     name
                 }
             });
-            self.member(member, after, composite, scope, expanded, uses);
+            let is_added = found.added.contains(&member.name);
+            self.member(member, (after, is_added), composite, scope, expanded, uses);
             // The remaining members would repeat the same error.
             if self.collector.errors() > errors_before {
                 return None;
             }
+        }
+        if let Some(marker) = found.batches.marker(&composite.name, &order) {
+            expanded.push(marker, composite.position);
         }
         Some(CompositeContents::Members {
             names,
@@ -164,11 +169,35 @@ impl ResourceCompiler<'_, '_> {
         })
     }
 
-    /// Compiles a group member. Problems are reported at the group's position.
+    fn report_warnings(&mut self, found: &Members, composite: &Composite<'_>) {
+        let (own, position) = (composite.entry.name(), composite.entry.value.position());
+        let mut warn = |path: &str, message: &str| {
+            let path = format!("resources.{own}{path}");
+            self.collector
+                .warning(self.source, position, path, message.to_owned());
+        };
+        for message in &found.warnings {
+            warn(&format!(".properties.{REMOVAL_POLICIES}"), message);
+        }
+        if found.ignores_zero_capacity {
+            let message = "as in Heat, a desired capacity of 0 does not shrink the group; to \
+                           remove all members, set the maximum size to 0";
+            warn("", message);
+        }
+        if found.batches.falls_short {
+            let message = "the group has no more members than `min_in_service`, so one member at a \
+                           time is out of service during this update; add a member first to avoid \
+                           this";
+            warn("", message);
+        }
+    }
+
+    /// Compiles a group member, which depends on `after`. `is_added` is set if a rolling update has
+    /// added the member. Problems are reported at the group's position.
     fn member(
         &mut self,
         member: Member,
-        after: Option<String>,
+        (after, is_added): (Option<String>, bool),
         group: &Composite<'_>,
         scope: Scope<'_>,
         expanded: &mut ExpandedResources,
@@ -229,6 +258,9 @@ impl ResourceCompiler<'_, '_> {
         };
         let mut text = "{\"type\":".to_owned();
         write_text(&member.type_name, &mut text);
+        if is_added {
+            text.push_str(&format!(",\"{ADDED_BY_ROLLOUT}\":true"));
+        }
         text.push('}');
         let fragment = Fragment {
             text,

@@ -41,6 +41,9 @@ impl ResourceCompiler<'_, '_> {
         }
         if group.has_launch_config() {
             found.launch_config = launch_config(properties, &siblings(scope, expanded));
+            let restricted = &composite.meta.restricted_actions;
+            found.is_irreplaceable =
+                restricted.contains("update") || restricted.contains("replace");
             found.stack_name = composite.stack_name(scope);
         }
         if group.is_deployment() && composite.update_policy.get("rolling_update").is_some() {

@@ -4,13 +4,14 @@
 use std::collections::BTreeSet;
 
 use anneal_definition::nested::{
-    COOLDOWN, GROUP_COOLDOWN, LAST_SCALING, MemberHealth, SCALED_MS, SCALED_TO,
+    COOLDOWN, GENERATION, GROUP_COOLDOWN, LAST_SCALING, MemberHealth, SCALED_MS, SCALED_TO,
 };
 use serde_json::{Map, Value as Json, json};
 
 use super::names::{self, BY_POSITION, NAMES};
 use super::{
     GroupProperties, GroupResult, Member, Members, PreviousGroup, StoredGroupState, check_count,
+    surge,
 };
 use crate::compile::nested::batches::{Batches, digest, read_batch};
 use anneal_definition::ProblemCode;
@@ -19,6 +20,8 @@ use anneal_definition::ProblemCode;
 const MEMBERS: &str = "members";
 /// The state key for the next unused member number. Omitted if the number is `first + size`.
 const NEXT: &str = "next";
+/// The state key for the digest of the availability zones. Omitted if they are not known.
+const ZONES: &str = "zones";
 
 /// The numbers of a group's members.
 struct MemberNumbers {
@@ -47,10 +50,16 @@ impl MemberNumbers {
         self.members.windows(2).any(|pair| pair[1] != pair[0] + 1)
     }
 
-    fn resize(&mut self, size: usize, before: &PreviousGroup<'_>) -> GroupResult<()> {
+    /// Resizes the group to `size` members, of which at most `reused` exist already.
+    fn resize(
+        &mut self,
+        size: usize,
+        reused: usize,
+        before: &PreviousGroup<'_>,
+    ) -> GroupResult<()> {
         let allows_gaps = before.deployed.is_none_or(|stack| stack.allows_gaps());
-        if size < self.members.len() {
-            self.shrink(size, before);
+        if reused < self.members.len() {
+            self.shrink(reused, before);
         }
         if !allows_gaps && let Some(last) = self.members.last() {
             self.next = last + 1;
@@ -120,54 +129,117 @@ pub(super) fn adopt_named(names: &[String], state: &mut Json) {
     adopt(numbers.collect(), state);
 }
 
+/// The size of a group and the properties that determine it.
+struct Size {
+    min: usize,
+    max: usize,
+    desired: Option<usize>,
+    /// The size that `desired_capacity` or a scaling policy requested last.
+    requested: usize,
+    members: usize,
+    ignores_zero: bool,
+}
+
+impl Size {
+    /// Computes the size. `state` is empty for a group that is created or replaced.
+    fn of(
+        given: &GroupProperties<'_>,
+        state: &StoredGroupState<'_>,
+        is_heat: bool,
+    ) -> GroupResult<Self> {
+        let (min, max) = (given.size("min_size")?, given.size("max_size")?);
+        let (min, max) = (min.unwrap_or(0), max.unwrap_or(usize::MAX));
+        if min > max {
+            let message =
+                ProblemCode::MinSizeAboveMaxSize.message("must not be greater than `max_size`");
+            return Err(("min_size", message));
+        }
+        let desired = given.size("desired_capacity")?;
+        if desired.is_some_and(|desired| !(min..=max).contains(&desired)) {
+            let message = format!("must be between `min_size` ({min}) and `max_size` ({max})");
+            let message = ProblemCode::DesiredCapacityOutOfRange.message(message);
+            return Err((
+                "desired_capacity",
+                message.with("min", min).with("max", max),
+            ));
+        }
+        let present = state.number("size").unwrap_or(0) as usize;
+        let is_changed = desired.is_some_and(|it| Some(it as u64) != state.number("wanted"));
+        // Heat treats a `desired_capacity` of 0 as unset.
+        let ignores_zero = is_heat && is_changed && desired == Some(0) && present.min(max) > 0;
+        let requested = match ignores_zero {
+            true => present,
+            false => requested_size(state, desired).unwrap_or(min),
+        };
+        // As in Heat, lowering `min_size` does not remove the members that were added by raising it.
+        let members = match is_changed || state.number(SCALED_TO).is_some() {
+            true => requested,
+            false => requested.max(present),
+        };
+        Ok(Self {
+            min,
+            max,
+            desired,
+            requested,
+            members: members.clamp(min, max),
+            ignores_zero,
+        })
+    }
+}
+
+/// Computes the members of a scaling group. A change of the digest `zones` replaces the group.
 pub(super) fn members(
     given: &GroupProperties<'_>,
+    zones: Option<String>,
     before: &PreviousGroup<'_>,
 ) -> GroupResult<Members> {
-    let (min, max) = (given.size("min_size")?, given.size("max_size")?);
-    let (min, max) = (min.unwrap_or(0), max.unwrap_or(usize::MAX));
-    if min > max {
-        let message =
-            ProblemCode::MinSizeAboveMaxSize.message("must not be greater than `max_size`");
-        return Err(("min_size", message));
-    }
-    let desired = given.size("desired_capacity")?;
-    if desired.is_some_and(|desired| !(min..=max).contains(&desired)) {
-        let message = format!("must be between `min_size` ({min}) and `max_size` ({max})");
-        let message = ProblemCode::DesiredCapacityOutOfRange.message(message);
-        return Err((
-            "desired_capacity",
-            message.with("min", min).with("max", max),
-        ));
-    }
-    let member = given.resource("resource")?;
+    let zones = zones.filter(|_| before.deployed.is_none_or(|stack| stack.allows_names()));
+    let is_replaced = is_replaced(zones.as_deref(), before)?;
     let state = StoredGroupState(before.state);
-    let requested = requested_size(&state, desired).unwrap_or(min);
-    let is_new_request = state.number(SCALED_TO).is_some()
-        || desired.is_some_and(|desired| Some(desired as u64) != state.number("wanted"));
-    // As in Heat, lowering `min_size` does not remove the members that were added by raising it.
-    let size = match state.number("size") {
-        Some(present) if !is_new_request => requested.max(present as usize),
-        _ => requested,
-    };
-    let size = size.clamp(min, max);
-    check_count("min_size", size, before)?;
+    let continued = before.state.filter(|_| !is_replaced);
+    let has_heat_form = names::has_heat_form(before);
+    let is_heat = has_heat_form || before.deployed.is_some_and(|stack| stack.uses_heat_form());
+    let size = Size::of(given, &StoredGroupState(continued), is_heat)?;
+    let member = given.resource("resource")?;
+    check_count("min_size", size.members, before)?;
+    let mut updates = update_policy(given, has_heat_form, continued.is_some())?;
     let mut numbers = MemberNumbers::read(&state);
-    let existing = numbers.members.clone();
-    numbers.resize(size, before)?;
-    // As in Heat, the members are updated one at a time by default.
-    let updates = given.known("rolling_updates")?.unwrap_or_else(|| json!({}));
-    let updates = read_batch(&updates, "rolling_updates")?;
+    let (existing, first_unused) = (numbers.members.clone(), numbers.next);
+    let exchanged = surge::exchanged_members(&updates, existing.len(), size.members)
+        .filter(|_| has_heat_form && Batches::is_due(&member, continued));
+    let reused = match is_replaced {
+        true => 0,
+        false => size.members.min(existing.len()) - exchanged.unwrap_or(0),
+    };
+    numbers.resize(size.members, reused, before)?;
     let mut now = json!({
-        "asked": requested, "first": numbers.first(), "size": size, "min": min, "max": max,
-        "wanted": desired, SCALED_MS: state.number(SCALED_MS),
+        "asked": size.requested, "first": numbers.first(), "size": size.members,
+        "min": size.min, "max": size.max, "wanted": size.desired,
+        SCALED_MS: state.number(SCALED_MS),
     });
-    // A new group creates all members at once.
-    let updates = before.state.map_or(Json::Null, |_| updates);
-    let batches = Batches::of(&member, size, &updates, before.state, &mut now);
+    if exchanged.is_some() {
+        // The added members keep the group in service, so the batches need not be smaller.
+        updates["min_in_service"] = Json::Null;
+    }
+    let mut batches = Batches::of(&member, size.members, &updates, continued, &mut now);
+    if is_replaced {
+        batches.delay_removals(numbers.next..numbers.next, &mut now);
+    } else if exchanged.is_some() {
+        batches.delay_removals(first_unused..numbers.next, &mut now);
+    }
     let named = names::assign(&numbers.members, &existing, before, &mut now)?;
-    if let Some(cooldown) = given.size("cooldown")?.filter(|seconds| *seconds > 0) {
-        now[COOLDOWN] = cooldown.into();
+    let cooldown = given.size("cooldown")?.filter(|_| has_heat_form);
+    let generation = state.number(GENERATION).unwrap_or(0) + u64::from(is_replaced);
+    for (key, number) in [
+        (COOLDOWN, cooldown.unwrap_or(0) as u64),
+        (GENERATION, generation),
+    ] {
+        if number > 0 {
+            now[key] = number.into();
+        }
+    }
+    if let Some(zones) = zones {
+        now[ZONES] = zones.into();
     }
     numbers.write(&mut now);
     if let Some(last) = before.state.and_then(|state| state.get(LAST_SCALING)) {
@@ -176,31 +248,49 @@ pub(super) fn members(
             now[LAST_SCALING][GROUP_COOLDOWN] = given.known("cooldown")?.unwrap_or_default();
         }
     }
+    let added = numbers.members.iter().zip(&named.names);
+    let added = added.filter(|(number, _)| batches.has_added(**number));
     let copy = |name: String| Member {
         name,
         ..member.clone()
     };
     Ok(Members {
+        added: added.map(|(_, name)| name.clone()).collect(),
         members: named.names.into_iter().map(copy).collect(),
         selectors: named.selectors,
         definition_digest: Some(digest(&member)),
-        state: unless_only_cooldown_is_new(now, before.state),
+        ignores_zero_capacity: size.ignores_zero,
+        state: now,
         batches,
         ..Members::default()
     })
 }
 
-/// Returns `state`, or `before` if an earlier release stored `before` and the only difference is
-/// that it did not record the cooldown. An unchanged template must not create a revision.
-fn unless_only_cooldown_is_new(state: Json, before: Option<&Json>) -> Json {
-    let mut without = state.clone();
-    if let Some(fields) = without.as_object_mut() {
-        fields.shift_remove(COOLDOWN);
+/// Returns whether the availability zones have changed, given their digest.
+fn is_replaced(zones: Option<&str>, before: &PreviousGroup<'_>) -> GroupResult<bool> {
+    let stored = before.state.and_then(|state| state[ZONES].as_str());
+    let is_changed = zones.zip(stored).is_some_and(|(new, old)| new != old);
+    if is_changed && before.surroundings.is_irreplaceable {
+        let message = "changing AvailabilityZones replaces the group, which `restricted_actions` \
+                       forbids; keep the zones or remove the restriction";
+        return Err(("", message.into()));
     }
-    match Some(&without) == before && state.get(BY_POSITION).is_none() {
-        true => without,
-        false => state,
-    }
+    Ok(is_changed)
+}
+
+/// Returns the policy for a rolling update, or null if all members change at once.
+fn update_policy(
+    given: &GroupProperties<'_>,
+    has_heat_form: bool,
+    exists: bool,
+) -> GroupResult<Json> {
+    let declared = given.known("rolling_updates")?.unwrap_or_default();
+    Ok(match read_batch(&declared, "rolling_updates")? {
+        _ if !exists => Json::Null,
+        // Heat updates one member at a time by default.
+        Json::Null if has_heat_form => json!({}),
+        policy => policy,
+    })
 }
 
 /// Returns the requested size of the group. A size set by a scaling policy overrides

@@ -5,6 +5,7 @@ use anneal_definition::value::{Entries, Value};
 use serde_json::{Map, Value as Json, json};
 
 use super::{Group, GroupProperties, GroupResult, Members, PreviousGroup, auto_scaling};
+use crate::compile::nested::batches::short_digest;
 
 /// The property that references the launch configuration.
 pub(in crate::compile::nested) const LAUNCH_CONFIG: &str = "LaunchConfigurationName";
@@ -20,6 +21,8 @@ pub(in crate::compile::nested) const SIZES: [(&str, &str); 6] = [
     ("Cooldown", "cooldown"),
 ];
 const POLICY: &str = "update_policy";
+/// Length of the digest of `AvailabilityZones`, in bytes before hex encoding.
+const ZONES_BYTES: usize = 8;
 
 pub(super) fn members(
     group: Group,
@@ -36,11 +39,17 @@ pub(super) fn members(
     translated.insert("resource".to_owned(), member(properties, previous)?);
     let updates = rolling_updates(group, update_policy)?;
     translated.insert("rolling_updates".to_owned(), Value::from_json(&updates));
-    auto_scaling::members(&GroupProperties(&translated), previous).map_err(|(name, message)| {
-        let own = sizes.clone().find(|(_, it)| *it == name).map(|it| it.0);
-        let own = own.unwrap_or(if name.is_empty() { name } else { POLICY });
-        (own, message)
-    })
+    // A value that is known only after apply may be unchanged, so it never replaces the group.
+    let zones = properties.get("AvailabilityZones");
+    let zones = zones.filter(|zones| !zones.is_pending());
+    let zones = zones.map(|it| short_digest(it.to_json().to_string().as_bytes(), ZONES_BYTES));
+    auto_scaling::members(&GroupProperties(&translated), zones, previous).map_err(
+        |(name, message)| {
+            let own = sizes.clone().find(|(_, it)| *it == name).map(|it| it.0);
+            let own = own.unwrap_or(if name.is_empty() { name } else { POLICY });
+            (own, message)
+        },
+    )
 }
 
 /// Builds the member definition from the launch configuration.

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value as Json};
 
 use super::{GroupResult, PreviousGroup};
-use crate::compile::nested::batches::short_digest;
+use crate::compile::nested::batches::{ROLLOUT, short_digest};
 
 /// The state key for the names that are not just the member's number, by number.
 pub(super) const NAMES: &str = "names";
-/// The state key that is set if `resource.N` selects a member by its position, as in Heat. Groups
-/// that an earlier release created select by number, so that their dependents do not change.
+/// The state key that is set if `resource.N` selects a member by its position, as in Heat. Other
+/// groups select by number.
 pub(super) const BY_POSITION: &str = "by_position";
 /// The state key that is set if the group has Heat's form, so that new members may get a suffix.
 const UNIQUE: &str = "unique";
@@ -33,6 +33,15 @@ pub(super) fn stored<'k>(before: &PreviousGroup<'k>, number: &str) -> Option<&'k
     before.state?[NAMES][number].as_str()
 }
 
+/// Returns whether the Heat API created or adopted the group, which then behaves as in Heat.
+pub(super) fn has_heat_form(before: &PreviousGroup<'_>) -> bool {
+    let is_requested = || before.deployed.is_some_and(|stack| stack.uses_heat_form());
+    before.state.map_or_else(is_requested, |state| {
+        let is_adopted = state.get(ROLLOUT).is_some_and(Json::is_null);
+        state.get(NAMES).is_some() || state[UNIQUE] == true || (is_adopted && is_requested())
+    })
+}
+
 /// Names the members with the given `numbers`, and records the names in `state`. `existing` holds
 /// the numbers of the previous revision in ascending order.
 pub(super) fn assign(
@@ -49,13 +58,10 @@ pub(super) fn assign(
         return Err(("", message.into()));
     }
     let allows_names = allows_names == Some(true);
-    let has_heat_form = match before.state {
-        Some(state) => has_names || state[UNIQUE] == true,
-        None => before.deployed.is_some_and(|stack| stack.uses_heat_form()),
-    };
+    let has_heat_form = has_heat_form(before);
     let is_unique = allows_names && has_heat_form && (has_names || before.surroundings.has_peers);
     let suffix = short_digest(before.path.as_bytes(), SUFFIX_BYTES);
-    let by_position = (before.state).map_or(allows_names, |state| state[BY_POSITION] == true);
+    let by_position = (before.state).map_or(has_heat_form, |state| state[BY_POSITION] == true);
     let (mut names, mut selectors, mut recorded) = (Vec::new(), BTreeMap::new(), Map::new());
     for (position, number) in numbers.iter().enumerate() {
         let key = number.to_string();

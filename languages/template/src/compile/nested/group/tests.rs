@@ -1,3 +1,4 @@
+mod forms;
 mod selection;
 
 use anneal_definition::nested::{SCALED_MS, SCALED_TO, Scale};

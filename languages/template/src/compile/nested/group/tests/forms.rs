@@ -1,0 +1,113 @@
+//! Tests how a scaling group of the Heat API differs from a group of the other interfaces.
+
+use anneal_definition::nested::{COOLDOWN, MemberHealth, MemberReferences};
+
+use super::*;
+use crate::compile::nested::batches::BatchDependency;
+
+/// A stack in which member 2 is broken, and the interface that submits the stack.
+struct Caller {
+    is_heat: bool,
+}
+
+const HEAT: Caller = Caller { is_heat: true };
+const CLI: Caller = Caller { is_heat: false };
+
+impl DeployedGroups for Caller {
+    fn health(&self, _: &str) -> BTreeMap<String, MemberHealth> {
+        [("2".to_owned(), MemberHealth::Broken)].into()
+    }
+
+    fn references(&self, _: &str, _: &[String]) -> MemberReferences {
+        MemberReferences::default()
+    }
+
+    fn allows_gaps(&self) -> bool {
+        true
+    }
+
+    fn allows_names(&self) -> bool {
+        true
+    }
+
+    fn uses_heat_form(&self) -> bool {
+        self.is_heat
+    }
+}
+
+impl Caller {
+    /// Submits a group of three members of type `T`, with the properties in `changes` overridden.
+    fn submit(&self, changes: &Json, before: Option<&Members>) -> Members {
+        let properties = json!({
+            "resource": { "type": "T" }, "min_size": 0, "max_size": 9, "desired_capacity": 3,
+        });
+        let maps = [&properties, changes].map(|it| it.as_object().unwrap());
+        let entries = maps.into_iter().flatten();
+        let properties = entries.map(|(name, value)| (name.clone(), Value::from_json(value)));
+        let before = PreviousGroup {
+            state: before.map(|it| &it.state),
+            path: "g",
+            deployed: Some(self),
+            max_members: 20,
+            surroundings: &Surroundings::default(),
+        };
+        let found = Group::AutoScaling.members(&properties.collect(), &Json::Null, &before);
+        found.unwrap()
+    }
+
+    /// Creates the group, and then submits `changes`.
+    fn change(&self, changes: &Json) -> Members {
+        self.submit(changes, Some(&self.submit(&json!({}), None)))
+    }
+}
+
+#[test]
+fn only_heat_groups_select_by_position_and_cool_down_after_an_update() {
+    let changes = json!({ "desired_capacity": 1, "cooldown": 60 });
+    let (heat, cli) = (HEAT.change(&changes), CLI.change(&changes));
+    assert_eq!((&*names(&heat), &*names(&cli)), ("1", "1"));
+    assert_eq!((&*heat.selectors["0"], cli.selectors.len()), ("1", 0));
+    assert_eq!(
+        (&heat.state[COOLDOWN], &cli.state[COOLDOWN]),
+        (&json!(60), &Json::Null)
+    );
+}
+
+#[test]
+fn only_heat_groups_update_one_member_at_a_time_by_default() {
+    let changes = json!({ "resource": { "type": "U" } });
+    let waits_for = |caller: &Caller| caller.change(&changes).batches.dependency_of(2);
+    assert_eq!(waits_for(&HEAT), Some(BatchDependency::Member(1)));
+    assert_eq!(waits_for(&CLI), None);
+}
+
+#[test]
+fn desired_capacity_of_zero_empties_a_group_only_without_the_heat_api() {
+    let zero = json!({ "desired_capacity": 0 });
+    assert_eq!(names(&CLI.change(&zero)), "");
+    for (creator, updater) in [(&HEAT, &HEAT), (&HEAT, &CLI), (&CLI, &HEAT)] {
+        let kept = updater.submit(&zero, Some(&creator.submit(&json!({}), None)));
+        assert_eq!(
+            (&*names(&kept), kept.ignores_zero_capacity),
+            ("0 1 2", true)
+        );
+        assert_eq!(CLI.submit(&zero, Some(&kept)).state, kept.state);
+    }
+}
+
+#[test]
+fn rolling_update_exchanges_the_least_healthy_members_of_a_heat_group_once() {
+    let policy = json!({ "min_in_service": 3, "max_batch_size": 2 });
+    let changes = json!({ "resource": { "type": "U" }, "rolling_updates": policy });
+    let heat = HEAT.change(&changes);
+    assert_eq!((&*names(&heat), heat.batches.falls_short), ("1 3 4", false));
+    assert!(heat.added.iter().eq(["3", "4"]));
+    assert_eq!(HEAT.submit(&changes, Some(&heat)), heat);
+
+    let cli = CLI.change(&changes);
+    assert_eq!((&*names(&cli), cli.batches.falls_short), ("0 1 2", true));
+    assert_eq!(
+        cli.batches.dependency_of(1),
+        Some(BatchDependency::Member(0))
+    );
+}
