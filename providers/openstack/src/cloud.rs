@@ -4,6 +4,7 @@
 
 pub(crate) mod absence;
 pub(crate) mod auth;
+pub(crate) mod batch;
 pub(crate) mod catalog;
 pub(crate) mod config;
 pub(crate) mod exchange;
@@ -12,6 +13,7 @@ pub(crate) mod find;
 pub(crate) mod limiter;
 pub(crate) mod listing;
 pub(crate) mod login;
+pub(crate) mod servers;
 pub(crate) mod service;
 pub(crate) mod session;
 pub(crate) mod transport;
@@ -30,6 +32,7 @@ use crate::cloud::find::NameCache;
 use crate::cloud::limiter::WriteLimiter;
 use crate::cloud::listing::{ObjectCache, PendingReads};
 use crate::cloud::login::Logins;
+use crate::cloud::servers::TransitionChecks;
 use crate::cloud::session::{Credentials, Session};
 
 pub(crate) use crate::cloud::service::Service;
@@ -45,6 +48,7 @@ pub(crate) struct Cloud {
     pub(crate) backoff: ReadBackoff,
     pub(crate) write_limiter: WriteLimiter,
     pub(crate) pending_reads: PendingReads,
+    pub(crate) transition_checks: TransitionChecks,
     pub(crate) name_cache: NameCache,
     pub(crate) object_cache: ObjectCache,
 }
@@ -60,9 +64,16 @@ impl Cloud {
             backoff: ReadBackoff::default(),
             write_limiter: WriteLimiter::default(),
             pending_reads: PendingReads::default(),
+            transition_checks: TransitionChecks::default(),
             name_cache: NameCache::default(),
             object_cache: ObjectCache::default(),
         })
+    }
+
+    /// Returns a future that completes when reads may be sent.
+    fn after_backoff(self: &Arc<Self>) -> impl Future<Output = ()> + use<> {
+        let cloud = Arc::clone(self);
+        async move { cloud.backoff.wait().await }
     }
 
     /// Returns the ID of the project that the session is scoped to.

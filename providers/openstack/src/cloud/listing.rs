@@ -14,6 +14,7 @@ use futures_util::stream;
 use serde_json::Value;
 use tokio::sync::oneshot;
 
+use crate::cloud::batch::{Batch, Batches};
 use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::cloud::filter;
 use crate::cloud::{Cloud, Service};
@@ -124,8 +125,6 @@ impl Collection {
     }
 }
 
-/// How long reads are collected before their batch is sent.
-const BATCH_WINDOW: Duration = Duration::from_millis(20);
 /// Batches up to this size use individual requests instead of a listing that filters by ID.
 const MAX_INDIVIDUAL_READS: usize = 3;
 /// Maximum number of concurrent single-object requests in a batch.
@@ -140,9 +139,6 @@ const LISTED_PER_READ: usize = 2;
 
 type ReadResult = Result<Option<Value>, Failure>;
 
-/// The ID of an object to read, and the channel for the result.
-type PendingRead = (String, oneshot::Sender<ReadResult>);
-
 /// An object's JSON and the time at which it was cached.
 type CachedObject = (Value, Instant);
 
@@ -156,17 +152,7 @@ const MAX_CACHED_OBJECTS: usize = 10_000;
 pub(crate) struct ObjectCache(Mutex<BTreeMap<(&'static str, String), CachedObject>>);
 
 /// Reads that are waiting for their batch to be sent, keyed by collection path.
-#[derive(Default)]
-pub(crate) struct PendingReads {
-    waiting: Mutex<BTreeMap<&'static str, Vec<PendingRead>>>,
-}
-
-impl PendingReads {
-    fn take(&self, path: &'static str) -> Vec<PendingRead> {
-        let mut waiting = self.waiting.lock().expect("lock poisoned");
-        waiting.remove(path).unwrap_or_default()
-    }
-}
+pub(crate) type PendingReads = Batches<ReadResult>;
 
 /// Rewrites a child object's ID to `PARENT:CHILD`, and keeps the original ID for `get_resource`.
 pub(crate) fn with_parent_id(parent: &str, mut child: Value) -> Value {
@@ -221,33 +207,17 @@ impl Cloud {
     /// Reads the current state of an object, or returns `None` if it does not exist. The read may
     /// be batched with concurrent reads.
     pub(crate) async fn read(self: &Arc<Self>, collection: &Collection, id: &str) -> ReadResult {
-        let (sender, receiver) = oneshot::channel();
-        let is_first = {
-            let mut waiting = self.pending_reads.waiting.lock().expect("lock poisoned");
-            let waiting = waiting.entry(collection.path).or_default();
-            waiting.push((id.to_owned(), sender));
-            waiting.len() == 1
-        };
-        if is_first {
-            let (cloud, collection) = (Arc::clone(self), *collection);
-            tokio::spawn(async move {
-                tokio::time::sleep(BATCH_WINDOW).await;
-                cloud.backoff.wait().await;
-                let batch = cloud.pending_reads.take(collection.path);
-                cloud.read_batch(&collection, batch).await;
-            });
-        }
-        receiver.await.unwrap_or_else(|_| {
+        let (cloud, collection) = (Arc::clone(self), *collection);
+        let send = move |batch| async move { cloud.read_batch(&collection, batch).await };
+        let batches = &self.pending_reads;
+        let result = batches.join(collection.path, id, self.after_backoff(), send);
+        result.await.unwrap_or_else(|| {
             let message = "the batched read ended without a result";
             Err(Failure::nothing_done(FailureClass::Transient, message))
         })
     }
 
-    async fn read_batch(
-        &self,
-        collection: &Collection,
-        batch: Vec<(String, oneshot::Sender<ReadResult>)>,
-    ) {
+    async fn read_batch(&self, collection: &Collection, batch: Batch<ReadResult>) {
         let mut found = BTreeMap::new();
         if collection.is_worth_listing(batch.len()) {
             let ids: Vec<&str> = batch.iter().map(|(id, _)| id.as_str()).collect();

@@ -11,8 +11,8 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The polling interval is the elapsed time divided by this value, so long operations are polled
-/// less often.
-const POLL_INTERVAL_DIVISOR: u32 = 8;
+/// less often. After alignment, a wait ends at most an eighth of its duration late.
+const POLL_INTERVAL_DIVISOR: u32 = 16;
 
 /// Paces a polling loop. The call is reported as waiting from the first sleep until the poller is
 /// dropped.

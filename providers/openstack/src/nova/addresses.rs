@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_provider::{Failure, Values};
+use futures_util::future::{try_join, try_join_all};
 use serde_json::Value;
 
 use super::networks::{NETWORKS, SUBNETS};
@@ -72,15 +73,16 @@ pub(super) async fn add_attributes(
 
 /// Adds the port ID, network and subnets to an address entry, as Heat does.
 async fn add_port(call: &Call<'_>, port: &Value, address: &mut Value) -> Result<(), Failure> {
-    let mut subnets = Vec::new();
+    let mut reads = Vec::new();
     for fixed in port["fixed_ips"].as_array().into_iter().flatten() {
         let subnet = fixed["subnet_id"].as_str().unwrap_or_default();
-        subnets.extend(call.cloud.read_cached(&SUBNETS, subnet).await?);
+        reads.push(call.cloud.read_cached(&SUBNETS, subnet));
     }
     let network = port["network_id"].as_str().unwrap_or_default();
-    let network = call.cloud.read_cached(&NETWORKS, network).await?;
+    let network = call.cloud.read_cached(&NETWORKS, network);
+    let (subnets, network) = try_join(try_join_all(reads), network).await?;
     address["port"] = port["id"].clone();
-    address["subnets"] = subnets.into();
+    address["subnets"] = subnets.into_iter().flatten().collect();
     address["network"] = network.unwrap_or_default();
     Ok(())
 }

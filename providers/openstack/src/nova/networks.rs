@@ -257,6 +257,8 @@ async fn ensure_implicit_port(
     let port = call
         .send(ServiceRequest::post(Service::Network, "ports", &body))
         .await?;
+    // The server's `addresses` attribute needs the port.
+    call.cloud.cache_object(&PORTS, &port["port"]);
     id(&port["port"]).map(str::to_owned)
 }
 

@@ -4,12 +4,13 @@
 //! Calls that wait on the same collection poll at the same time, so a single listing serves all of
 //! them.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anneal_provider::{Failure, FailureClass};
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::ServiceRequest;
+use crate::cloud::servers::Transition;
 use crate::cloud::waiting::Poller;
 use crate::object::descriptor::id;
 use crate::object::{Call, ResourceType};
@@ -30,6 +31,10 @@ pub(crate) struct Status {
 /// How long an object may stay in `ERROR` after a delete request before the deletion counts as
 /// failed.
 const DELETE_ERROR_GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+/// How long a wait may rely on the listing of a [`Transition`] before reading the object anyway. The
+/// limit guards against a cloud that ignores the listing's filter.
+const MAX_TIME_WITHOUT_READ: Duration = Duration::from_secs(30);
 
 /// The provisioning stage of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +73,9 @@ impl Status {
                 Stage::InProgress => poller.pause().await,
             }
             let id = id(&object)?.to_owned();
+            if object[self.field] == "BUILD" {
+                wait_while_in(call, kind, &id, Transition::BUILDING, &mut poller).await;
+            }
             object = match read_live(call, kind, &id).await {
                 Ok(Some(object)) => object,
                 Ok(None) => {
@@ -106,6 +114,7 @@ impl Status {
         let mut is_force_deleted = false;
         let mut was_detaching = false;
         loop {
+            wait_while_in(call, kind, id, Transition::DELETING, &mut poller).await;
             match kind.read(call, id).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(object)) => {
@@ -136,6 +145,24 @@ impl Status {
             }
             poller.pause().await;
         }
+    }
+}
+
+/// Waits while a server is known to be in `transition`, which costs much less than reading the
+/// server. Returns at once for other objects.
+async fn wait_while_in(
+    call: &Call<'_>,
+    kind: &dyn ResourceType,
+    id: &str,
+    transition: Transition,
+    poller: &mut Poller<'_>,
+) {
+    let (cloud, collection) = (&call.cloud, &kind.descriptor().collection);
+    let since = Instant::now();
+    while since.elapsed() < MAX_TIME_WITHOUT_READ
+        && cloud.is_in_transition(collection, id, transition).await
+    {
+        poller.pause().await;
     }
 }
 

@@ -1,5 +1,9 @@
 //! Tests that the load on the cloud depends on the size of the stack, and not of the project.
 
+use std::time::Duration;
+
+use anneal_openstack_fake::{FakeOpenStack, Fault, Options};
+use anneal_provider::Applied;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
@@ -45,6 +49,37 @@ async fn read_all(engine: &Engine<'_>, resources: &[Resource]) {
     assert!(reads.iter().all(|it| *it == Ok(true)), "{reads:?}");
 }
 
+async fn delete_all(engine: &Engine<'_>, resources: &[Resource]) {
+    for result in join_all(resources.iter().map(|it| engine.delete(it))).await {
+        assert_eq!(result, Ok(Applied::Deleted));
+    }
+}
+
+/// Starts a fake cloud in which a server's build and deletion each last for several polls.
+async fn slow_cloud() -> Cloud {
+    let options = Options {
+        tick: Duration::from_millis(600),
+        ..Options::default()
+    };
+    let mut cloud = Cloud::start().await;
+    if let Some(fake) = &mut cloud.fake {
+        *fake = FakeOpenStack::start_with(options)
+            .await
+            .expect("a free port");
+    }
+    cloud
+}
+
+/// Returns the status code of each request that read a server in full.
+fn server_reads(fake: &FakeOpenStack) -> Vec<u16> {
+    let mut reads = fake.journal();
+    reads.retain(|it| {
+        let last = it.path.split_once("/servers/").map(|(_, rest)| rest);
+        it.method == "GET" && last.is_some_and(|last| !last.contains('/'))
+    });
+    reads.iter().map(|it| it.status).collect()
+}
+
 fn polled_types() -> [(&'static str, &'static str, Value); 2] {
     let networks = json!([{ "network": "private" }]);
     let server = json!({ "image": "tiny", "flavor": "m1.nano", "networks": networks });
@@ -68,13 +103,18 @@ async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
         front.take_exchanges();
         create_many(&others, "crowd", kind, CROWD).await;
 
-        // While waiting for four objects, no response has more than one object.
-        let mut new = create_many(&engine, "new", kind, 4).await;
-        let (calls, returned) = cost(&front, collection);
-        assert_eq!(returned, calls, "{collection}");
+        // Waiting for four objects and deleting them returns no other object.
+        let four = create_many(&engine, "four", kind, 4).await;
+        delete_all(&engine, &four).await;
+        let exchanges = front.take_exchanges();
+        let listings = exchanges.iter().map(|it| &it.response[collection]);
+        for object in listings.filter_map(Value::as_array).flatten() {
+            let is_awaited = four.iter().any(|it| object["id"] == it.made.physical_id);
+            assert!(is_awaited, "{object}");
+        }
 
         // A larger batch of recent objects shares a short listing.
-        new.extend(create_many(&engine, "new", kind, 8).await);
+        let new = create_many(&engine, "new", kind, 12).await;
         front.take_exchanges();
         read_all(&engine, &new).await;
         assert_eq!(cost(&front, collection), (1, 24), "{collection}");
@@ -83,6 +123,79 @@ async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
         read_all(&engine, &old).await;
         assert_eq!(cost(&front, collection), (13, 36), "{collection}");
     }
+}
+
+#[tokio::test]
+async fn server_is_read_only_when_its_build_or_deletion_has_ended() {
+    let cloud = slow_cloud().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let [(_, type_name, properties), _] = polled_types();
+    let servers = create_many(&engine, "vm", (type_name, &properties), 4).await;
+    assert_eq!(server_reads(fake), [200; 4]);
+    delete_all(&engine, &servers).await;
+    assert_eq!(server_reads(fake)[4..], [404; 4]);
+}
+
+#[tokio::test]
+async fn servers_are_polled_individually_if_nova_rejects_the_filters() {
+    let cloud = slow_cloud().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    fake.fault(Fault::on("compute", "GET", "/servers$").refused(406));
+    let [(_, type_name, properties), _] = polled_types();
+    let server = [engine.create("vm", type_name, properties).await];
+    delete_all(&engine, &server).await;
+    assert_eq!(fake.inventory()["servers"], json!([]));
+    let rejected = fake.journal().into_iter().filter(|it| it.status == 406);
+    assert_eq!(rejected.count(), 2, "each filter is tried once");
+}
+
+#[tokio::test]
+async fn empty_listing_does_not_end_the_wait_for_a_server() {
+    let cloud = slow_cloud().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    // Nova omits the servers of an unreachable cell from its listings.
+    fake.fault(Fault::on("compute", "GET", "/servers$").responds(200, json!({ "servers": [] })));
+    let [(_, type_name, properties), _] = polled_types();
+    let server = [engine.create("vm", type_name, properties).await];
+    assert_eq!(server[0].made.attributes["show"]["status"], "ACTIVE");
+    delete_all(&engine, &server).await;
+    assert_eq!(fake.inventory()["servers"], json!([]));
+}
+
+#[tokio::test]
+async fn server_imported_by_another_cluster_survives_a_failed_metadata_request() {
+    let cloud = Cloud::start().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let [(_, type_name, properties), _] = polled_types();
+    let original = [engine.create("original", type_name, properties).await];
+    let imported = [engine.import("imported", &original[0]).await];
+    delete_all(&engine, &original).await;
+    for status in [403, 404, 500] {
+        fake.fault(Fault::on("compute", "GET", "/metadata$").refused(status));
+        delete_all(&engine, &original).await;
+        fake.clear_faults();
+    }
+    read_all(&engine, &imported).await;
+}
+
+#[tokio::test]
+async fn creating_a_port_takes_a_single_call() {
+    let cloud = Cloud::start().await;
+    let Some((others, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let front = Front::start(fake).await;
+    let port = ("OS::Neutron::Port", &json!({ "network": "private" }));
+    create_many(&observed(&others, &front), "port", port, 4).await;
+    assert_eq!(cost(&front, "ports"), (4, 4));
 }
 
 #[tokio::test]

@@ -75,6 +75,7 @@ fn matches(server: &Server, request: &ApiRequest, name: &str, wanted: &str) -> b
     match name {
         "status" => server.status().eq_ignore_ascii_case(wanted),
         "vm_state" => server.state == wanted,
+        "task_state" if request.version >= 83 => server.task == Some(wanted),
         "image" => server.image.as_deref() == Some(wanted),
         "flavor" => server.flavor["id"] == wanted,
         "uuid" => server.id == wanted,

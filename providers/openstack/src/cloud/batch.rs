@@ -1,0 +1,55 @@
+//! Collects concurrent requests about individual objects, so that one API call can serve them all.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+/// How long requests are collected before their batch is sent.
+const BATCH_WINDOW: Duration = Duration::from_millis(20);
+
+/// The IDs of the objects in a batch, each with the channel for its result.
+pub(crate) type Batch<T> = Vec<(String, oneshot::Sender<T>)>;
+
+/// Batches that have not been sent yet. Requests with the same key share a batch.
+pub(crate) struct Batches<T>(Arc<Mutex<BTreeMap<&'static str, Batch<T>>>>);
+
+impl<T> Default for Batches<T> {
+    fn default() -> Self {
+        Self(Arc::default())
+    }
+}
+
+impl<T: Send + 'static> Batches<T> {
+    /// Adds `id` to the open batch of `key`, and returns the result for `id`, or `None` if the batch
+    /// ended without a result.
+    ///
+    /// The request that opens a batch starts a task, which outlives a cancelled caller. The task
+    /// keeps the batch open until `ready` completes, then passes the batch to `send`.
+    pub(crate) async fn join<F: Future<Output = ()> + Send>(
+        &self,
+        key: &'static str,
+        id: &str,
+        ready: impl Future<Output = ()> + Send + 'static,
+        send: impl FnOnce(Batch<T>) -> F + Send + 'static,
+    ) -> Option<T> {
+        let (sender, receiver) = oneshot::channel();
+        let is_first = {
+            let mut batches = self.0.lock().expect("lock poisoned");
+            let batch = batches.entry(key).or_default();
+            batch.push((id.to_owned(), sender));
+            batch.len() == 1
+        };
+        if is_first {
+            let batches = Arc::clone(&self.0);
+            tokio::spawn(async move {
+                tokio::time::sleep(BATCH_WINDOW).await;
+                ready.await;
+                let batch = batches.lock().expect("lock poisoned").remove(key);
+                send(batch.unwrap_or_default()).await;
+            });
+        }
+        receiver.await.ok()
+    }
+}
