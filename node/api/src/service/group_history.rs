@@ -50,8 +50,8 @@ impl GroupHistory {
     }
 }
 
-/// Returns whether `fragment` belongs to a member that a rolling update has added. Heat reports such
-/// a nested stack as updated, because each later batch updates it.
+/// Returns whether `fragment` belongs to a member that a rolling update has added. Heat reports
+/// such a nested stack as updated, because each later batch updates it.
 pub(super) fn is_added_by_rollout(fragment: &str) -> bool {
     fragment.contains(ADDED_BY_ROLLOUT)
         && serde_json::from_str::<serde_json::Value>(fragment)

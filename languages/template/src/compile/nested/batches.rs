@@ -32,8 +32,8 @@ pub(super) struct Batches {
     pause: f64,
     /// Digest of the member definition. A different digest starts a new rollout.
     rollout_id: String,
-    /// The numbers of the members that the rollout adds. Set only if the deletion of removed members
-    /// waits for the rollout.
+    /// The numbers of the members that the rollout adds. Set only if the deletion of removed
+    /// members waits for the rollout.
     added: Option<Range<u64>>,
     /// Whether this revision starts a rollout that leaves fewer than `min_in_service` members in
     /// service.

@@ -118,7 +118,7 @@ pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
 
 /// Initializes `state` for an adopted group whose members keep their `names`, oldest first.
 pub(super) fn adopt_named(names: &[String], state: &mut Json) {
-    // Start after the number in any name such as `3-1f0c9a2e`, so that no new member gets that name.
+    // Start after the number in any name such as `3-1f0c9a2e`, so that no new member reuses it.
     let number = |name: &String| name.split('-').next()?.parse::<u32>().ok();
     let highest = names.iter().filter_map(number).max();
     let numbers = (highest.map_or(0, |number| u64::from(number) + 1)..).take(names.len());
@@ -171,7 +171,7 @@ impl Size {
             true => present,
             false => requested_size(state, desired).unwrap_or(min),
         };
-        // As in Heat, lowering `min_size` does not remove the members that were added by raising it.
+        // As in Heat, lowering `min_size` does not remove the members that raising it added.
         let members = match is_changed || state.number(SCALED_TO).is_some() {
             true => requested,
             false => requested.max(present),
