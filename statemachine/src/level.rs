@@ -133,6 +133,9 @@ pub enum Feature {
     /// A resource that is removed from a group is not deleted until the group's rolling update has
     /// finished.
     RolloutsDelayDeletion,
+    /// If a resource changes back to an earlier type, the replaced objects of that type are deleted
+    /// before the new object is created.
+    EarlierTypeDeletedFirst,
 }
 
 impl Feature {
@@ -181,6 +184,7 @@ impl Feature {
             | Self::LifecycleDeployments
             | Self::SnapshotData
             | Self::RolloutsDelayDeletion
+            | Self::EarlierTypeDeletedFirst
             | Self::NamedGroupMembers => 2,
         }
     }

@@ -101,16 +101,8 @@ impl ApplyContext<'_> {
     fn clear_delete_first(&mut self, id: ResourceId) {
         let deposed: Vec<InstanceId> = self.state.resource(id).deposed().collect();
         for instance in deposed {
-            if let Role::Deposed {
-                since,
-                before_successor: true,
-            } = self.state.instance(instance).row.role
-            {
-                let role = Role::Deposed {
-                    since,
-                    before_successor: false,
-                };
-                self.set_role(instance, role);
+            if self.state.instance(instance).row.is_delete_first() {
+                self.set_delete_first(instance, false);
             }
         }
     }
@@ -141,7 +133,41 @@ impl ApplyContext<'_> {
         let is_external = |traits: TypeTraits| !traits.derived_id;
         let may_share_name = is_external(row.traits) && is_external(resource.traits());
         self.replace(id, Message::TypeChanged, may_share_name);
+        self.delete_same_type_first(id);
         true
+    }
+
+    /// Makes the next create wait for the deposed instances of the desired type, unless the policy
+    /// is `create_first`. Such an instance remains if the type changes back before an earlier
+    /// replacement has finished, and its object may hold the name that the new object needs.
+    fn delete_same_type_first(&mut self, id: ResourceId) {
+        let resource = self.state.resource(id);
+        let policy = resource.policy().map(|policy| policy.replacement);
+        let may_share_name = !resource.traits().derived_id;
+        if !policy.unwrap_or_default().deletes_first(may_share_name)
+            || !self.state.has(Feature::EarlierTypeDeletedFirst)
+        {
+            return;
+        }
+        let type_name = |digest| &self.state.catalogue.definition(digest).type_name;
+        let desired = resource.definition().map(type_name);
+        let has_desired_type =
+            |it: &InstanceId| Some(type_name(self.state.instance(*it).row.definition)) == desired;
+        let same_type: Vec<InstanceId> = resource.deposed().filter(has_desired_type).collect();
+        for instance in same_type {
+            self.set_delete_first(instance, true);
+        }
+    }
+
+    /// Specifies whether a deposed instance is deleted before its replacement is created.
+    pub(crate) fn set_delete_first(&mut self, id: InstanceId, before_successor: bool) {
+        if let Role::Deposed { since, .. } = self.state.instance(id).row.role {
+            let role = Role::Deposed {
+                since,
+                before_successor,
+            };
+            self.set_role(id, role);
+        }
     }
 
     /// Marks the current instance as deposed, so that a replacement is created. Set

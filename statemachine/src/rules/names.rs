@@ -28,12 +28,8 @@ impl ApplyContext<'_> {
         match instance.role {
             // The name is used by the instance that is being replaced, so delete that instance
             // first.
-            Role::Deposed { since, .. } if instance.resource == id => {
-                let role = Role::Deposed {
-                    since,
-                    before_successor: true,
-                };
-                self.set_role(holder, role);
+            Role::Deposed { .. } if instance.resource == id => {
+                self.set_delete_first(holder, true);
                 self.emit_resource(id, EventKind::Replacing, Message::NameInUse);
             }
             _ if !self.state.wanted(holder) => self.wait_for_holder(id, holder, message),

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     checker::{
-        AcknowledgedRevision, Change, End, LocalRead, all_events, audit_deletions,
+        AcknowledgedRevision, Change, End, Event, LocalRead, all_events, audit_deletions,
         duplicate_creates, events_without_calls, fencing_violations, is_covered,
         linear::{Budget, Entry, Linearizability, check, minimal_counterexample},
         missing_history, non_monotonic_reads, out_of_order, raft_state_regressions,
@@ -89,6 +89,15 @@ impl CheckResults {
     }
 }
 
+/// Appends the events of the resource to a finding that starts with `STACK/RESOURCE`, so that a
+/// rare failure can be explained from the report alone.
+fn with_resource_events<'a>(finding: String, events: impl Iterator<Item = &'a Event>) -> String {
+    let subject = finding.split(' ').next().and_then(|it| it.split_once('/'));
+    let own = events.filter(|event| subject == Some((&event.stack, &event.resource)));
+    let lines = own.map(|event| format!("\n    {} {}: {}", event.index, event.kind, event.text));
+    [finding.clone()].into_iter().chain(lines).collect()
+}
+
 /// Runs every checker on `evidence`.
 pub fn check_evidence(evidence: &Evidence) -> CheckResults {
     let mut results = CheckResults::default();
@@ -96,12 +105,14 @@ pub fn check_evidence(evidence: &Evidence) -> CheckResults {
     results.add_violations("accepted backwards", fencing_violations(journal));
     let ended = || evidence.ended.iter();
     let all = || ended().map(|(before, _)| before).chain([evidence]);
-    let events = all().flat_map(|era| all_events(&era.watches).into_values());
+    let events = || all().flat_map(|era| all_events(&era.watches).into_values());
     let recovery_points: Vec<_> = ended()
         .map(|(_, rebootstrap)| rebootstrap.recovery_point())
         .collect();
-    results.add_violations("made twice", duplicate_creates(journal, &recovery_points));
-    let early = out_of_order(journal, events, &recovery_points);
+    let duplicates = duplicate_creates(journal, &recovery_points).into_iter();
+    let duplicates = duplicates.map(|finding| with_resource_events(finding, events()));
+    results.add_violations("made twice", duplicates.collect());
+    let early = out_of_order(journal, events(), &recovery_points);
     results.add_violations("out of order", early);
 
     let begins = [0]
