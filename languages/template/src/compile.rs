@@ -149,6 +149,7 @@ fn compile_into(
         limits: input.limits,
         neighbours: &NoNeighbours,
         level: NestingLevel::default(),
+        version: sections.version,
     };
     let conditions = evaluate_conditions(sections.conditions, scope, reporter);
     let providers = providers(
@@ -349,6 +350,7 @@ fn add_parameters(
         parameter::check_groups(groups, &declared, reporter);
     }
     let (source, collector) = (reporter.source, &mut *reporter.collector);
+    environment.remove_undeclared(&declared, collector);
     environment.merge_values(&declared, collector);
     parameter::resolve_into(
         parameters,

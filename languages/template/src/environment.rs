@@ -1,15 +1,16 @@
 //! Parses and merges environments: parameter values, parameter defaults and resource type aliases.
 
+mod registry;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::body::write_text;
-use anneal_definition::budget::{self, KEYS_PER_STEP};
-use anneal_definition::problem::Collector;
+use anneal_definition::problem::{Collector, nearest};
 use anneal_definition::value::Value;
 use serde_json::{Map, Value as Json};
 
-use crate::guard::Guards;
-use crate::literal::Reporter;
+pub(crate) use self::registry::{Registry, is_template_file};
+use crate::literal::{Reporter, is_empty};
 use crate::misread::Misread;
 use crate::parameter::{self, Declaration, MergeStrategy, SuppliedValue};
 use crate::tree::{Entry, NodeKind, NodeRef};
@@ -22,21 +23,25 @@ const SECTIONS: &[&str] = &[
     "parameter_merge_strategies",
 ];
 
-/// Heat sections and keys that are not supported, each with its error message.
-const UNSUPPORTED: &[(&str, &str)] = &[(
-    "event_sinks",
-    "event sinks require OpenStack's message queues and are not supported; use `anneal stack \
-     watch` to stream events",
-)];
-
-/// Maximum length of an alias chain. An environment typically adds one or two links.
-const MAX_ALIAS_STEPS: usize = 32;
+/// Heat's sections that have no effect, each with the reason.
+const IGNORED_SECTIONS: &[(&str, &str)] = &[
+    (
+        "encrypted_param_names",
+        "members with an encryption key encrypt all stored data",
+    ),
+    (
+        "event_sinks",
+        "events are not sent to message queues; use `anneal stack watch` to stream them",
+    ),
+];
 
 /// All environments of a stack, merged in order.
 #[derive(Debug, Default)]
 pub(crate) struct Environment {
     pub(crate) parameters: BTreeMap<String, SuppliedValue>,
     pub(crate) defaults: BTreeMap<String, SuppliedValue>,
+    /// The names in the first `parameters` section that is not empty.
+    first_names: BTreeSet<String>,
     /// Values from earlier environments that must be merged with later values instead of being
     /// overwritten.
     earlier: Vec<EarlierValue>,
@@ -55,123 +60,6 @@ struct EarlierValue {
     is_default: bool,
     parameter: String,
     value: Json,
-}
-
-/// The `resource_registry`: type aliases, hooks and restricted actions.
-#[derive(Debug, Default)]
-pub(crate) struct Registry {
-    types: Aliases,
-    /// Aliases that apply to a single resource, by resource name.
-    resources: BTreeMap<String, Aliases>,
-    pub(crate) guards: Guards,
-}
-
-#[derive(Debug, Default)]
-struct Aliases {
-    exact: BTreeMap<String, String>,
-    /// Wildcard aliases, keyed by the prefix before the `*`.
-    globs: BTreeMap<String, String>,
-}
-
-impl Aliases {
-    fn set(&mut self, name: &str, value: &str) {
-        match name.strip_suffix('*') {
-            Some(prefix) => self.globs.insert(prefix.to_owned(), value.to_owned()),
-            None => self.exact.insert(name.to_owned(), value.to_owned()),
-        };
-    }
-
-    fn remove(&mut self, name: &str) {
-        match name.strip_suffix('*') {
-            Some(prefix) => self.globs.remove(prefix),
-            None => self.exact.remove(name),
-        };
-    }
-
-    fn find(&self, name: &str) -> Option<String> {
-        if let Some(value) = self.exact.get(name) {
-            return Some(value.clone());
-        }
-        budget::spend(self.globs.len() / KEYS_PER_STEP).ok()?;
-        let (prefix, value) = self
-            .globs
-            .iter()
-            .filter(|(prefix, _)| name.starts_with(*prefix))
-            .max_by_key(|(p, _)| p.len())?;
-        Some(match value.strip_suffix('*') {
-            Some(start) => format!("{start}{}", &name[prefix.len()..]),
-            None => value.clone(),
-        })
-    }
-
-    fn to_json(&self) -> Map<String, Json> {
-        let globs = self
-            .globs
-            .iter()
-            .map(|(prefix, value)| (format!("{prefix}*"), value));
-        let exact = self.exact.iter().map(|(name, value)| (name.clone(), value));
-        let sorted: BTreeMap<String, &String> = exact.chain(globs).collect();
-        sorted
-            .into_iter()
-            .map(|(name, value)| (name, Json::String(value.clone())))
-            .collect()
-    }
-}
-
-impl Registry {
-    /// Follows the aliases of `type_name` to the final type, and fails on a cycle. `resource` is
-    /// the resource's full name in the stack.
-    pub(crate) fn resolve(&self, resource: &str, type_name: &str) -> Result<String, String> {
-        self.resolve_excluding(resource, type_name, |_| false)
-    }
-
-    /// Like [`Self::resolve`], but ignores aliases to templates for which `is_excluded` is true.
-    /// This lets a template use the type that it overrides.
-    pub(crate) fn resolve_excluding(
-        &self,
-        resource: &str,
-        type_name: &str,
-        is_excluded: impl Fn(&str) -> bool,
-    ) -> Result<String, String> {
-        let own = self.resources.get(resource);
-        let mut seen = BTreeSet::new();
-        let mut name = type_name.to_owned();
-        for _ in 0..MAX_ALIAS_STEPS {
-            let next = own
-                .and_then(|aliases| aliases.find(&name))
-                .or_else(|| self.types.find(&name));
-            match next.filter(|next| !(is_template_file(next) && is_excluded(next))) {
-                Some(next) if next != name => {
-                    if !seen.insert(name.clone()) || seen.contains(&next) {
-                        return Err(format!(
-                            "the environment's aliases for {type_name:?} form a cycle"
-                        ));
-                    }
-                    name = next;
-                }
-                _ => return Ok(name),
-            }
-        }
-        Err(format!(
-            "the environment's alias chain for {type_name:?} is longer than \
-             {MAX_ALIAS_STEPS} steps"
-        ))
-    }
-
-    /// Returns the type names that have an exact alias.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        self.types.exact.keys().map(String::as_str)
-    }
-
-    /// Whether any alias applies to a single resource only.
-    pub(crate) fn has_resource_aliases(&self) -> bool {
-        !self.resources.is_empty()
-    }
-
-    /// Returns whether the registry has no type aliases.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.types.exact.is_empty() && self.types.globs.is_empty() && self.resources.is_empty()
-    }
 }
 
 impl Environment {
@@ -198,13 +86,6 @@ impl Environment {
                     self.add_values(section, &strategies, reporter);
                 }
                 "parameter_merge_strategies" => {}
-                "encrypted_param_names" => {
-                    if section.value.len() > 0 {
-                        let message = "this section is ignored: members with an encryption key encrypt all \
-                         stored data";
-                        reporter.warning(section.key, section.name(), message);
-                    }
-                }
                 "resource_registry" => self.registry.merge(section, reporter),
                 "providers" => {
                     let mut providers = BTreeMap::new();
@@ -213,9 +94,7 @@ impl Environment {
                     self.providers
                         .extend(providers.map(|(name, given)| (name, given.value)));
                 }
-                other => report_unsupported_or_unknown(
-                    section, other, "section", SECTIONS, other, reporter,
-                ),
+                _ => report_other_section(section, reporter),
             }
         }
     }
@@ -230,6 +109,9 @@ impl Environment {
         let is_default = section.name() == "parameter_defaults";
         let mut given = BTreeMap::new();
         values(section, &mut given, reporter);
+        if !is_default && self.first_names.is_empty() {
+            self.first_names = given.keys().cloned().collect();
+        }
         for (name, given) in given {
             let target = match is_default {
                 true => &mut self.defaults,
@@ -264,6 +146,41 @@ impl Environment {
                 });
             }
         }
+    }
+
+    /// Removes the undeclared parameters that Heat ignores, with a warning. Heat checks the names
+    /// of only one source: the explicit values or, without those, the first environment.
+    pub(crate) fn remove_undeclared(
+        &mut self,
+        declared: &[Declaration],
+        collector: &mut Collector,
+    ) {
+        /// Maximum number of warnings with a suggestion, which is costly to find.
+        const MAX_SUGGESTIONS: usize = 20;
+        let known: BTreeSet<&str> = declared.iter().map(|it| it.name.as_str()).collect();
+        let has_explicit = self.parameters.values().any(|it| it.position.is_none());
+        let mut suggestions = 0..MAX_SUGGESTIONS;
+        self.parameters.retain(|name, given| {
+            let is_checked = !has_explicit && self.first_names.contains(name);
+            let is_kept = is_checked || known.contains(name.as_str());
+            let Some(position) = given.position.filter(|_| !is_kept) else {
+                return true;
+            };
+            let mut message = format!("unknown parameter {name:?} is ignored");
+            if let Some(near) = suggestions
+                .next()
+                .and_then(|_| nearest(name, known.iter().copied()))
+            {
+                message.push_str(&format!("; did you mean {near}?"));
+            }
+            collector.warning(
+                given.source,
+                position,
+                format!("parameters.{name}"),
+                message,
+            );
+            false
+        });
     }
 
     /// Merges the values of the declared parameters according to their types and merge strategies.
@@ -303,15 +220,6 @@ impl Environment {
     /// Serializes the environment as normalized JSON for use by later compilations. Parameter
     /// values are omitted.
     pub(crate) fn normal_form(&self) -> String {
-        let mut registry = self.registry.types.to_json();
-        if !self.registry.resources.is_empty() || !self.registry.guards.is_empty() {
-            let resources = self.registry.resources.iter();
-            let mut resources: Map<String, Json> = resources
-                .map(|(name, aliases)| (name.clone(), Json::Object(aliases.to_json())))
-                .collect();
-            self.registry.guards.add_to(&mut resources);
-            registry.insert("resources".to_owned(), Json::Object(resources));
-        }
         let defaults = self
             .defaults
             .iter()
@@ -319,7 +227,7 @@ impl Environment {
             .collect();
         let mut sections = Map::from_iter([
             ("parameter_defaults".to_owned(), Json::Object(defaults)),
-            ("resource_registry".to_owned(), Json::Object(registry)),
+            ("resource_registry".to_owned(), self.registry.to_json()),
         ]);
         if !self.providers.is_empty() {
             sections.insert("providers".to_owned(), self.providers_json());
@@ -410,25 +318,20 @@ fn write_json_value(json: &Json, out: &mut String) {
     }
 }
 
-fn report_unsupported_or_unknown(
-    entry: Entry<'_>,
-    word: &str,
-    category: &str,
-    known: &[&str],
-    path: &str,
-    reporter: &mut Reporter<'_>,
-) {
-    // Exported environments contain every section, so accept unsupported sections that are empty.
-    let is_empty = match entry.value.kind() {
-        NodeKind::Null => true,
-        NodeKind::List | NodeKind::Map => entry.value.len() == 0,
-        _ => false,
-    };
-    match UNSUPPORTED.iter().find(|(refused, _)| *refused == word) {
-        Some(_) if is_empty => return,
-        Some((_, reason)) => reporter.error(entry.key, path, *reason),
-        None => reporter.unknown(entry.key, path, category, word, known.iter().copied()),
-    };
+fn report_other_section(section: Entry<'_>, reporter: &mut Reporter<'_>) {
+    let name = section.name();
+    match IGNORED_SECTIONS.iter().find(|(known, _)| *known == name) {
+        // Exported environments contain every section, so an empty section is no mistake.
+        Some(_) if is_empty(section.value) => {}
+        Some((_, reason)) => {
+            reporter.warning(
+                section.key,
+                name,
+                format!("this section is ignored: {reason}"),
+            );
+        }
+        None => _ = reporter.unknown(section.key, name, "section", name, SECTIONS.iter().copied()),
+    }
 }
 
 /// Reads the parameter values of an environment section, or of the `parameters` section of a patch.
@@ -465,112 +368,6 @@ pub(crate) fn values(
                 continue;
             }
             values.insert(entry.name().to_owned(), given);
-        }
-    }
-}
-
-impl Registry {
-    fn merge(&mut self, section: Entry<'_>, reporter: &mut Reporter<'_>) {
-        if section.value.kind() == NodeKind::Null {
-            return;
-        }
-        let Some(entries) = section.value.entries() else {
-            reporter.error(
-                section.value,
-                section.name(),
-                format!("must be a map, not {}", section.value.describe_type()),
-            );
-            return;
-        };
-        for entry in entries {
-            let path = format!("{}.{}", section.name(), entry.name());
-            match (entry.name(), entry.value.entries()) {
-                ("resources", Some(resources)) => {
-                    for resource in resources {
-                        self.merge_resource(
-                            resource,
-                            "",
-                            &format!("{path}.{}", resource.name()),
-                            reporter,
-                        );
-                    }
-                }
-                ("resources", None) if entry.value.kind() == NodeKind::Null => {}
-                ("resources", None) => {
-                    reporter.error(
-                        entry.value,
-                        path,
-                        format!("must be a map, not {}", entry.value.describe_type()),
-                    );
-                }
-                _ => alias(entry, &path, &mut self.types, reporter),
-            }
-        }
-    }
-
-    /// Merges the registry entries of a resource. `outer` is the path prefix of the resource in the
-    /// stack.
-    fn merge_resource(
-        &mut self,
-        resource: Entry<'_>,
-        outer: &str,
-        path: &str,
-        reporter: &mut Reporter<'_>,
-    ) {
-        let name = format!("{outer}{}", resource.name());
-        let Some(entries) = resource.value.entries() else {
-            reporter.error(
-                resource.value,
-                path,
-                format!("must be a map, not {}", resource.value.describe_type()),
-            );
-            return;
-        };
-        for entry in entries {
-            let path = format!("{path}.{}", entry.name());
-            if self.guards.merge_entry(&name, entry, &path, reporter) {
-            } else if entry.value.kind() == NodeKind::Map {
-                self.merge_resource(entry, &format!("{name}/"), &path, reporter);
-            } else {
-                alias(
-                    entry,
-                    &path,
-                    self.resources.entry(name.clone()).or_default(),
-                    reporter,
-                );
-            }
-        }
-    }
-}
-
-/// Returns whether a type name refers to a template file.
-pub(crate) fn is_template_file(type_name: &str) -> bool {
-    [".yaml", ".yml", ".template", ".json"]
-        .iter()
-        .any(|end| type_name.ends_with(end))
-}
-
-fn alias(entry: Entry<'_>, path: &str, aliases: &mut Aliases, reporter: &mut Reporter<'_>) {
-    match entry.value.text() {
-        Some(value) if value.ends_with('*') && !entry.name().ends_with('*') => {
-            reporter.error(
-                entry.value,
-                path,
-                "an alias can map to a wildcard only if its own name ends with `*`",
-            );
-        }
-        Some(value) if !value.is_empty() => aliases.set(entry.name(), value),
-        // As in Heat, null removes the alias of an earlier environment.
-        None if entry.value.kind() == NodeKind::Null => aliases.remove(entry.name()),
-        _ => {
-            reporter.error(
-                entry.value,
-                path,
-                format!(
-                    "must be the name of a type, not {}",
-                    entry.value.describe_type()
-                ),
-            );
         }
     }
 }

@@ -17,8 +17,7 @@ const SECTIONS: &[&str] = &[
     "outputs",
 ];
 
-/// Accepted values of `heat_template_version`: dates and release names. All are treated as the
-/// latest version.
+/// Accepted values of `heat_template_version`. A release name follows the date that it equals.
 pub(crate) const VERSIONS: &[&str] = &[
     "2013-05-23",
     "2014-10-16",
@@ -42,6 +41,8 @@ pub(crate) const VERSIONS: &[&str] = &[
 /// The sections present in a template.
 #[derive(Default)]
 pub(crate) struct Sections<'t> {
+    /// The date of the template's version, or `None` if the version is invalid.
+    pub(crate) version: Option<&'static str>,
     pub(crate) parameters: Option<NodeRef<'t>>,
     pub(crate) parameter_groups: Option<NodeRef<'t>>,
     pub(crate) conditions: Option<NodeRef<'t>>,
@@ -68,7 +69,7 @@ pub(crate) fn sections<'t>(root: NodeRef<'t>, reporter: &mut Reporter<'_>) -> Op
         match entry.name() {
             "heat_template_version" => {
                 versioned = true;
-                check_version(value, reporter);
+                found.version = version_date(value, reporter);
             }
             "description" => {
                 reporter.documentation(value, "description");
@@ -97,22 +98,23 @@ pub(crate) fn sections<'t>(root: NodeRef<'t>, reporter: &mut Reporter<'_>) -> Op
     Some(found)
 }
 
-fn check_version(value: NodeRef<'_>, reporter: &mut Reporter<'_>) {
+fn version_date(value: NodeRef<'_>, reporter: &mut Reporter<'_>) -> Option<&'static str> {
     let path = "heat_template_version";
-    let Some(version) = reporter.text(value, path) else {
-        if value.kind() == NodeKind::Null {
-            reporter.error(
-                value,
-                path,
-                "the version is empty; the latest is 2021-04-16",
-            );
-        }
-        return;
-    };
-    if !VERSIONS.contains(&version) {
+    if value.kind() == NodeKind::Null {
+        reporter.error(
+            value,
+            path,
+            "the version is empty; the latest is 2021-04-16",
+        );
+    }
+    let version = reporter.text(value, path)?;
+    let Some(index) = VERSIONS.iter().position(|known| *known == version) else {
         let message = format!("unknown version {version:?}; the latest is 2021-04-16");
         reporter.error(value, path, message);
-    }
+        return None;
+    };
+    let mut up_to = VERSIONS[..=index].iter().copied();
+    up_to.rfind(|known| known.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 /// Serializes all sections except `resources` as normalized JSON. See [`write_json`] for `written`.

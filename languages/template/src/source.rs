@@ -33,7 +33,7 @@ pub(crate) fn read(
 /// Returns whether a document contains only comments, blank lines and `---`.
 pub(crate) fn is_blank(text: &str) -> bool {
     let text = text.trim_start_matches('\u{feff}');
-    let mut lines = text.lines().map(str::trim);
+    let mut lines = text.split(['\n', '\r']).map(str::trim);
     lines.all(|line| line.is_empty() || line == "---" || line.starts_with('#'))
 }
 

@@ -18,4 +18,4 @@ mod failure;
 mod interpreter;
 mod lexer;
 
-pub use interpreter::{check, evaluate};
+pub use interpreter::{check, evaluate, is_well_formed};

@@ -6,13 +6,26 @@ use anneal_definition::value::Value;
 use anneal_definition::{DeletionPolicy, DriftPolicy, Meta, Placement, ReplacementPolicy};
 use serde_json::Value as Json;
 
-use crate::compile::fold::Folder;
+use crate::compile::fold::{Folder, PLACEHOLDER};
 use crate::compile::ignore_changes;
 use crate::field_path::Step;
 use crate::tree::Entry;
 
-/// Parses a setting into `meta`, and reports any problems.
-pub(crate) fn read<'t>(entry: Entry<'t>, meta: &mut Meta, folder: &mut Folder<'_, 't, '_>) {
+/// The types for which Heat accepts `deletion_policy: snapshot`.
+const SNAPSHOT_TYPES: &[&str] = &[
+    "OS::Cinder::Volume",
+    "OS::Nova::Server",
+    "OS::Heat::DeployedServer",
+    PLACEHOLDER,
+];
+
+/// Parses a setting of a resource of type `type_name` into `meta`, and reports any problems.
+pub(crate) fn read<'t>(
+    entry: Entry<'t>,
+    type_name: &str,
+    meta: &mut Meta,
+    folder: &mut Folder<'_, 't, '_>,
+) {
     folder.place.enter(Step::Key(entry.name()));
     let outer = folder
         .constant
@@ -26,11 +39,39 @@ pub(crate) fn read<'t>(entry: Entry<'t>, meta: &mut Meta, folder: &mut Folder<'_
                 "this setting would reveal the value of a hidden parameter; use hidden \
                  parameters only in properties",
             );
+        } else if entry.name() == "deletion_policy" && is_snapshot(&value) {
+            retain_instead_of_snapshot(entry, type_name, meta, folder);
         } else if let Err(message) = set_field(entry.name(), value, meta) {
             folder.error(entry.value, message);
         }
     }
     folder.place.leave();
+}
+
+fn is_snapshot(policy: &Value) -> bool {
+    matches!(policy, Value::Text(word) if word.eq_ignore_ascii_case("snapshot"))
+}
+
+/// Applies `deletion_policy: snapshot`. Heat deletes the object after saving its data in a backup
+/// or an image; retaining the object preserves the same data.
+fn retain_instead_of_snapshot(
+    entry: Entry<'_>,
+    type_name: &str,
+    meta: &mut Meta,
+    folder: &mut Folder<'_, '_, '_>,
+) {
+    if !SNAPSHOT_TYPES.contains(&type_name) {
+        let message =
+            "the deletion policy snapshot is not supported for this type; use delete or retain";
+        folder.error(entry.value, message);
+        return;
+    }
+    meta.deletion_policy = DeletionPolicy::Retain;
+    let message = "snapshot is treated as retain: the object is kept instead of being backed up \
+                   and deleted, so delete it yourself when you no longer need its data";
+    folder
+        .reporter
+        .warning(entry.value, folder.place.text(), message);
 }
 
 /// Parses the `update_policy` of a nested template or group. Returns null if the policy is empty or
@@ -148,11 +189,6 @@ fn one_of<T: Copy>(word: &str, known: &[(&str, T)]) -> Result<T, String> {
 }
 
 fn deletion_policy(word: &str) -> Result<DeletionPolicy, String> {
-    if word.eq_ignore_ascii_case("snapshot") {
-        return Err(
-            "the deletion policy snapshot is not supported; use delete or retain".to_owned(),
-        );
-    }
     one_of(
         word,
         &[

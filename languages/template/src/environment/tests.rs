@@ -159,10 +159,10 @@ env.yaml:2:25: parameter_defaults.a: the merge strategy for this parameter confl
 }
 
 #[test]
-fn unsupported_and_misspelt_sections_are_reported() {
+fn misspelt_sections_and_hooks_are_reported() {
     let error = merged(&["
 parameter: {}
-event_sinks: [{type: zaqar}]
+event_sinks: []
 parameter_merge_strategies: {}
 resource_registry:
   A: B
@@ -172,7 +172,6 @@ resource_registry:
     .unwrap_err();
     let expected = "\
 env.yaml:2:1: parameter: unknown section \"parameter\"; did you mean parameters?
-env.yaml:3:1: event_sinks: event sinks require OpenStack's message queues and are not supported; use `anneal stack watch` to stream events
 env.yaml:8:17: resource_registry.resources.db.hooks: \"pre-crate\" is not one of pre-create, pre-update, pre-delete, post-create, post-update, post-delete
 ";
     assert_eq!(error, expected);

@@ -171,6 +171,24 @@ impl Function {
         }
     }
 
+    /// Returns the date of the HOT version that introduced the function, or `None` if all versions
+    /// have the function.
+    pub(crate) fn first_version(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Digest | Self::Repeat => "2015-04-30",
+            Self::StrSplit => "2015-10-15",
+            Self::MapMerge => "2016-04-08",
+            Self::If | Self::MapReplace | Self::Yaql => "2016-10-14",
+            Self::Filter | Self::StrReplaceStrict => "2017-02-24",
+            Self::Contains
+            | Self::ListConcat
+            | Self::ListConcatUnique
+            | Self::MakeUrl
+            | Self::StrReplaceVstrict => "2017-09-01",
+            _ => return None,
+        })
+    }
+
     /// Returns all function names, for "did you mean" suggestions.
     pub(crate) fn names() -> impl Iterator<Item = &'static str> {
         TABLE.iter().map(|row| row.name)
@@ -252,6 +270,15 @@ pub(crate) fn validate_arguments(function: Function, arguments: &Value) -> Resul
             message
         }
     })
+}
+
+/// Returns whether Heat finds the fault in invalid `arguments` only when it evaluates the call.
+/// `is_computed` specifies whether the arguments contain the results of other functions.
+pub(crate) fn fails_lazily(function: Function, arguments: &Value, is_computed: bool) -> bool {
+    match function {
+        Function::Yaql => query::is_well_formed(arguments.unmarked().0),
+        _ => is_computed,
+    }
 }
 
 /// Evaluates a function whose arguments are all known.

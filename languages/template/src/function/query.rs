@@ -26,6 +26,17 @@ pub(super) fn check(arguments: &Value) -> Result<(), String> {
     }
 }
 
+/// Returns whether the arguments pass Heat's validation, which checks only the syntax.
+pub(super) fn is_well_formed(arguments: &Value) -> bool {
+    let Value::Map(entries) = arguments else {
+        return false;
+    };
+    entries.iter().all(|(key, value)| match value.unmarked().0 {
+        Value::Text(text) if key == "expression" => anneal_yaql::is_well_formed(text),
+        _ => key == "data",
+    }) && entries.contains_key("expression")
+}
+
 pub(super) fn evaluate(arguments: &Value, limits: &Limits) -> Result<Value, String> {
     let (Value::Map(entries), no_data) = (arguments, Value::Map(Default::default())) else {
         return Err(USAGE.to_owned());

@@ -19,7 +19,7 @@ use crate::literal::{Reporter, json};
 use crate::tree::{NodeKind, NodeRef, Rewriter, Tree};
 
 /// The only HOT version that supports CloudFormation functions.
-const FIRST_VERSION: &str = "2013-05-23";
+pub(crate) const FIRST_VERSION: &str = "2013-05-23";
 
 /// Translates a legacy template to current HOT syntax. Other templates are returned unchanged.
 ///

@@ -284,6 +284,13 @@ fn parse_named_constraint(
         }
         "allowed_pattern" => {
             let pattern = reporter.text(value, path)?;
+            // Escaped backslashes are removed first, because `\\N{2}` has no named character.
+            if pattern.replace(r"\\", "").contains(r"\N{") {
+                let message = "the pattern is not checked, because named characters (\\N{…}) are \
+                               not supported; write the character itself, or \\uXXXX";
+                reporter.warning(value, path, message);
+                return None;
+            }
             if let Err(message) = Pattern::compile(pattern) {
                 reporter.error(value, path, message);
                 return None;

@@ -45,12 +45,12 @@ pub(crate) fn merge_parameter(
         }
         (_, Value::Number(a), Value::Number(b)) => Value::Number(sum(&a, &b)?),
         // The two values may have different types, e.g. if one is an empty string.
-        (ParameterKind::Json, earlier, later) => match (earlier, later) {
+        (ParameterKind::Json, first, second) => match (first, second) {
             (Value::Map(earlier), Value::Map(later)) => {
                 Value::Map(merge_maps(earlier, later, strategy))
             }
             (Value::List(earlier), Value::List(later)) => concat_lists(earlier, later),
-            (_, later) => later,
+            _ => return Ok(later.clone()),
         },
         (_, earlier, later) => merge_values(earlier, later),
     };

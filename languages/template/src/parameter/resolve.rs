@@ -1,7 +1,7 @@
 //! Resolves parameter values. An explicit value takes precedence over the environment's default,
 //! which takes precedence over the template's default.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::problem::{Collector, SourceId};
@@ -54,6 +54,8 @@ pub(crate) struct Parameters {
     misread: BTreeMap<String, Vec<Misread>>,
     /// Values that depend on unresolved resources. Only nested templates receive such values.
     expressions: BTreeMap<String, Value>,
+    /// The `json` parameters. A string stored for such a parameter is JSON text.
+    json_names: BTreeSet<String>,
     /// Whether a source of parameter values was invalid. Missing values are then not reported,
     /// because that source may have contained them.
     inputs_incomplete: bool,
@@ -79,6 +81,16 @@ impl Parameters {
         self.values.get(name).map(Option::as_ref)
     }
 
+    /// Returns the value that `get_param` yields for `parameter`, whose name is `name`.
+    pub(crate) fn decode(&self, name: &str, parameter: &ParameterValue) -> Value {
+        let text = parameter
+            .value
+            .as_str()
+            .filter(|_| self.json_names.contains(name));
+        let parsed = text.and_then(|text| serde_json::from_str::<Json>(text).ok());
+        Value::from_json(parsed.as_ref().unwrap_or(&parameter.value)).marked(parameter.hidden)
+    }
+
     /// Returns the expression for parameter `name` if its value depends on unresolved resources.
     pub(crate) fn expression(&self, name: &str) -> Option<&Value> {
         self.expressions.get(name)
@@ -99,8 +111,11 @@ impl Parameters {
         self.values.keys().map(String::as_str)
     }
 
-    pub(crate) fn set(&mut self, name: String, value: Option<ParameterValue>) {
-        self.values.insert(name, value);
+    pub(crate) fn set(&mut self, declaration: &Declaration, value: Option<ParameterValue>) {
+        if declaration.kind == ParameterKind::Json {
+            self.json_names.insert(declaration.name.clone());
+        }
+        self.values.insert(declaration.name.clone(), value);
     }
 
     /// Estimates the memory usage of all values, in bytes.
@@ -147,7 +162,7 @@ pub(crate) fn resolve_into(
     for declaration in declared {
         let name = &declaration.name;
         if declaration.is_invalid {
-            parameters.set(name.clone(), None);
+            parameters.set(declaration, None);
             continue;
         }
         let Some(selected) = SelectedValue::select(declaration, given, defaults, template) else {
@@ -162,7 +177,7 @@ pub(crate) fn resolve_into(
                     .with("name", name);
                 collector.error(template, declaration.position, path, message);
             }
-            parameters.set(name.clone(), None);
+            parameters.set(declaration, None);
             continue;
         };
         selected.warn(declaration, collector);
@@ -192,7 +207,7 @@ pub(crate) fn resolve_into(
         ) {
             check_immutable(declaration, value, before, given, template, collector);
         }
-        parameters.set(declaration.name.clone(), value);
+        parameters.set(declaration, value);
     }
     for (name, given) in given
         .iter()
@@ -368,7 +383,11 @@ fn resolve_one(
         });
     }
     is_valid.then(|| ParameterValue {
-        value: value.to_json(),
+        value: match (declaration.kind, &value) {
+            // An update coerces the stored value again, so a JSON string or null stays encoded.
+            (ParameterKind::Json, Value::Text(_) | Value::Null) => json.clone(),
+            _ => value.to_json(),
+        },
         hidden: declaration.hidden,
         given: selected.is_explicit,
     })
@@ -451,8 +470,7 @@ pub(super) fn coerce(json: &Json, kind: ParameterKind) -> Result<Value, &'static
                     "JSON whose integers fit in 64 bits; quote larger integers to preserve \
                      their digits",
                 ),
-                // A stored value is coerced again later, which would change a string or null.
-                Ok(Json::String(_) | Json::Null) | Err(_) => Err("a JSON map or list"),
+                Err(_) => Err("valid JSON"),
                 Ok(parsed) => Ok(Value::from_json(&parsed)),
             },
             _ => Ok(Value::from_json(json)),

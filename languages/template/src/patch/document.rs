@@ -170,7 +170,7 @@ impl<'t> PatchDocument<'t> {
         let mut parameters = Parameters::default();
         for declaration in unchanged {
             let value = stored.get(&declaration.name).cloned();
-            parameters.set(declaration.name, value);
+            parameters.set(&declaration, value);
         }
         let (given, defaults) = (&self.parameters, &environment.defaults);
         let (source, collector) = (reporter.source, &mut *reporter.collector);

@@ -98,6 +98,7 @@ fn compile_into(input: &PatchInput<'_>, collector: &mut Collector) -> Option<Com
         limits: input.limits,
         neighbours: &NoNeighbours,
         level: NestingLevel::default(),
+        version: sections.version,
     };
     let conditions = evaluate_conditions(
         sections.conditions,

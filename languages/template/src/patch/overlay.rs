@@ -53,10 +53,9 @@ impl Neighbours for Overlay<'_, '_, '_> {
             return Neighbour::Missing;
         }
         match self.view.type_of(name) {
-            Some(type_name) => self
-                .catalog
-                .resource_type(&type_name)
-                .map_or(Neighbour::Untyped, Neighbour::Typed),
+            Some(type_name) => {
+                Neighbour::of_type(&type_name, self.catalog.resource_type(&type_name))
+            }
             None if self.view.fragment(name).is_some() => Neighbour::Disabled,
             None => Neighbour::Missing,
         }

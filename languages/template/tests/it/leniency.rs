@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anneal_template::{
-    Compiled, Files, Input, KnownValue, Limits, Lookup, ParameterValues, ProblemCode, Problems,
-    SourceText, compile, evaluate, evaluate_output,
+    Compiled, DeletionPolicy, Files, Input, KnownValue, Limits, Lookup, ParameterValues,
+    ProblemCode, Problems, SourceText, compile, evaluate, evaluate_output,
 };
 use serde_json::{Value as Json, json};
 
@@ -384,4 +384,170 @@ fn template_must_match_the_template_that_it_overrides() {
     }
     let complete = format!("{declared}outputs: {{o: {{value: 2}}}}");
     assert_warns(&check(&complete, false).unwrap(), "");
+}
+
+fn old_output(version: &str, value: &str) -> String {
+    format!("heat_template_version: {version}\noutputs: {{o: {{value: {value}}}}}")
+}
+
+#[test]
+fn invalid_call_of_a_newer_function_is_data() {
+    for (version, value, expected) in [
+        ("2015-10-15", "{filter: a}", json!({"filter": "a"})),
+        ("newton", "{filter: a}", json!({"filter": "a"})),
+        ("2014-10-16", "{digest: abc}", json!({"digest": "abc"})),
+        ("2015-10-15", "{if: [c, 1, 2]}", json!({"if": ["c", 1, 2]})),
+        (
+            "ocata",
+            "{make_url: {a: b}}",
+            json!({"make_url": {"a": "b"}}),
+        ),
+        (
+            "2013-05-23",
+            "{contains: {get_param: OS::stack_name}}",
+            json!({"contains": "s"}),
+        ),
+    ] {
+        let compiled = compile_ok(&old_output(version, value), &[]);
+        assert_eq!(first_output(&compiled), Ok(expected), "{value}");
+        assert_warns(&compiled, "so the map is used as data");
+    }
+    assert!(!errors(&old_output("ocata", "{filter: a}"), &[]).is_empty());
+}
+
+#[test]
+fn valid_call_of_a_newer_function_is_evaluated_with_a_warning() {
+    let call = "{filter: [[a], [a, b]]}";
+    for (version, value, warning) in [
+        ("newton", call, "needs heat_template_version 2017-02-24"),
+        ("ocata", call, ""),
+        ("2013-05-23", "{'Fn::Split': [',', b]}", ""),
+    ] {
+        let compiled = compile_ok(&old_output(version, value), &[]);
+        assert_eq!(first_output(&compiled), Ok(json!(["b"])), "{version}");
+        assert_warns(&compiled, warning);
+    }
+}
+
+#[test]
+fn json_parameter_holds_a_string_or_null_and_keeps_it_when_supplied_again() {
+    let template = "parameters: {p: {type: json}}\noutputs: {o: {value: {get_param: p}}}";
+    let with = |value: &Json| {
+        compile_ok(
+            template,
+            &[&json!({"parameters": {"p": value}}).to_string()],
+        )
+    };
+    for expected in [
+        json!("a"),
+        json!("5"),
+        json!("\"a\""),
+        json!(""),
+        Json::Null,
+    ] {
+        let first = with(&json!(expected.to_string()));
+        assert_eq!(first_output(&first).as_ref(), Ok(&expected));
+        assert_eq!(
+            first_output(&with(&first.parameters["p"].value)),
+            Ok(expected)
+        );
+    }
+    assert!(!errors(template, &["parameters: {p: abc}"]).is_empty());
+}
+
+#[test]
+fn placeholder_ignores_properties_with_an_unknown_parameter() {
+    let template = |value: &str| {
+        format!("resources: {{r: {{type: OS::Heat::None, properties: {{a: {value}, b: 1}}}}}}")
+    };
+    for value in ["{get_param: zz}", "{list_join: [',', [{get_param: zz}]]}"] {
+        let compiled = compile_ok(&template(value), &[]);
+        assert_eq!(properties(&compiled, "r"), json!({"b": 1}));
+        assert_warns(&compiled, "OS::Heat::None ignores the property");
+    }
+    // Heat rejects these templates too.
+    for value in [
+        "{get_resource: zz}",
+        "{get_attr: [zz, a]}",
+        "{list_join: 1}",
+    ] {
+        assert!(!errors(&template(value), &[]).is_empty(), "{value}");
+    }
+}
+
+#[test]
+fn all_attributes_of_a_placeholder_are_an_empty_map() {
+    let template = "resources: {r: {type: OS::Heat::None}}\noutputs: {o: {value: {get_attr: [r]}}}";
+    assert_eq!(first_output(&compile_ok(template, &[])), Ok(json!({})));
+}
+
+#[test]
+fn output_with_arguments_that_heat_checks_late_fails_only_when_it_is_read() {
+    let repeat = |list| format!("{{repeat: {{template: x, for_each: {{x: {list}}}}}}}");
+    let yaql = |expression| format!("{{yaql: {{expression: '{expression}', data: a}}}}");
+    for value in [
+        repeat("{get_param: OS::stack_name}"),
+        yaql("$.data.format(1)"),
+    ] {
+        let compiled = compile_ok(&old_output("wallaby", &value), &[]);
+        assert!(first_output(&compiled).is_err(), "{value}");
+        assert_warns(&compiled, "the output has no value");
+    }
+    for value in [repeat("a"), yaql("$.data.format(")] {
+        assert!(
+            !errors(&old_output("wallaby", &value), &[]).is_empty(),
+            "{value}"
+        );
+    }
+}
+
+#[test]
+fn unknown_parameter_is_an_error_only_in_the_first_source_of_values() {
+    let template = "parameters: {size: {type: number}}\noutputs: {o: {value: {get_param: size}}}";
+    let (valid, misspelt) = ("parameters: {size: 1}", "parameters: {size: 2, sise: 3}");
+    let compiled = compile_ok(template, &[valid, misspelt]);
+    assert_eq!(first_output(&compiled), Ok(json!(2)));
+    assert_warns(&compiled, "\"sise\" is ignored; did you mean size?");
+    for environments in [
+        [misspelt, valid],
+        ["parameter_defaults: {size: 1}", misspelt],
+    ] {
+        assert!(!errors(template, &environments).is_empty());
+    }
+}
+
+#[test]
+fn environment_with_carriage_returns_may_start_with_a_comment() {
+    let template = "parameters: {p: {type: number}}\noutputs: {o: {value: {get_param: p}}}";
+    let compiled = compile_ok(template, &["# values\rparameters:\r  p: 1\r"]);
+    assert_eq!(first_output(&compiled), Ok(json!(1)));
+}
+
+#[test]
+fn event_sinks_are_ignored() {
+    let compiled = compile_ok("", &["event_sinks: [{type: zaqar-queue, target: q}]"]);
+    assert_warns(&compiled, "events are not sent to message queues");
+}
+
+#[test]
+fn pattern_with_a_named_character_is_skipped() {
+    let template = |pattern: &str| {
+        format!(
+            "parameters: {{p: {{type: string, default: a, \
+             constraints: [{{allowed_pattern: '{pattern}'}}]}}}}"
+        )
+    };
+    let compiled = compile_ok(&template(r"\N{LATIN SMALL LETTER A}+"), &[]);
+    assert_warns(&compiled, "the pattern is not checked");
+    assert!(!errors(&template(r"\\N{2}"), &[]).is_empty());
+}
+
+#[test]
+fn snapshot_policy_retains_a_volume() {
+    let template = |kind| format!("resources: {{r: {{type: {kind}, deletion_policy: Snapshot}}}}");
+    let compiled = compile_ok(&template("OS::Cinder::Volume"), &[]);
+    let definition = compiled.resources[0].definition.as_ref().unwrap();
+    assert_eq!(definition.meta.deletion_policy, DeletionPolicy::Retain);
+    assert_warns(&compiled, "snapshot is treated as retain");
+    assert!(!errors(&template("OS::Heat::RandomString"), &[]).is_empty());
 }

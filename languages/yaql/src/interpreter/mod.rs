@@ -24,6 +24,11 @@ pub fn check(expression: &str) -> Result<(), String> {
         .map_err(|failure| failure.into_message(expression))
 }
 
+/// Returns whether `expression` is syntactically valid, whichever functions it calls.
+pub fn is_well_formed(expression: &str) -> bool {
+    budget::spend(expression.len()).is_ok() && parser::parse_syntax(expression).is_ok()
+}
+
 /// Evaluates `expression` with `data` bound to `$.data`.
 pub fn evaluate(expression: &str, data: &Value, limits: &Limits) -> Result<Value, String> {
     let evaluated = parser::parse(expression).and_then(|node| {

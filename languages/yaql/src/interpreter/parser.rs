@@ -91,6 +91,15 @@ const NOT_PRECEDENCE: u8 = 4;
 const SIGN_PRECEDENCE: u8 = 9;
 
 pub(super) fn parse(text: &str) -> YaqlResult<Node> {
+    parse_with(text, true)
+}
+
+/// Like [`parse`], but accepts a call to any function with any number of arguments.
+pub(super) fn parse_syntax(text: &str) -> YaqlResult<Node> {
+    parse_with(text, false)
+}
+
+fn parse_with(text: &str, checks_calls: bool) -> YaqlResult<Node> {
     if text.len() > MAX_EXPRESSION_BYTES {
         return Err(format!("the expression is longer than {MAX_EXPRESSION_BYTES} bytes").into());
     }
@@ -99,6 +108,7 @@ pub(super) fn parse(text: &str) -> YaqlResult<Node> {
         next: 0,
         end: text.trim_end().chars().count(),
         depth: 0,
+        checks_calls,
     };
     let node = parser.expression(0)?;
     match parser.peek() {
@@ -107,12 +117,39 @@ pub(super) fn parse(text: &str) -> YaqlResult<Node> {
     }
 }
 
+/// Checks that a function exists, is supported, and takes this number of arguments.
+fn check_call(offset: usize, name: &str, kind: CallKind, argument_count: usize) -> YaqlResult<()> {
+    let Some(function) = functions::find(name, kind) else {
+        let mut message = format!("unknown {} {name:?}", kind.name());
+        match nearest(name, functions::names(kind)) {
+            Some(word) => message.push_str(&format!("; did you mean {word}?")),
+            None if functions::find(name, kind.other()).is_some() => {
+                message.push_str(&format!("; it is a {}", kind.other().name()));
+            }
+            None => {}
+        }
+        return Err(YaqlError::new(offset, message));
+    };
+    if let Some(reason) = function.unsupported_reason() {
+        return Err(YaqlError::new(
+            offset,
+            format!("{name} is not supported: {reason}"),
+        ));
+    }
+    if !function.accepts_arity(argument_count) {
+        let message = format!("wrong number of arguments for {name}");
+        return Err(YaqlError::new(offset, message));
+    }
+    Ok(())
+}
+
 struct Parser {
     tokens: Vec<(usize, Token)>,
     next: usize,
     end: usize,
     /// Current recursion depth of the parser.
     depth: usize,
+    checks_calls: bool,
 }
 
 impl Parser {
@@ -259,26 +296,8 @@ impl Parser {
             None => CallKind::Builtin,
         };
         let argument_count = arguments.len() + usize::from(receiver.is_some());
-        let Some(function) = functions::find(&name, kind) else {
-            let mut message = format!("unknown {} {name:?}", kind.name());
-            match nearest(&name, functions::names(kind)) {
-                Some(word) => message.push_str(&format!("; did you mean {word}?")),
-                None if functions::find(&name, kind.other()).is_some() => {
-                    message.push_str(&format!("; it is a {}", kind.other().name()));
-                }
-                None => {}
-            }
-            return Err(YaqlError::new(offset, message));
-        };
-        if let Some(reason) = function.unsupported_reason() {
-            return Err(YaqlError::new(
-                offset,
-                format!("{name} is not supported: {reason}"),
-            ));
-        }
-        if !function.accepts_arity(argument_count) {
-            let message = format!("wrong number of arguments for {name}");
-            return Err(YaqlError::new(offset, message));
+        if self.checks_calls {
+            check_call(offset, &name, kind, argument_count)?;
         }
         self.node(
             offset,

@@ -6,8 +6,9 @@ use anneal_definition::{BASE64, PropertySchema, budget};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::{Folded, Folder};
-use crate::compile::condition::{EvaluatedConditions, holds};
+use super::newer::is_valid_call;
+use super::{Folded, Folder, contains_call};
+use crate::compile::condition::{ConditionResolver, EvaluatedConditions, holds};
 use crate::compile::nested::references_in;
 use crate::field_path::Step;
 use crate::function::{self, Function};
@@ -86,6 +87,12 @@ impl<'t> Folder<'_, 't, '_> {
         schema: Option<&PropertySchema>,
     ) -> Result<Value, Reported> {
         let mut arguments = self.arguments(function, entry.value, schema)?;
+        if let Some(version) = self.newer_version(function) {
+            if !is_valid_call(function, &arguments) {
+                return Ok(self.newer_call_as_data(entry, version, arguments));
+            }
+            self.warn_about_newer_call(entry, version);
+        }
         if let Value::Map(entries) = &mut arguments {
             self.remove_unknown_keys(function, entry, entries);
         }
@@ -97,8 +104,15 @@ impl<'t> Folder<'_, 't, '_> {
         if function.interpolates_params() {
             self.warn_about_params(entry.value);
         }
-        function::validate_arguments(function, &arguments)
-            .map_err(|message| self.error(entry.key, message))?;
+        if let Err(message) = function::validate_arguments(function, &arguments) {
+            let is_computed = contains_call(entry.value);
+            return Err(
+                match function::fails_lazily(function, &arguments, is_computed) {
+                    true => self.lazy_error(entry.key, message),
+                    false => self.error(entry.key, message),
+                },
+            );
+        }
         if arguments.is_pending() {
             return Ok(Value::call(function, arguments));
         }
@@ -216,7 +230,19 @@ impl<'t> Folder<'_, 't, '_> {
             return Err(self.error(entry.key, "`if` cannot be used in a condition"));
         };
         let branches: Vec<NodeRef<'t>> = entry.value.items().into_iter().flatten().collect();
-        if !(2..=3).contains(&branches.len()) {
+        let has_branches = (2..=3).contains(&branches.len());
+        if let Some(version) = self.newer_version(Function::If) {
+            let is_condition = |node: NodeRef<'_>| match node.kind() {
+                NodeKind::Text => EvaluatedConditions(conditions).is_defined(node.raw_text()),
+                kind => matches!(kind, NodeKind::Null | NodeKind::Bool(_) | NodeKind::Map),
+            };
+            if !has_branches || !is_condition(branches[0]) {
+                let value = self.fold_present(entry.value)?;
+                return Ok(Some(self.newer_call_as_data(entry, version, value)));
+            }
+            self.warn_about_newer_call(entry, version);
+        }
+        if !has_branches {
             return Err(self.error(
                 entry.value,
                 "if takes [condition, value if true, value if false?]",
@@ -398,7 +424,7 @@ impl<'t> Folder<'_, 't, '_> {
                 None => Ok(deferred_lookup(value.clone(), path)),
             };
         }
-        let value = Value::from_json(&parameter.value).marked(parameter.hidden);
+        let value = self.scope.parameters.decode(name, parameter);
         if path.is_empty() {
             return Ok(value);
         }

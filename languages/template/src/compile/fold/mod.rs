@@ -4,6 +4,7 @@
 
 mod call;
 mod disabled;
+mod newer;
 mod reference;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,9 @@ use crate::parameter::Parameters;
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemMessage;
 
+/// The type that ignores its properties and has no attributes.
+pub(crate) const PLACEHOLDER: &str = "OS::Heat::None";
+
 /// The result of looking up a resource name in a reference.
 pub(crate) enum Neighbour<'a> {
     /// No resource has this name.
@@ -34,8 +38,21 @@ pub(crate) enum Neighbour<'a> {
     /// The resource's type is unknown. The error has already been reported.
     Untyped,
     Typed(&'a TypeSchema),
+    /// The resource has the type [`PLACEHOLDER`].
+    Placeholder(&'a TypeSchema),
     /// The resource is a nested template or group.
     Composite(&'a CompositeKind),
+}
+
+impl<'a> Neighbour<'a> {
+    /// Classifies an enabled resource that is not a nested template or group.
+    pub(crate) fn of_type(type_name: &str, schema: Option<&'a TypeSchema>) -> Self {
+        match schema {
+            None => Self::Untyped,
+            Some(schema) if type_name == PLACEHOLDER => Self::Placeholder(schema),
+            Some(schema) => Self::Typed(schema),
+        }
+    }
 }
 
 /// The resources that can be referenced from a template.
@@ -55,6 +72,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) limits: &'a Limits,
     pub(crate) neighbours: &'a dyn Neighbours,
     pub(crate) level: NestingLevel<'a>,
+    /// The date of the template's HOT version, if the version is valid.
+    pub(crate) version: Option<&'static str>,
 }
 
 /// The parameters, files and references used by the folded nodes.
@@ -334,6 +353,14 @@ fn is_verbatim(node: NodeRef<'_>, schema: Option<&PropertySchema>) -> bool {
         _ => Misread::of(node).is_some(),
     };
     wanted(schema) == ExpectedType::Text && is_other()
+}
+
+/// Returns whether `node` is or contains a function call.
+fn contains_call(node: NodeRef<'_>) -> bool {
+    let is_call = |entry: Entry<'_>| node.len() == 1 && Function::from_name(entry.name()).is_some();
+    let mut entries = node.entries().into_iter().flatten();
+    entries.any(|entry| is_call(entry) || contains_call(entry.value))
+        || node.items().into_iter().flatten().any(contains_call)
 }
 
 /// Returns the path and node of every `get_file` below `node`.

@@ -18,7 +18,7 @@ impl<'a> Neighbour<'a> {
     /// Returns the resource's schema, or `None` if the resource has no known type.
     fn schema(&self) -> Option<&'a TypeSchema> {
         match self {
-            Self::Typed(schema) => Some(schema),
+            Self::Typed(schema) | Self::Placeholder(schema) => Some(schema),
             Self::Composite(nest) => Some(nest.schema()),
             Self::Missing | Self::Disabled | Self::Untyped => None,
         }
@@ -186,6 +186,9 @@ impl<'a, 't> Folder<'a, 't, '_> {
     ) -> Result<Value, Reported> {
         // The error about the unknown type has already been reported.
         let schema = neighbour.schema().ok_or(Reported)?;
+        if let Neighbour::Placeholder(_) = neighbour {
+            return Ok(Value::Map(Entries::new()));
+        }
         if schema.any_attribute && schema.attributes.is_empty() {
             return Err(self.error(entry.value, format!("the type of {resource:?} does not declare its attributes; specify an attribute name")));
         }
@@ -222,9 +225,10 @@ impl<'a, 't> Folder<'a, 't, '_> {
             return Err(self.error(entry.key, format!("{subject} cannot refer to resources")));
         }
         match self.scope.neighbours.neighbour(resource) {
-            found @ (Neighbour::Typed(_) | Neighbour::Untyped | Neighbour::Composite(_)) => {
-                Ok(found)
-            }
+            found @ (Neighbour::Typed(_)
+            | Neighbour::Placeholder(_)
+            | Neighbour::Untyped
+            | Neighbour::Composite(_)) => Ok(found),
             Neighbour::Disabled => Err(self.error(
                 entry.value,
                 format!("the resource {resource:?} is disabled because its condition is false"),

@@ -343,6 +343,7 @@ impl<'a> ResourceCompiler<'a, '_> {
             stack_name: &stack_name,
             parameters: &parameters,
             neighbours: &NoNeighbours,
+            version: sections.version,
             level: NestingLevel {
                 path: &path,
                 folder: loaded.folder(),

@@ -61,7 +61,10 @@ fn add_dependency<'t>(
     match folder.scope.neighbours.neighbour(name) {
         // A dependency on a disabled resource is ignored.
         Neighbour::Disabled => {}
-        Neighbour::Typed(_) | Neighbour::Untyped | Neighbour::Composite(_) => {
+        Neighbour::Typed(_)
+        | Neighbour::Placeholder(_)
+        | Neighbour::Untyped
+        | Neighbour::Composite(_) => {
             names.insert(folder.scope.level.qualified_name(name));
         }
         Neighbour::Missing => {

@@ -87,14 +87,9 @@ pub(crate) enum ResourceKind<'a> {
 impl Outline<'_, '_> {
     pub(crate) fn as_neighbour(&self) -> Neighbour<'_> {
         match &self.state {
-            ResourceKind::Invalid | ResourceKind::Defined { schema: None, .. } => {
-                Neighbour::Untyped
-            }
+            ResourceKind::Invalid => Neighbour::Untyped,
             ResourceKind::Disabled => Neighbour::Disabled,
-            ResourceKind::Defined {
-                schema: Some(schema),
-                ..
-            } => Neighbour::Typed(schema),
+            ResourceKind::Defined { type_name, schema } => Neighbour::of_type(type_name, *schema),
             ResourceKind::Composite(nest) => Neighbour::Composite(nest),
         }
     }

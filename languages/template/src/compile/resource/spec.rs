@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use anneal_definition::body::{self, BodyExtras};
 use anneal_definition::value::Entries;
-use anneal_definition::{Definition, Meta, TypeSchema};
+use anneal_definition::{Definition, Meta, ProblemCode, TypeSchema};
 use serde_json::Value as Json;
 
 use super::depends_on::read_depends_on;
 use super::properties::PropertyReader;
 use super::{KEYS, Outline, ResourceCompiler, ResourceKind};
-use crate::compile::fold::{Folder, Scope, Uses};
+use crate::compile::fold::{Folder, PLACEHOLDER, Scope, Uses};
 use crate::compile::ignore_changes;
 use crate::compile::provider::ConfiguredProvider;
 use crate::field_path::{FieldPath, Step};
@@ -27,6 +27,10 @@ impl<'a> ResourceCompiler<'a, '_> {
         scope: Scope<'_>,
     ) -> ResourceSpec {
         let is_composite = matches!(outline.state, ResourceKind::Composite(_));
+        let type_name = match &outline.state {
+            ResourceKind::Defined { type_name, .. } => &**type_name,
+            _ => "",
+        };
         let plain_meta = self.plain_meta.clone();
         let mut folder = self.folder(scope, FieldPath::at(&["resources", outline.name]));
         let mut meta = Meta::default();
@@ -51,7 +55,7 @@ impl<'a> ResourceCompiler<'a, '_> {
                     );
                 }
                 other if KEYS.contains(&other) => {
-                    crate::compile::meta::read(entry, &mut meta, &mut folder)
+                    crate::compile::meta::read(entry, type_name, &mut meta, &mut folder)
                 }
                 _ => {}
             }
@@ -61,12 +65,16 @@ impl<'a> ResourceCompiler<'a, '_> {
         } else {
             check_ignored_properties(outline.entry, &meta, schema, &mut folder);
         }
-        let mut reader = PropertyReader {
-            schema,
-            is_external: meta.external_id.is_some(),
-            folder: &mut folder,
+        let is_external = meta.external_id.is_some();
+        let properties = match type_name {
+            PLACEHOLDER => read_unused(properties, outline.entry, schema, &mut folder),
+            _ => PropertyReader {
+                schema,
+                is_external,
+                folder: &mut folder,
+            }
+            .read(properties, outline.entry),
         };
-        let properties = reader.read(properties, outline.entry);
         if body::resource_depth(&properties) > body::MAX_DEPTH {
             folder.error(outline.entry.key, body::too_deep_message());
         }
@@ -109,6 +117,34 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         properties
     }
+}
+
+/// Reads the properties of a placeholder. Heat never evaluates them, so a property that names an
+/// unknown parameter is omitted with a warning.
+fn read_unused<'t>(
+    section: Option<Entry<'t>>,
+    resource: Entry<'t>,
+    schema: &TypeSchema,
+    folder: &mut Folder<'_, 't, '_>,
+) -> Entries {
+    let (properties, errors) = folder.catch_lazy(|folder| {
+        let mut reader = PropertyReader {
+            schema,
+            is_external: false,
+            folder,
+        };
+        reader.read(section, resource)
+    });
+    let collector = &mut *folder.reporter.collector;
+    for error in &errors {
+        match error.problem.code {
+            ProblemCode::UnknownParameter => {
+                collector.downgrade(error, &format!("{PLACEHOLDER} ignores the property"));
+            }
+            _ => _ = collector.restore(error),
+        }
+    }
+    properties
 }
 
 /// Reports an `external_id` on a nested template or group, which has no object of its own.

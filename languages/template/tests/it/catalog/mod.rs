@@ -153,6 +153,7 @@ pub(crate) fn catalog() -> MapCatalog {
         ("OS::Heat::Value", value),
         ("OS::Heat::RandomString", random),
         ("OS::Heat::None", none),
+        ("OS::Cinder::Volume", TypeSchema::default()),
     ];
     MapCatalog {
         types: types

@@ -1,0 +1,55 @@
+//! Handles functions that are newer than the template's version. Heat reads such a call as an
+//! ordinary map. Anneal evaluates a valid call, and reads only an invalid call as a map.
+
+use anneal_definition::value::{Entries, Value};
+
+use super::Folder;
+use crate::function::{self, Function};
+use crate::legacy::FIRST_VERSION;
+use crate::tree::Entry;
+
+impl<'t> Folder<'_, 't, '_> {
+    /// Returns the version that introduced `function`, if the template's version is older.
+    pub(super) fn newer_version(&self, function: Function) -> Option<&'static str> {
+        let (own, first) = (self.scope.version?, function.first_version()?);
+        // The legacy translation writes these functions for `Fn::Split` and `Fn::If`.
+        let is_translated =
+            own == FIRST_VERSION && matches!(function, Function::StrSplit | Function::If);
+        (own < first && !is_translated).then_some(first)
+    }
+
+    /// Warns that a call is evaluated although Heat would not evaluate it.
+    pub(super) fn warn_about_newer_call(&mut self, entry: Entry<'t>, version: &str) {
+        let message = format!(
+            "Heat reads this call as data, because {} needs heat_template_version {version} or \
+             later; raise the version",
+            entry.name()
+        );
+        self.reporter.warning(entry.key, self.place.text(), message);
+    }
+
+    /// Returns the map that `entry` forms if its key is not a function name.
+    pub(super) fn newer_call_as_data(
+        &mut self,
+        entry: Entry<'t>,
+        version: &str,
+        value: Value,
+    ) -> Value {
+        let name = entry.name();
+        let message = format!(
+            "{name} is not a function before version {version}, so the map is used as data"
+        );
+        self.reporter.warning(entry.key, self.place.text(), message);
+        Value::Map(Entries::from_iter([(name.to_owned(), value)]))
+    }
+}
+
+/// Returns whether `function` accepts `arguments` once the ignored keys are removed.
+pub(super) fn is_valid_call(function: Function, arguments: &Value) -> bool {
+    let known = function.argument_keys();
+    let mut arguments = arguments.clone();
+    if let (Value::Map(entries), false) = (&mut arguments, known.is_empty()) {
+        entries.retain(|key, _| known.contains(&key.as_str()));
+    }
+    function::validate_arguments(function, &arguments).is_ok()
+}
