@@ -39,6 +39,15 @@ const STATELESS_TYPES: [&str; 25] = [
     "OS::Octavia::Quota",
 ];
 
+/// The types whose objects cannot be deleted while they are in use, and can always coexist with
+/// their replacement. Their dependents move to the new object before the old object is deleted.
+const CREATE_FIRST_TYPES: [&str; 4] = [
+    "OS::Cinder::Volume",
+    "OS::Neutron::AddressScope",
+    "OS::Neutron::QoSPolicy",
+    "OS::Neutron::SecurityGroup",
+];
+
 /// A resource type's entry in `types.json`.
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
@@ -197,6 +206,7 @@ fn schema(name: &str, found: &TypeEntry) -> TypeSchema {
         "Compatible with the Heat type of the same name. See docs/guides/openstack.md for differences.",
     );
     schema.stateful = !STATELESS_TYPES.contains(&name);
+    schema.creates_first = CREATE_FIRST_TYPES.contains(&name);
     schema.properties = properties(&found.properties);
     schema.attributes = found
         .attributes

@@ -57,6 +57,11 @@ pub struct TypeSchema {
     /// Deleting the old object last would also destroy the new object, so the old object is deleted
     /// first unless the template overrides that.
     pub may_share_name: bool,
+    /// Whether the replacement policy defaults to `create_first` even for an object that is marked
+    /// for replacement. Set for objects that cannot be deleted while dependents use them, and that
+    /// never conflict with their replacement.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub creates_first: bool,
     /// List items that attach a resource exclusively, as `(list property, item key)` pairs. For
     /// example, a server has (`networks`, `port`). If any item sets such a key, the old object is
     /// deleted before its replacement is created.
@@ -297,6 +302,7 @@ impl TypeSchema {
             stateful: true,
             read_only: ReadOnly::Never,
             may_share_name: false,
+            creates_first: false,
             holds: Vec::new(),
             goes_before_used: false,
             suspends: false,

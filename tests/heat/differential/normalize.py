@@ -77,11 +77,22 @@ class Normalizer:
             }
             return {self.text(name): self.value(name, each) for name, each in kept.items()}
         if isinstance(value, list):
-            items = [self.value("", each) for each in value]
+            items = [self.value("", each) for each in value if is_comparable(each)]
             if not ORDERED_FIELDS.search(key):
                 items.sort(key=sort_key)
             return items
         return value
+
+
+def is_comparable(item: Any) -> bool:
+    """Rejects ownership tags, and the floating IPs in Nova's cache of a server's addresses.
+
+    Nova updates the cache some time after an association, so a fast stack ends before the update.
+    The floating IPs themselves are read from Neutron.
+    """
+    if isinstance(item, dict):
+        return item.get("OS-EXT-IPS:type") != "floating"
+    return not OWNERSHIP_TAG.match(str(item))
 
 
 def sort_key(item: Any) -> tuple[str, str]:

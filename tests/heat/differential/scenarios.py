@@ -67,6 +67,7 @@ def plain(name: str, cidr: str) -> dict[str, Any]:
 
 
 FIRST, SECOND = plain("first", "10.1.0.0/24"), plain("second", "10.2.0.0/24")
+ATTACHED = {name: machine(**SERVER)[name] for name in ("server", "volume", "attachment")}
 ADDRESS = {"get_attr": ["server", "first_address"]}
 SCENARIOS = [
     scenario(
@@ -126,6 +127,11 @@ SCENARIOS = [
         ROUTED,
         address=ADDRESS,
         volume={"get_attr": ["volume", "status"]},
+    ),
+    scenario(
+        "unhealthy_volume",
+        [Step("create", ATTACHED), Step("mark_volume"), Step("update", ATTACHED)],
+        {},
     ),
     scenario(
         "suspend",

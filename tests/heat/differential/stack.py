@@ -97,12 +97,31 @@ class Stack:
         body = self.request(resources, outputs, rollback)
         if self.path:
             return self.operate("PUT", "", body, rollback)
-        created = self.call("POST", "/stacks", {"stack_name": STACK_NAME, **body})
-        self.path = f"/stacks/{STACK_NAME}/{created['stack']['id']}"
+        self.start("POST", "/stacks", {"stack_name": STACK_NAME, **body})
+        self.path = f"/stacks/{STACK_NAME}/{wait_for('the new stack', self.find)}"
         return self.wait(None, rollback)
 
+    def find(self) -> str:
+        """Returns the ID of the stack, or an empty string if the stack does not exist yet."""
+        # Heat lists the stacks of all projects to an administrator.
+        stacks = self.call("GET", f"/stacks?name={STACK_NAME}")["stacks"]
+        project = self.url.rpartition("/")[2]
+        return next((each["id"] for each in stacks if each.get("project", project) == project), "")
+
+    def start(self, method: str, path: str, body: Any) -> None:
+        """Requests an operation, which Heat's engine starts even if Heat's API has timed out."""
+        try:
+            self.call(method, path, body)
+        except ApiError as error:
+            if "MessagingTimeout" not in error.body:
+                raise
+
     def act(self, action: str) -> str:
-        """Runs `suspend`, `resume`, `check`, `snapshot` or `restore`."""
+        """Runs `suspend`, `resume`, `check`, `snapshot`, `restore` or `mark_RESOURCE`."""
+        if action.startswith("mark_"):
+            path = f"{self.path}/resources/{action.removeprefix('mark_')}"
+            self.call("PATCH", path, {"mark_unhealthy": True})
+            return "MARK_COMPLETE"
         if action == "restore":
             return self.operate("POST", f"/snapshots/{self.snapshot_id}/restore", None)
         if action != "snapshot":
@@ -123,7 +142,7 @@ class Stack:
     def operate(self, method: str, path: str, body: Any, rollback: bool = False) -> str:
         """Starts an operation and waits for its end."""
         before = self.progress()
-        self.call(method, self.path + path, body)
+        self.start(method, self.path + path, body)
         return self.wait(before, rollback)
 
     def progress(self) -> tuple[str, Any]:

@@ -313,6 +313,7 @@ fn restrict_deployment(name: &str, definition: &mut Definition) -> Result<(), Su
 
 fn policy(meta: &template::Meta, schema: Option<&TypeSchema>, read_only: bool) -> Policy {
     let is_reference = meta.external_id.is_some();
+    let creates_first = schema.is_some_and(|schema| schema.creates_first);
     Policy {
         deletion: match meta.deletion_policy {
             // Never delete an external object that is only referenced.
@@ -321,6 +322,7 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>, read_only: bool) -
             template::DeletionPolicy::Retain => DeletionPolicy::Retain,
         },
         replacement: match meta.replacement_policy {
+            template::ReplacementPolicy::ByType if creates_first => ReplacementPolicy::CreateFirst,
             template::ReplacementPolicy::ByType => ReplacementPolicy::ByType,
             template::ReplacementPolicy::CreateFirst => ReplacementPolicy::CreateFirst,
             template::ReplacementPolicy::DeleteFirst => ReplacementPolicy::DeleteFirst,

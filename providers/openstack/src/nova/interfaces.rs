@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anneal_provider::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
+use super::SERVERS;
 use super::networks::{NETWORKS, PORTS, add_networks, declared, floating_ips};
 use super::ports::{self, implicit_ports};
 use super::selector::{Matching, selectors};
@@ -189,6 +190,7 @@ pub(super) async fn change(
     gone.retain(|interface| managed.contains(interface));
     refuse_reused_name(before, properties, &wanted, &gone)?;
     detach(call, server, &gone, &managed.implicit_ports).await?;
+    wait_until_unlisted(call, server, &gone).await?;
     let mut addresses = Vec::with_capacity(wanted.len());
     for (network, interface) in wanted.iter().zip(found) {
         // An existing interface may have been attached by an earlier attempt that was interrupted.
@@ -255,6 +257,22 @@ pub(super) async fn detach(
                 .await?
                 .into_optional_body()?;
         }
+    }
+    Ok(())
+}
+
+/// Waits until the server's `addresses` omit the detached interfaces. Nova updates that cache after
+/// it has unbound the ports, and a stale copy would be persisted and later reported as drift. The
+/// interfaces are already detached, so a timeout is not an error.
+async fn wait_until_unlisted(call: &Call<'_>, server: &str, gone: &[Value]) -> Result<(), Failure> {
+    let is_gone = |mac: &str| gone.iter().any(|interface| interface["mac_addr"] == mac);
+    let since = Instant::now();
+    while !gone.is_empty() && since.elapsed() < DETACH_TIMEOUT {
+        let current = call.cloud.read(&SERVERS, server).await?.unwrap_or_default();
+        if !listed_macs(&current).into_iter().any(is_gone) {
+            break;
+        }
+        tokio::time::sleep(DETACH_POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -328,11 +346,15 @@ pub(super) fn declared_macs(server: &Value, before: Option<&ObjectRecord>) -> Va
     if let Some(known @ Value::Array(_)) = server.get(DECLARED).or(known) {
         return known.clone();
     }
+    listed_macs(server).into_iter().collect()
+}
+
+/// Returns the MAC addresses in the server's `addresses`.
+fn listed_macs(server: &Value) -> BTreeSet<&str> {
     let networks = server["addresses"].as_object().into_iter().flatten();
     let addresses = networks.flat_map(|(_, own)| own.as_array().into_iter().flatten());
     let own = addresses.filter_map(|address| address["OS-EXT-IPS-MAC:mac_addr"].as_str());
-    let own: BTreeSet<&str> = own.collect();
-    own.into_iter().collect()
+    own.collect()
 }
 
 /// Associates the floating IPs in `networks` with their ports, and disassociates floating IPs that

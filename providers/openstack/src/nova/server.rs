@@ -25,6 +25,7 @@ use crate::object::TYPE_DATA;
 use crate::object::compare::Comparison;
 use crate::object::descriptor::{
     Field, TypeDescriptor, attributes, field_value, fields, id, resolve_ids, set_name_and_tag,
+    string_set,
 };
 use crate::object::status::{Status, poll_until};
 use crate::object::tag;
@@ -382,6 +383,7 @@ impl ResourceType for Server {
             "ports": had_ports || networks::has_implicit_ports(properties),
             "floating_ips": networks::floating_ips(properties),
             "interfaces": interfaces::declared_macs(object, before),
+            "tags": string_set(properties.get("tags")),
         });
         let imported = match object.get(interfaces::DECLARED) {
             Some(_) => object.get(import::PORTS_NOTE),
@@ -397,9 +399,11 @@ impl ResourceType for Server {
         &self,
         call: &Call<'_>,
         object: &Value,
-        _record: &ObjectRecord,
+        record: &ObjectRecord,
     ) -> Result<Values, Failure> {
         let mut values = attributes(&SERVER, object);
+        // Nova omits the tags at the microversion that servers are read with.
+        values.insert("tags".to_owned(), record.own["tags"].clone());
         addresses::add_attributes(call, object, &mut values).await?;
         for (name, empty) in [
             ("os_collect_config", json!({})),

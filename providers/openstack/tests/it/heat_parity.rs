@@ -1,11 +1,13 @@
 //! Tests of updates whose correct result was established by running the same update with Heat.
 
+use anneal_openstack_fake::Fault;
 use serde_json::json;
 
 use crate::support::{Cloud, Resource, writes_during};
 
 const NET: &str = "OS::Neutron::Net";
 const PORT: &str = "OS::Neutron::Port";
+const SERVER: &str = "OS::Nova::Server";
 const SUBNET: &str = "OS::Neutron::Subnet";
 const VOLUME: &str = "OS::Cinder::Volume";
 
@@ -105,4 +107,34 @@ async fn removed_encryption_setting_is_reset() {
     assert_eq!(encryption.attribute("show").await["key_size"], json!(null));
     encryption.delete().await;
     kind.delete().await;
+}
+
+#[tokio::test]
+async fn server_reports_its_tags() {
+    let cloud = Cloud::start().await;
+    let networks = json!([{ "allocate_network": "none" }]);
+    let declared = json!({ "image": "tiny", "flavor": "m1.nano", "networks": networks });
+    let mut server = Resource::create(&cloud, "server", SERVER, declared).await;
+    assert_eq!(server.made.attributes["tags"], json!([]));
+    server.declared["tags"] = json!(["web", "blue"]);
+    server.update().await;
+    assert_eq!(server.attribute("tags").await, json!(["blue", "web"]));
+    server.delete().await;
+}
+
+#[tokio::test]
+async fn detached_address_is_not_recorded_while_nova_still_lists_it() {
+    let cloud = Cloud::start().await;
+    let networks = json!([{ "network": "private" }]);
+    let declared = json!({ "image": "tiny", "flavor": "m1.nano", "networks": networks });
+    let mut server = Resource::create(&cloud, "server", SERVER, declared).await;
+    let stale = json!({ "server": server.made.attributes["show"] });
+    let read = Fault::on("compute", "GET", &format!("/servers/{}$", server.id()));
+    // An update that does not wait for Nova reads the server three times.
+    cloud.fault(read.responds(200, stale).times(4));
+    server.declared["networks"] = json!([{ "allocate_network": "none" }]);
+    server.update().await;
+    assert_eq!(server.made.attributes["networks"], json!({}));
+    assert_eq!(server.drift().await, [""; 0]);
+    server.delete().await;
 }

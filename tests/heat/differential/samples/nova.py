@@ -69,7 +69,7 @@ SERVER_PROPERTIES: dict[str, Values | str] = {
     "networks/fixed_ip": networks(*([{**NET_A, "fixed_ip": f"10.201.{i}.{{n}}"}] for i in (1, 2))),
     "networks/unpinned": networks([{**NET_A, "fixed_ip": "10.201.1.{n}"}], [NET_A]),
     "networks/floating_ip": networks(
-        *([{**NET_A, "floating_ip": ref(f"@ip_{side}")}] for side in "ab")
+        *([{"subnet": ref("subnet_a"), "floating_ip": ref(f"@ip_{side}")}] for side in "ab")
     ),
     "networks/port_extra_properties": networks(
         *([{**NET_A, "port_extra_properties": {"admin_state_up": up}}] for up in (True, False))

@@ -39,3 +39,43 @@ async fn server_whose_user_data_is_known_after_apply_may_be_replaced() {
     assert_ne!(stack.id("vm"), vm);
     stack.delete(&cloud).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn objects_in_use_are_replaced_on_request_before_they_are_deleted() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let stack = Stack::new(&cloud, "in-use");
+    let port = json!({ "network": "private", "security_groups": [{ "get_resource": "group" }] });
+    let server = json!({
+        "image": "tiny",
+        "flavor": "m1.nano",
+        "networks": [{ "port": { "get_resource": "port" } }],
+    });
+    let attachment = json!({
+        "instance_uuid": { "get_resource": "vm" },
+        "volume_id": { "get_resource": "disk" },
+    });
+    let resources = json!({
+        "group": resource("Neutron::SecurityGroup", json!({})),
+        "port": resource("Neutron::Port", port),
+        "vm": resource("Nova::Server", server),
+        "disk": resource("Cinder::Volume", json!({ "name": "data", "size": 1 })),
+        "attachment": resource("Cinder::VolumeAttachment", attachment),
+    });
+    stack.converge(&resources, &[]);
+    let (vm, group, first) = (stack.id("vm"), stack.id("group"), stack.id("disk"));
+
+    let apply = ["apply", "--yes", WAIT, "--stack", &stack.name];
+    let replace = ["--replace", "disk", "--replace", "group"];
+    stack.anneal.ok(&[&apply[..], &replace[..]].concat());
+    let second = stack.id("disk");
+    assert_ne!(second, first);
+    assert_ne!(stack.id("group"), group);
+    assert_eq!(stack.id("attachment"), format!("{vm}:{second}"));
+
+    stack.anneal.ok(&["resource", "mark", &stack.name, "disk"]);
+    stack.converge(&resources, &[]);
+    let third = stack.id("disk");
+    assert_ne!(third, second);
+    assert_eq!(stack.id("attachment"), format!("{vm}:{third}"));
+    stack.delete(&cloud).await;
+}
