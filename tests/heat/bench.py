@@ -1,4 +1,4 @@
-"""Create and delete each OpenStack example with Heat and with Anneal, and compare times and calls.
+"""Run each OpenStack example with Heat and with Anneal, and compare the times and the API calls.
 
 Heat is the orchestration endpoint in the catalog of the cloud that OS_CLOUD selects. Anneal is a
 temporary member that authenticates against the same Keystone. Exits with status 1 if Anneal misses
@@ -13,6 +13,7 @@ import subprocess
 import sys
 import time
 import uuid
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -23,27 +24,43 @@ import openstack
 import yaml
 from counting_proxy import ApiCall, CountingProxy
 from keystone_member import keystone_member
+from keystoneauth1.exceptions import ClientException
 
 EXAMPLES = Path(__file__).parents[2] / "examples" / "openstack"
-POLL_SECONDS = 0.2
+# A status request costs Heat far more CPU than Anneal, so more frequent polls would slow Heat down.
+POLL_SECONDS = 0.5
 TIMEOUT_SECONDS = 600
+START_TIMEOUT_SECONDS = 60
 TARGET_MEDIAN_RATIO = 2.0
 # Makes each engine log in and load its clients before the first measurement.
 WARM_UP = """
 heat_template_version: 2021-04-16
-resources: {net: {type: OS::Neutron::Net}}
+parameters: {image: {type: string}, flavor: {type: string}, network: {type: string}}
+resources:
+  volume: {type: OS::Cinder::Volume, properties: {size: 1}}
+  server:
+    type: OS::Nova::Server
+    properties:
+      image: {get_param: image}
+      flavor: {get_param: flavor}
+      networks: [{network: {get_param: network}}]
 """
+# The changed parameters of the examples that are also updated.
+UPDATES = {"moving-volume": {"at": "green"}, "web-server": {"greeting": "Goodbye"}}
+# The matching private key was discarded.
+PUBLIC_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKFCdaqYXTUkYlxtlhvnp0LOVIaBoUTdp2UbCuBy1Xfz"
 
 
 @dataclass(frozen=True)
 class Measurement:
-    create_seconds: float
-    delete_seconds: float
+    seconds: float
     calls: int
 
-    @property
-    def seconds(self) -> float:
-        return self.create_seconds + self.delete_seconds
+
+# The measurements of a stack, by action: `create`, `update` or `delete`.
+Run = dict[str, Measurement]
+# The runs of each example, by engine.
+Results = dict[str, dict[str, list[Run]]]
 
 
 @dataclass(frozen=True)
@@ -55,22 +72,37 @@ class Engine:
     session: Any
     proxy: CountingProxy
 
-    def measure(self, template: str, parameters: dict[str, str]) -> Measurement:
-        declared = yaml.safe_load(template).get("parameters", {})
-        name = f"bench-{uuid.uuid4().hex[:8]}"
+    def run(self, template: str, parameters: dict[str, str], update: dict[str, str]) -> Run:
+        """Create a stack, update the stack if `update` is not empty, and delete the stack."""
+        declared = yaml.safe_load(template)["parameters"]
         given = {key: value for key, value in parameters.items() if key in declared}
-        body = {"stack_name": name, "template": template, "parameters": given}
+        name = f"bench-{uuid.uuid4().hex[:8]}"
+        body = {"template": template, "parameters": given}
+        run: Run = {}
         self.proxy.calls.clear()
-        started = time.monotonic()
-        stack = self.session.post(f"{self.endpoint}/stacks", json=body).json()["stack"]
-        url = f"{self.endpoint}/stacks/{name}/{stack['id']}"
-        try:
-            self.wait(url, "CREATE")
-        finally:
-            created = time.monotonic()
+        with contextlib.ExitStack() as cleanup:
+            with self.measuring(run, "create"):
+                request = {**body, "stack_name": name}
+                stack = self.session.post(f"{self.endpoint}/stacks", json=request).json()["stack"]
+                url = f"{self.endpoint}/stacks/{name}/{stack['id']}"
+                cleanup.callback(self.delete, run, url)
+                self.wait(url, "CREATE")
+            if update:
+                with self.measuring(run, "update"):
+                    self.session.put(url, json={**body, "parameters": given | update})
+                    self.wait(url, "UPDATE")
+        return run
+
+    def delete(self, run: Run, url: str) -> None:
+        with self.measuring(run, "delete"):
             self.session.delete(url)
             self.wait(url, "DELETE")
-        return Measurement(created - started, time.monotonic() - created, len(self.proxy.calls))
+
+    @contextlib.contextmanager
+    def measuring(self, run: Run, action: str) -> Iterator[None]:
+        started, calls = time.monotonic(), len(self.proxy.calls)
+        yield
+        run[action] = Measurement(time.monotonic() - started, len(self.proxy.calls) - calls)
 
     def wait(self, url: str, action: str) -> None:
         deadline = time.monotonic() + TIMEOUT_SECONDS
@@ -82,6 +114,29 @@ class Engine:
             if stack["stack_status"] == f"{action}_FAILED":
                 raise RuntimeError(f"{self.name}: {stack['stack_status_reason']}")
         raise TimeoutError(f"{self.name}: {action} of {url} did not finish")
+
+    def wait_until_started(self) -> None:
+        deadline = time.monotonic() + START_TIMEOUT_SECONDS
+        while True:
+            try:
+                self.session.get(f"{self.endpoint}/stacks?limit=1")
+                return
+            except ClientException:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(POLL_SECONDS)
+
+
+def load_example(path: Path) -> str:
+    """Return the template, with a public key for each key pair.
+
+    Nova no longer generates keys since microversion 2.92, and Heat then requires `public_key`.
+    """
+    template = yaml.safe_load(path.read_text())
+    for resource in template["resources"].values():
+        if resource["type"] == "OS::Nova::KeyPair":
+            resource["properties"].setdefault("public_key", PUBLIC_KEY)
+    return str(yaml.safe_dump(template, sort_keys=False))
 
 
 @contextlib.contextmanager
@@ -103,49 +158,58 @@ def print_trace(calls: list[ApiCall]) -> None:
 
 
 def measure_examples(
-    engines: list[Engine], parameters: dict[str, str], args: argparse.Namespace
-) -> dict[str, dict[str, Measurement]]:
-    """Return the median measurement of each example and engine."""
+    engines: list[Engine], parameters: dict[str, str], args: argparse.Namespace, deadline: float
+) -> Results:
+    """Run the examples in rounds. A further round starts only if it should end by `deadline`."""
     for engine in engines:
-        engine.measure(WARM_UP, {})
-    results: dict[str, dict[str, Measurement]] = {}
-    for path in sorted(EXAMPLES.glob(f"{args.only}.yaml")):
-        runs: dict[str, list[Measurement]] = {engine.name: [] for engine in engines}
-        for _ in range(args.rounds):
+        engine.wait_until_started()
+        engine.run(WARM_UP, parameters, {})
+    results: Results = defaultdict(lambda: defaultdict(list))
+    for _ in range(args.rounds):
+        started = time.monotonic()
+        for path in sorted(EXAMPLES.glob(f"{args.only}.yaml")):
             for engine in engines:
-                run = engine.measure(path.read_text(), parameters)
-                runs[engine.name].append(run)
-                print(f"{path.stem} with {engine.name}: {run.seconds:.1f} s", file=sys.stderr)
+                run = engine.run(load_example(path), parameters, UPDATES.get(path.stem, {}))
+                results[path.stem][engine.name].append(run)
+                times = ", ".join(f"{action} {it.seconds:.1f} s" for action, it in run.items())
+                print(f"{path.stem} with {engine.name}: {times}", file=sys.stderr, flush=True)
                 if args.trace:
                     print_trace(engine.proxy.calls)
-            # Alternate the order, so that neither engine always meets the warmer cloud.
-            engines = engines[::-1]
-        results[path.stem] = {
-            name: Measurement(
-                statistics.median(run.create_seconds for run in own),
-                statistics.median(run.delete_seconds for run in own),
-                statistics.median_high(run.calls for run in own),
-            )
-            for name, own in runs.items()
-        }
+        # Alternate the order, so that neither engine always meets the warmer cloud.
+        engines = engines[::-1]
+        now = time.monotonic()
+        if now + (now - started) > deadline:
+            break
     return results
 
 
-def report(results: dict[str, dict[str, Measurement]]) -> bool:
+def print_row(label: str, runs: dict[str, list[Run]], actions: list[str]) -> float:
+    """Print the medians of the `actions` as a table row, and return the ratio of the times."""
+    totals, times, calls = [], [], []
+    for own in runs["Heat"], runs["Anneal"]:
+        seconds = [statistics.median(run[action].seconds for run in own) for action in actions]
+        totals.append(sum(seconds))
+        times.append(" + ".join(f"{it:.1f}" for it in seconds) + " s")
+        count = statistics.median_high(sum(run[action].calls for action in actions) for run in own)
+        calls.append(str(count or "not counted"))
+    ratio = totals[0] / totals[1]
+    cells = [f"`{label}`", " + ".join(actions), *times, f"{ratio:.2f}", *calls]
+    print("|", " | ".join(cells), "|")
+    return ratio
+
+
+def report(results: Results) -> bool:
     """Print the results as a Markdown table, and return whether the targets are met."""
-    print("| Example | Heat: create + delete | Anneal | Ratio | Heat's calls | Anneal's calls |")
-    print("|---|---|---|---|---|---|")
-    ratios = []
-    for example, result in results.items():
-        pair = result["Heat"], result["Anneal"]
-        ratios.append(pair[0].seconds / pair[1].seconds)
-        times = [f"{it.create_seconds:.1f} + {it.delete_seconds:.1f} s" for it in pair]
-        calls = [str(it.calls or "not counted") for it in pair]
-        print("|", " | ".join([example, *times, f"{ratios[-1]:.2f}", *calls]), "|")
-    median = statistics.median(ratios)
-    print(f"\nMedian ratio: {median:.2f} (target: {TARGET_MEDIAN_RATIO:.0f})")
-    print(f"Lowest ratio: {min(ratios):.2f} (target: 1)")
-    return median >= TARGET_MEDIAN_RATIO and min(ratios) >= 1
+    print("| Example | Actions | Heat | Anneal | Ratio | Heat's calls | Anneal's calls |")
+    print("|---|---|---|---|---|---|---|")
+    ratios = [print_row(name, runs, ["create", "delete"]) for name, runs in results.items()]
+    updates = [print_row(name, results[name], ["update"]) for name in results if name in UPDATES]
+    median, lowest = statistics.median(ratios), min(ratios + updates)
+    rounds = min(len(runs["Heat"]) for runs in results.values())
+    print(f"\nRounds: {rounds}")
+    print(f"Median ratio of create + delete: {median:.2f} (target: {TARGET_MEDIAN_RATIO:.0f})")
+    print(f"Lowest ratio: {lowest:.2f} (target: 1)")
+    return median >= TARGET_MEDIAN_RATIO and lowest >= 1
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -154,7 +218,10 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--image", default="tiny")
     parser.add_argument("--flavor", default="m1.nano")
     parser.add_argument("--public-network", default="public")
-    parser.add_argument("--rounds", type=int, default=2, help="runs per example and engine")
+    parser.add_argument("--rounds", type=int, default=3, help="runs per example and engine")
+    parser.add_argument(
+        "--minutes", type=float, default=7, help="skip the rounds that would end after this time"
+    )
     parser.add_argument("--only", default="*", help="pattern of the examples to run")
     parser.add_argument("--trace", action="store_true", help="print every counted call")
     parser.add_argument("--json", type=Path, help="file to write the results to")
@@ -170,6 +237,7 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> int:
     args = parse_arguments()
+    deadline = time.monotonic() + 60 * args.minutes
     cloud: Any = openstack.connect()
     urls = [it["url"] for service in cloud.service_catalog for it in service["endpoints"]]
     hosts = {urlsplit(url).hostname for url in [*urls, cloud.auth["auth_url"]]}
@@ -190,7 +258,7 @@ def main() -> int:
             "public_network": args.public_network,
             "network": cleanup.enter_context(scratch_network(cloud)),
         }
-        results = measure_examples(engines, parameters, args)
+        results = measure_examples(engines, parameters, args, deadline)
     if args.json:
         args.json.write_text(json.dumps(results, default=asdict, indent=1))
     return 0 if report(results) else 1

@@ -69,6 +69,9 @@ class Forwarder(BaseHTTPRequestHandler):
             if name.lower() not in CONNECTION_HEADERS:
                 self.send_header(name, value)
         self.send_header("content-length", str(len(content)))
+        if self.close_connection:
+            # Without this header, the client may send another request while the connection closes.
+            self.send_header("connection", "close")
         self.end_headers()
         self.wfile.write(content)
 
