@@ -2,11 +2,12 @@
 //! stored rows are read after the lock is released.
 
 mod last_action;
+mod secret_ids;
 
 use std::collections::BTreeSet;
 
 use anneal_definition::body::external_id;
-use anneal_planner::submit::values::{has_hidden_parameters, is_secret_by_type};
+use anneal_planner::submit::values::is_secret_by_type;
 use anneal_proto::v1;
 use anneal_provider::{Registry, shown_id};
 use anneal_statemachine::{
@@ -16,12 +17,13 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, RetrySubject, StackId, Text},
     message::{Message, stored::decode_failure},
     outcome::WaitReason,
-    row::{Action, AttributeRow, InstanceRow, ObservedState, ReportedDrift, RowKey, RowValue},
+    row::{Action, InstanceRow, ObservedState, ReportedDrift, RowKey, RowValue},
     view::{InstanceView, Phase, ResourceView},
 };
 use anneal_store::replica::{Replica, Rows};
 
 use self::last_action::last_action;
+pub(crate) use self::secret_ids::is_secret_id;
 use super::{
     coded::{add_cause, coded, differences, resource_reason, set_failure},
     mask::MASK,
@@ -484,47 +486,6 @@ impl ResourceSnapshot {
         shown.reason = resource_reason(details);
     }
 
-    fn stack_hides_values(&mut self, replica: &Replica) -> bool {
-        let stack = self.stack;
-        *self
-            .has_hidden_parameters
-            .get_or_insert_with(|| has_hidden_parameters(replica, stack))
-    }
-
-    /// Masks a physical id that contains a secret, by the same rule as for attributes.
-    fn mask_id(
-        &mut self,
-        replica: &Replica,
-        rows: &Rows<'_>,
-        registry: &Registry,
-        current: InstanceId,
-    ) -> std::io::Result<()> {
-        let type_name = self.type_name.as_deref().unwrap_or_default();
-        if self.resource.physical_id.is_empty() || is_secret_by_type(registry, type_name, None) {
-            return Ok(());
-        }
-        if is_secret_id(rows, current, &self.resource.physical_id)?
-            && self.stack_hides_values(replica)
-        {
-            self.resource.physical_id = MASK.to_owned();
-        }
-        Ok(())
-    }
-
-    /// Masks the secret physical ids of deposed instances.
-    fn mask_deposed(&mut self, replica: &Replica, rows: &Rows<'_>) -> std::io::Result<()> {
-        for (position, instance) in self.deposed.clone().into_iter().enumerate() {
-            let is_secret = match self.resource.deposed.get(position) {
-                Some(shown) => is_secret_id(rows, instance, &shown.physical_id)?,
-                None => false,
-            };
-            if is_secret && self.stack_hides_values(replica) {
-                self.resource.deposed[position].physical_id = MASK.to_owned();
-            }
-        }
-        Ok(())
-    }
-
     /// Appends the provider's error messages to the reasons of the resource and its deposed
     /// instances.
     fn add_error_messages(&mut self, rows: &Rows<'_>) -> std::io::Result<()> {
@@ -553,20 +514,6 @@ impl ResourceSnapshot {
         }
         Ok(())
     }
-}
-
-/// Whether the provider marked the instance's physical id as sensitive.
-pub(crate) fn is_secret_id(
-    rows: &Rows<'_>,
-    instance: InstanceId,
-    id: &str,
-) -> std::io::Result<bool> {
-    if id.is_empty() {
-        return Ok(false);
-    }
-    let id = serde_json::Value::from(id).to_string();
-    let is_secret = |row: AttributeRow| row.sensitive && *row.bytes == *id.as_bytes();
-    Ok(rows.attribute(instance, None)?.is_some_and(is_secret))
 }
 
 /// Returns the provider's message for the last failure of a resource or of its current instance.

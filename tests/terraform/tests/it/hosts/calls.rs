@@ -122,7 +122,7 @@ fn call_records_are_removed_once_results_are_committed() {
 fn approve_move_to_new_region(fixture: &MultiHostFixture) {
     let anneal = fixture.anneal();
     let checked = anneal.run(&["stack", "check", "stack", "--wait"]);
-    assert!(checked.err.contains("needs approval"), "{}", checked.err);
+    assert!(checked.err.contains("needs approval"), "{checked:?}");
     assert_eq!((fixture.created().len(), fixture.deleted().len()), (1, 0));
     anneal.ok(&["stack", "approve", "stack", "--yes"]);
 }

@@ -1,0 +1,69 @@
+//! Masks the physical ids that contain a secret.
+
+use anneal_planner::submit::values::{has_hidden_parameters, is_secret_by_type};
+use anneal_provider::Registry;
+use anneal_statemachine::{id::InstanceId, row::AttributeRow};
+use anneal_store::replica::{Replica, Rows};
+
+use super::{super::mask::MASK, ResourceSnapshot};
+
+impl ResourceSnapshot {
+    pub(super) fn stack_hides_values(&mut self, replica: &Replica) -> bool {
+        let stack = self.stack;
+        *self
+            .has_hidden_parameters
+            .get_or_insert_with(|| has_hidden_parameters(replica, stack))
+    }
+
+    /// Masks a physical id that contains a secret, by the same rule as for attributes.
+    pub(super) fn mask_id(
+        &mut self,
+        replica: &Replica,
+        rows: &Rows<'_>,
+        registry: &Registry,
+        current: InstanceId,
+    ) -> std::io::Result<()> {
+        let type_name = self.type_name.as_deref().unwrap_or_default();
+        if self.resource.physical_id.is_empty() || is_secret_by_type(registry, type_name, None) {
+            return Ok(());
+        }
+        if is_secret_id(rows, current, &self.resource.physical_id)?
+            && self.stack_hides_values(replica)
+        {
+            self.resource.physical_id = MASK.to_owned();
+        }
+        Ok(())
+    }
+
+    /// Masks the secret physical ids of deposed instances.
+    pub(super) fn mask_deposed(
+        &mut self,
+        replica: &Replica,
+        rows: &Rows<'_>,
+    ) -> std::io::Result<()> {
+        for (position, instance) in self.deposed.clone().into_iter().enumerate() {
+            let is_secret = match self.resource.deposed.get(position) {
+                Some(shown) => is_secret_id(rows, instance, &shown.physical_id)?,
+                None => false,
+            };
+            if is_secret && self.stack_hides_values(replica) {
+                self.resource.deposed[position].physical_id = MASK.to_owned();
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the provider marked the instance's physical id as sensitive.
+pub(crate) fn is_secret_id(
+    rows: &Rows<'_>,
+    instance: InstanceId,
+    id: &str,
+) -> std::io::Result<bool> {
+    if id.is_empty() {
+        return Ok(false);
+    }
+    let id = serde_json::Value::from(id).to_string();
+    let is_secret = |row: AttributeRow| row.sensitive && *row.bytes == *id.as_bytes();
+    Ok(rows.attribute(instance, None)?.is_some_and(is_secret))
+}
