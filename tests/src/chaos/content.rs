@@ -69,18 +69,15 @@ pub struct Patch {
 }
 
 impl Patch {
-    /// Applies the patch to `content`. Returns `None` if the patch removes an unknown object or
-    /// leaves a dangling reference.
+    /// Applies the patch to `content`. Returns `None` if the patch removes an unknown object, or
+    /// leaves a dangling reference or a cycle.
     pub fn apply_to(&self, content: &Content) -> Option<Content> {
         let mut content = content.clone();
         for name in &self.remove {
             content.remove(name)?;
         }
         content.extend(self.set.clone());
-        let validated = content
-            .values()
-            .all(|item| item.needs.iter().all(|need| content.contains_key(need)));
-        validated.then_some(content)
+        can_be_ordered(&content).then_some(content)
     }
 
     /// Generates a random patch that changes one or two objects, and may add an object or remove an
@@ -121,6 +118,18 @@ impl Patch {
         let remove: Vec<_> = self.remove.iter().collect();
         json!({ "resources": resources(&self.set, stack, outside), "remove": remove }).to_string()
     }
+}
+
+/// Returns whether the objects can be created in some order, each after all objects that it needs.
+fn can_be_ordered(content: &Content) -> bool {
+    let mut created = BTreeSet::new();
+    let is_ready = |created: &BTreeSet<String>, (name, item): &(&String, &Item)| {
+        !created.contains(*name) && item.needs.is_subset(created)
+    };
+    while let Some((name, _)) = content.iter().find(|entry| is_ready(&created, entry)) {
+        created.insert(name.clone());
+    }
+    created.len() == content.len()
 }
 
 /// Picks a random name that is not used in `content`.
@@ -282,6 +291,23 @@ fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn patch_that_closes_a_cycle_is_invalid() {
+        let item = |needs: &[&str]| Item {
+            value: 0,
+            needs: needs.iter().map(|&need| need.to_owned()).collect(),
+            mutable: true,
+            dialect: CloudProtocol::Plain,
+        };
+        let content = Content::from([("a".into(), item(&[])), ("b".into(), item(&["a"]))]);
+        let set = |name: &str, needs| Patch {
+            set: Content::from([(name.to_owned(), item(needs))]),
+            ..Patch::default()
+        };
+        assert_eq!(set("a", &["b"]).apply_to(&content), None);
+        assert!(set("c", &["b"]).apply_to(&content).is_some());
+    }
 
     #[test]
     fn generated_content_has_no_dangling_references() {

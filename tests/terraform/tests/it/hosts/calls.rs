@@ -149,9 +149,12 @@ fn lost_create_is_attributed_to_its_original_region() {
     let update = ["stack", "update", "stack", "-p", "where=east"];
     anneal.ok(&[&update[..], &file].concat());
     fs::remove_file(&wait).expect("failed to remove the wait file");
-    // The hidden region parameter has changed. The next refresh detects the change.
     fixture.wait_for_convergence("stack");
-    approve_move_to_new_region(&fixture);
+    // A probe that started after the update has already moved the object. A probe that started
+    // earlier used the old region, so only the next refresh detects the change.
+    if fixture.created().len() == 1 {
+        approve_move_to_new_region(&fixture);
+    }
     eventually(
         "the object is replaced in the new region",
         TEST_TIMEOUT,
