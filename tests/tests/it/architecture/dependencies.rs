@@ -15,9 +15,58 @@ const RULES: &[Rule] = &[
     ("anneal-definition", &[]),
     ("anneal-yaql", &["anneal-definition"]),
     ("anneal-template", &["anneal-definition", "anneal-yaql"]),
+    ("anneal-hcl-value", &["anneal-definition"]),
+    ("anneal-hcl-syntax", &["anneal-definition"]),
+    (
+        "anneal-hcl-functions",
+        &["anneal-definition", "anneal-hcl-value"],
+    ),
+    (
+        "anneal-hcl-eval",
+        &[
+            "anneal-definition",
+            "anneal-hcl-functions",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-hcl-config",
+        &[
+            "anneal-definition",
+            "anneal-hcl-eval",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-hcl-plan",
+        &[
+            "anneal-definition",
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-tfconfig",
+        &[
+            "anneal-definition",
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-plan",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+            "anneal-provider",
+            "anneal-terraform",
+        ],
+    ),
     ("anneal-provider", &["anneal-seal"]),
     ("anneal-openstack", &["anneal-provider"]),
-    ("anneal-terraform", &["anneal-provider"]),
+    ("anneal-terraform", &["anneal-hcl-value", "anneal-provider"]),
     ("anneal-client", &["anneal-proto"]),
     (
         "anneal-heat",
@@ -131,6 +180,7 @@ const RULES: &[Rule] = &[
             "anneal-provider",
             "anneal-template",
             "anneal-terraform",
+            "anneal-tfconfig",
             "anneal-tfstate",
         ],
     ),
@@ -138,6 +188,7 @@ const RULES: &[Rule] = &[
         "anneal-tfstate",
         &[
             "anneal-client",
+            "anneal-hcl-syntax",
             "anneal-provider",
             "anneal-template",
             "anneal-terraform",
@@ -166,7 +217,10 @@ const RULES: &[Rule] = &[
             "anneal-tests",
         ],
     ),
-    ("anneal-test-provider", &["anneal-terraform"]),
+    (
+        "anneal-test-provider",
+        &["anneal-hcl-value", "anneal-terraform"],
+    ),
     ("anneal-test-support", &[]),
 ];
 

@@ -1,0 +1,1 @@
+//! Loads, plans and displays directories of Terraform configuration files.

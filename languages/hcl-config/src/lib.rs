@@ -1,0 +1,1 @@
+//! Decodes and checks the modules of a Terraform configuration.

@@ -1,0 +1,1 @@
+//! Expands a Terraform configuration and plans its changes.

@@ -1,0 +1,1 @@
+//! A parser for the native and JSON syntaxes of HCL.
