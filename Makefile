@@ -42,7 +42,7 @@ COST_release = A release build takes about 11 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -116,6 +116,13 @@ test-heat-move: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Move live 
 test-heat-updates: openstack-cloud debug-binary ## Compare updates with real Heat; source an administrator's openrc first (ONLY=pattern selects cases)
 	@PYTHONPATH=tests/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
 		--cache "$(CARGO_TARGET_DIR)/heat-differential"
+
+HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") \
+	--moto "$$(command -v moto_server || scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto")"
+
+test-hcl: debug-binary ## Compare plans with those of tofu for the Terraform configurations in DIRS (REGISTRY=DIR holds registry modules)
+	@python3 -B tests/hcl/compare.py --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/hcl" $(HCL_FLAGS) \
+		$(or $(DIRS),tests/hcl/configurations/*)
 
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files
 	@scripts/setup.sh node-typescript
@@ -193,6 +200,9 @@ bench-beside: setup ## Compare with Terraform or OpenTofu, if installed, on the 
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@moto=$$(scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto") && \
 		$(CARGO) run --release --locked -p anneal-tests --bin bench -- beside --moto "$$moto"
+
+bench-hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
+	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
 
 bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; FAKE=yes uses a fake cloud)
 	@$(CARGO) build --release --locked -p anneal --bin anneal
