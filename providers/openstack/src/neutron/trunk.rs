@@ -47,6 +47,11 @@ fn description(trunk: &Value) -> &str {
     trunk["description"].as_str().unwrap_or_default()
 }
 
+/// Returns whether Neutron refuses to delete the trunk or to change its subports.
+fn is_disabled(trunk: &Value) -> bool {
+    trunk["admin_state_up"] == false
+}
+
 /// Returns whether the ownership tag is still appended to a description.
 fn has_tag_to_move(trunk: &Value) -> bool {
     instance_in(description(trunk)).is_some() && !strip_tag(description(trunk)).is_empty()
@@ -138,6 +143,11 @@ impl ResourceType for Trunk {
     ) -> Result<UpdateOutcome, Failure> {
         let mut plain = changed.clone();
         if plain.remove("sub_ports") {
+            // The same update may enable the trunk, which must happen before the subports change.
+            if is_disabled(object) {
+                update_fields(self, call, object, properties, &plain).await?;
+                plain.clear();
+            }
             let wanted = sub_ports(call, properties).await?;
             let existing = object["sub_ports"].as_array().cloned().unwrap_or_default();
             let difference = |left: &[Value], right: &[Value]| -> Vec<Value> {
@@ -160,6 +170,23 @@ impl ResourceType for Trunk {
         }
         update_fields(self, call, object, properties, &plain).await?;
         Ok(UpdateOutcome::Applied)
+    }
+
+    async fn delete(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+        _record: Option<&ObjectRecord>,
+    ) -> Result<(), Failure> {
+        let (service, path) = (TRUNK.collection.service, TRUNK.collection.object_path(id));
+        if self.read(call, id).await?.as_ref().is_some_and(is_disabled) {
+            let body = json!({ "trunk": { "admin_state_up": true } });
+            call.send(ServiceRequest::put(service, path.clone(), &body))
+                .await?;
+        }
+        let request = ServiceRequest::delete(service, path);
+        let response = call.cloud.execute(call.ctx, request).await?;
+        response.into_optional_body().map(drop)
     }
 
     fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {

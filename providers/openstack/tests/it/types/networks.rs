@@ -124,6 +124,18 @@ async fn trunk_and_port_forwarding_lifecycle() {
     )
     .run(&cloud)
     .await;
+    // Neutron neither deletes a disabled trunk nor changes its subports.
+    for is_enabled in [true, false] {
+        lifecycle(
+            "OS::Neutron::Trunk",
+            json!({ "port": one, "admin_state_up": !is_enabled }),
+            json!({ "sub_ports": [sub_port(&two, 7)], "admin_state_up": is_enabled }),
+            json!({ "sub_ports": [shown(&two, 7)], "admin_state_up": is_enabled }),
+            json!({}),
+        )
+        .run(&cloud)
+        .await;
+    }
     // The ownership tag of a trunk with a description is stored in the Neutron tags.
     lifecycle(
         "OS::Neutron::Trunk",

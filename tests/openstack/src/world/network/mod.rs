@@ -205,6 +205,7 @@ impl Network {
                 self.before_delete_port(&object)?;
             }
             "router" => self.before_delete_router(id)?,
+            "trunk" => trunks::check_enabled(&object)?,
             "security_group" => self.before_delete_group(caller, &object)?,
             "floatingip" => self.before_delete_floating(&object),
             _ => {}

@@ -9,6 +9,15 @@ use crate::{
     time::{new_id, now},
 };
 
+/// Fails if the trunk is disabled, which prevents its deletion and any change to its subports.
+pub(super) fn check_enabled(trunk: &Value) -> Result<(), Box<ApiResponse>> {
+    if trunk["admin_state_up"] == false {
+        let message = format!("Trunk {} is currently disabled.", text(&trunk["id"]));
+        return Err(error_response(409, "TrunkDisabled", message));
+    }
+    Ok(())
+}
+
 impl Network {
     pub(super) fn create_trunk(
         &mut self,
@@ -51,6 +60,7 @@ impl Network {
     ) -> ApiResult {
         let trunks = kind("trunks").ok_or_else(super::no_route)?;
         let mut trunk = self.find(trunks, caller, id)?;
+        check_enabled(&trunk)?;
         let mut subports = items(&trunk["sub_ports"]).to_vec();
         for spec in items(&spec["sub_ports"]) {
             let port = text(&spec["port_id"]);
