@@ -13,7 +13,7 @@ from .stack import STACK_NAME
 RANDOM_VALUE = re.compile(
     r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\b[0-9a-f]{32}\b"
     r"|fa:16:3e(:[0-9a-f]{2}){3}"
-    r"|\b10([.-])2\d\d\3(1\d\d)\3\d+\b|\b198\.18\.\d+\.\d+\b"
+    r"|\b10([.-])2\d\d\3(1\d\d)\3\d+\b|\b198[.-]18[.-]\d+[.-]\d+\b"
     rf"|{STACK_NAME}-[\w/-]+"
 )
 # The position of a subnet in a pool depends on the order in which the subnets are created.
@@ -41,6 +41,9 @@ class Normalizer:
         # A link, such as a quota, may have the ID of an object. The object's name takes precedence.
         links_first = sorted(ids, key=lambda name: name in objects)
         self.names = {ids[name]: re.sub(r"^c\d+_", "", name) for name in links_first if ids[name]}
+        for identifier, name in list(self.names.items()):
+            # Anneal's ID for a QoS rule or a port forwarding has the form `PARENT:ID`.
+            self.names.setdefault(identifier.rpartition(":")[2], name)
         self.previous = previous
 
     def text(self, value: str, is_name: bool = False) -> str:
@@ -75,7 +78,9 @@ class Normalizer:
                 for k, v in value.items()
                 if not IGNORED_FIELDS.fullmatch(re.sub(r"^c\d+_", "", k))
             }
-            return {self.text(name): self.value(name, each) for name, each in kept.items()}
+            pairs = [(self.text(name), self.value(name, each)) for name, each in kept.items()]
+            # Several generated names become the same key. Sorting decides which value remains.
+            return dict(sorted(pairs, key=lambda pair: json.dumps(pair, sort_keys=True)))
         if isinstance(value, list):
             items = [self.value("", each) for each in value if is_comparable(each)]
             if not ORDERED_FIELDS.search(key):

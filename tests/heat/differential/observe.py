@@ -53,13 +53,19 @@ DETAILS = {
 }
 
 
+def is_deleted(found: dict[str, Any]) -> bool:
+    """Recognizes a deleted server, which Nova continues to report for a moment."""
+    return found.get("status") == "DELETED"
+
+
 def read_object(session: Session, kind: str, object_id: str) -> Any:
     """Returns an object with its details, or `None` if the object does not exist."""
     service, collection = PATHS[kind]
     # Anneal's ID for a key pair with a `user` has the form `USER/NAME`.
     object_id = object_id.rpartition("/")[2]
     found = session.get(service, f"/{collection}/{object_id}")
-    if found is not None:
-        for name, (other, path) in DETAILS.get(collection, {}).items():
-            found[name] = session.get(other, path.format(id=object_id))
+    if found is None or is_deleted(found):
+        return None
+    for name, (other, path) in DETAILS.get(collection, {}).items():
+        found[name] = session.get(other, path.format(id=object_id))
     return found

@@ -6,6 +6,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from .cloud import Credentials, Session, wait_for
+from .observe import is_deleted
 
 # The name of the objects that `parameters` creates.
 PREREQUISITE = "prerequisite"
@@ -25,7 +26,9 @@ def inventory(session: Session) -> dict[str, list[Any]]:
     found = {}
     for name, (service, path) in COLLECTIONS.items():
         objects = session.get(service, path.format(project=session.project_id))
-        found[name] = [each for each in objects if each.get("name") != "default"]
+        found[name] = [
+            each for each in objects if each.get("name") != "default" and not is_deleted(each)
+        ]
     return found
 
 

@@ -399,8 +399,14 @@ impl ResourceType for FloatingIpAssociation {
         properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        self.put(call, crate::object::descriptor::id(object)?, properties)
-            .await?;
+        // Neutron cannot choose among several addresses of a port, so an association that no longer
+        // declares an address keeps its current address.
+        let keeps_address = !properties.contains_key("fixed_ip_address")
+            && object["port_id"] == self.port(call, properties).await?;
+        if !keeps_address {
+            self.put(call, crate::object::descriptor::id(object)?, properties)
+                .await?;
+        }
         Ok(UpdateOutcome::Applied)
     }
 

@@ -1,6 +1,6 @@
 //! Tests of network resources that are changed both through templates and out of band.
 
-use crate::support::{Cloud, Fixtures, done, format_differences, found};
+use crate::support::{Cloud, Fixtures, Resource, done, format_differences, found, writes_during};
 use anneal_openstack::OpenStackProvider;
 use anneal_provider::{FailureClass, FailureEffect, ObjectState, Observed, Provider};
 use serde_json::{Value, json};
@@ -102,6 +102,17 @@ async fn floating_ip_moves_only_after_old_association_is_deleted() {
     assert_eq!(differs, [""; 0]);
 
     cloud.delete("at-green", ASSOCIATION, &at_green).await;
+
+    let fixed_ips = json!([{ "ip_address": "10.81.0.201" }, { "ip_address": "10.81.0.202" }]);
+    let both = json!({ "network": net, "fixed_ips": fixed_ips });
+    let both = fixtures.add("both", PORT, both).await;
+    let mut pinned = at(&both);
+    pinned["fixed_ip_address"] = "10.81.0.202".into();
+    let mut association = Resource::create(&cloud, "at-both", ASSOCIATION, pinned).await;
+    association.declared = at(&both);
+    let writes = writes_during(&cloud, association.update()).await;
+    assert!(writes.is_empty(), "the address should be kept: {writes:?}");
+    association.delete().await;
     fixtures.clear().await;
 }
 
