@@ -1,0 +1,171 @@
+//! Converts values to other types.
+//!
+//! Conversion first checks the types alone, so an empty or null value fails wherever a full value of
+//! the same type would fail.
+
+mod check;
+mod unify;
+
+use anneal_definition::budget;
+
+use crate::error::Error;
+use crate::number::Number;
+use crate::path::Step;
+use crate::types::{Composite, Name, Type};
+use crate::value::{Data, Entries, Refinement, Value};
+pub use check::can_convert;
+pub use unify::unify;
+
+/// Converts `value` to `target`, in which [`Type::Dynamic`] stands for any type. Marks stay on their
+/// parts, and null and unknown parts stay null and unknown.
+pub fn convert(value: &Value, target: &Type) -> Result<Value, Error> {
+    let converted = check::check(value.ty(), target).and_then(|()| apply(value, target));
+    converted.map_err(|mut error| {
+        // The keys of a marked value are as secret as its elements.
+        let mut part = Some(value);
+        let visible = error.path.0.iter().take_while(|step| {
+            let is_marked = part.is_some_and(|part| !part.marks().is_empty());
+            part = part.and_then(|part| part.child(step));
+            !is_marked
+        });
+        error.path.0.truncate(visible.count());
+        error
+    })
+}
+
+/// Converts a value whose type has passed [`check::check`].
+fn apply(value: &Value, target: &Type) -> Result<Value, Error> {
+    if target.is_dynamic() || value.ty() == target {
+        return Ok(value.clone());
+    }
+    let converted = match (value.data(), target) {
+        (Data::Null, _) => Value::null(resolve(value.ty(), &target.without_optional())),
+        (Data::Unknown(_), _) => to_unknown(value, resolve(value.ty(), &target.without_optional())),
+        (Data::Bool(flag), _) => Value::string(flag.to_string()),
+        (Data::Number(number), _) => Value::string(number.to_string()),
+        (Data::String(text), Type::Bool) => match text.as_str() {
+            "true" | "1" => Value::bool(true),
+            "false" | "0" => Value::bool(false),
+            _ => {
+                return Err(Error::new(
+                    "expected a bool, but the string is not \"true\" or \"false\"",
+                ));
+            }
+        },
+        (Data::String(text), _) => Value::number(Number::parse(text).ok_or_else(|| {
+            Error::new("expected a number, but the string is not a decimal number")
+        })?),
+        (_, Type::Object(attributes)) => to_object(value, attributes, target)?,
+        (_, Type::Tuple(types)) => {
+            let elements = value.steps().zip(types.iter());
+            let elements = elements.map(|((step, element), ty)| apply_at(step, element, ty));
+            Value::tuple(elements.collect::<Result<Vec<_>, _>>()?)
+        }
+        (Data::Set(_), Type::List(_)) if value.known_length().is_none() => {
+            Value::unknown(resolve(value.ty(), &target.without_optional()))
+        }
+        _ => to_collection(value, target)?,
+    };
+    Ok(converted.with_marks(value.marks()))
+}
+
+fn apply_at(step: Step, value: &Value, target: &Type) -> Result<Value, Error> {
+    apply(value, target).map_err(|error| error.within(step))
+}
+
+fn to_object(
+    value: &Value,
+    attributes: &Composite<std::collections::BTreeMap<Name, Type>>,
+    target: &Type,
+) -> Result<Value, Error> {
+    budget::spend(attributes.len())?;
+    let mut converted = Entries::new();
+    for (name, ty) in attributes.iter() {
+        let attribute = match value.get(name) {
+            // The type check lets a map pass whose elements do not fit an optional attribute.
+            Some(present) if value.ty().is_collection() => {
+                convert(present, ty).map_err(|error| error.within(Step::Key(name.clone())))?
+            }
+            Some(present) => apply_at(Step::Attribute(name.clone()), present, ty)?,
+            None if attributes.optional.contains(name) => Value::null(ty.without_optional()),
+            None => return Err(check::missing_attribute(name)),
+        };
+        converted.insert(name.clone(), attribute);
+    }
+    Ok(Value::object_like(target, converted))
+}
+
+fn to_collection(value: &Value, target: &Type) -> Result<Value, Error> {
+    let wanted = check::element_target(value.ty(), target)?;
+    let elements = value.steps();
+    let elements = elements.map(|(step, element)| apply_at(step, element, &wanted));
+    let mut elements = elements.collect::<Result<Vec<_>, _>>()?;
+    budget::spend(elements.len())?;
+    let element = if elements.is_empty() {
+        match value.ty().element() {
+            Some(source) if wanted.is_dynamic() => source.clone(),
+            _ => wanted.without_optional(),
+        }
+    } else {
+        if wanted.has_dynamic() && !wanted.is_dynamic() && !matches!(target, Type::Set(_)) {
+            elements = unify_values(&elements).ok_or_else(check::mixed_elements)?;
+        }
+        common_type(&elements).ok_or_else(check::mixed_elements)?
+    };
+    Ok(match target {
+        Type::List(_) => Value::list(element, elements),
+        Type::Set(_) => Value::set(element, elements),
+        _ => Value::map(element, value.entries().keys().cloned().zip(elements)),
+    })
+}
+
+/// Converts `values` to their unified type.
+pub(crate) fn unify_values(values: &[Value]) -> Option<Vec<Value>> {
+    let types: Vec<_> = values.iter().map(|value| value.ty().clone()).collect();
+    let unified = unify(&types)?;
+    let converted = values.iter().map(|value| convert(value, &unified).ok());
+    converted.collect()
+}
+
+/// Returns the type of `values` if all have the same type, ignoring untyped nulls and unknowns.
+pub(crate) fn common_type(values: &[Value]) -> Option<Type> {
+    let mut types = values.iter().map(Value::ty).filter(|ty| !ty.is_dynamic());
+    let first = types.next().unwrap_or(&Type::Dynamic);
+    types.all(|ty| ty == first).then(|| first.clone())
+}
+
+/// Converts an unknown value, keeping the facts that survive the conversion.
+fn to_unknown(value: &Value, ty: Type) -> Value {
+    let (mut min_length, max_length) = value.length_bounds();
+    if matches!(ty, Type::Set(_)) {
+        min_length = min_length.min(1);
+    }
+    let refinement = Refinement {
+        not_null: value.is_definitely_not_null(),
+        min_length,
+        max_length,
+        ..Refinement::default()
+    };
+    Value::unknown_with(ty, refinement)
+}
+
+/// Replaces the dynamic parts of `target` with the corresponding parts of `source`.
+fn resolve(source: &Type, target: &Type) -> Type {
+    match (source, target) {
+        (_, Type::Dynamic) => source.clone(),
+        _ if source.is_dynamic() || !target.has_dynamic() => target.clone(),
+        (Type::Tuple(sources), Type::Tuple(targets)) => {
+            let pairs = sources.iter().zip(targets.iter());
+            Type::tuple(pairs.map(|(source, target)| resolve(source, target)))
+        }
+        (_, Type::Object(targets)) => Type::object(targets.iter().map(|(name, target)| {
+            let attribute = source.attributes().and_then(|sources| sources.get(name));
+            let source = attribute.or(source.element()).unwrap_or(&Type::Dynamic);
+            (name.clone(), resolve(source, target))
+        })),
+        _ => target.map_element(|target| {
+            let source = unify(&source.members()).unwrap_or(Type::Dynamic);
+            resolve(&source, target)
+        }),
+    }
+}

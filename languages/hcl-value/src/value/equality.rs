@@ -1,0 +1,105 @@
+//! Exact equality, and the language's equality with unknown values.
+
+use std::sync::Arc;
+
+use super::{Bound, Data, Refinement, Value};
+use crate::types::Type;
+
+impl PartialEq for Value {
+    fn eq(&self, other: &Self) -> bool {
+        if self.marks != other.marks {
+            return false;
+        }
+        match (self.data(), other.data()) {
+            _ if Arc::ptr_eq(&self.node, &other.node) => true,
+            (Data::Number(a), Data::Number(b)) => a.is_equivalent(b),
+            // The types of tuples and objects follow from their children.
+            (a @ (Data::Tuple(_) | Data::Object(_)), b) => a == b,
+            (a, b) => self.ty() == other.ty() && a == b,
+        }
+    }
+}
+
+impl Value {
+    /// The language's `==`, which never converts. The result may be unknown, and has the marks of
+    /// all parts of both operands.
+    pub fn equals(&self, other: &Self) -> Self {
+        let result = self.known_equals(other);
+        let result = result.map_or_else(|| Self::unknown_not_null(Type::Bool), Self::bool);
+        result.with_marks(self.deep_marks() | other.deep_marks())
+    }
+
+    /// Returns the result of [`Value::equals`] without marks, or `None` if the result is unknown.
+    pub fn known_equals(&self, other: &Self) -> Option<bool> {
+        if let Some(shallow) = self.equals_as_null_or_unknown(other) {
+            return shallow;
+        }
+        let (a, b) = (self.ty(), other.ty());
+        if self.has_undecided_type() || other.has_undecided_type() {
+            return (!a.conforms_to(b) && !b.conforms_to(a)).then_some(false);
+        }
+        match a == b {
+            true => self.equals_with_same_type(other),
+            false => Some(false),
+        }
+    }
+
+    /// Compares two values if either is null or unknown.
+    fn equals_as_null_or_unknown(&self, other: &Self) -> Option<Option<bool>> {
+        Some(match (self.data(), other.data()) {
+            (Data::Unknown(_), Data::Unknown(_)) => None,
+            (Data::Unknown(range), _) => excludes(range, self.ty(), other).then_some(false),
+            (_, Data::Unknown(range)) => excludes(range, other.ty(), self).then_some(false),
+            (Data::Null, _) | (_, Data::Null) => Some(self.is_null() && other.is_null()),
+            _ => return None,
+        })
+    }
+
+    fn equals_with_same_type(&self, other: &Self) -> Option<bool> {
+        match (self.data(), other.data()) {
+            _ if self.is_wholly_known() && Arc::ptr_eq(&self.node, &other.node) => Some(true),
+            (Data::Number(a), Data::Number(b)) => Some(a.is_equivalent(b)),
+            (a @ (Data::Bool(_) | Data::String(_)), b) => Some(a == b),
+            (Data::Set(_), _) if !self.is_wholly_known() || !other.is_wholly_known() => None,
+            _ if self.items().len() != other.items().len() => Some(false),
+            _ if !self.entries().keys().eq(other.entries().keys()) => Some(false),
+            _ => {
+                let mut results = self.children().zip(other.children()).map(|(a, b)| {
+                    (a.equals_as_null_or_unknown(b)).unwrap_or_else(|| a.equals_with_same_type(b))
+                });
+                match self.ty().is_sequence() {
+                    // As in OpenTofu, an unknown element hides the differences that follow.
+                    true => results.find(|result| *result != Some(true)),
+                    false => results.min_by_key(|result| (*result != Some(false), *result)),
+                }
+                .unwrap_or(Some(true))
+            }
+        }
+    }
+
+    /// Returns `true` if an unknown part has a type that is not fully decided.
+    fn has_undecided_type(&self) -> bool {
+        !self.is_wholly_known()
+            && self.ty().has_dynamic()
+            && (self.is_unknown() || self.children().any(Self::has_undecided_type))
+    }
+}
+
+/// Returns `true` if an unknown value of type `ty` within `range` cannot become `known`.
+fn excludes(range: &Refinement, ty: &Type, known: &Value) -> bool {
+    match known.data() {
+        Data::Null => range.not_null,
+        _ if !known.ty().conforms_to(ty) => true,
+        Data::String(text) => !text.starts_with(&range.prefix),
+        Data::Number(number) => {
+            let on_open_end = |bound: &Bound| !bound.inclusive && bound.value == *number;
+            (range.min.as_ref()).is_some_and(|min| *number < min.value || on_open_end(min))
+                || (range.max.as_ref()).is_some_and(|max| *number > max.value || on_open_end(max))
+        }
+        _ => {
+            let (min, max) = known.length_bounds();
+            max.is_some_and(|max| max < range.min_length)
+                || range.max_length.is_some_and(|limit| min > limit)
+        }
+    }
+}

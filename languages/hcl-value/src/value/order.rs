@@ -1,0 +1,113 @@
+//! The iteration order of sets, which shows in results such as `tolist(set)[0]`.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+use super::{Data, Value};
+
+/// Significant digits of a number that affect the order of the structure that contains the number.
+const ORDER_DIGITS: usize = 10;
+
+/// Sorts unmarked elements and removes duplicates. Elements with unknown parts are never duplicates.
+///
+/// Primitives have their natural order, and structures the byte order of an encoding. Unknown
+/// elements follow, and null is last.
+pub(super) fn canonical(mut items: Vec<Value>) -> Vec<Value> {
+    if items.len() < 2 {
+        return items;
+    }
+    if items.iter().all(|item| item.ty().is_primitive()) {
+        items.sort_by(compare_primitives);
+        items.dedup_by(|a, b| a.is_known() && a == b);
+        return items;
+    }
+    let mut seen = BTreeSet::new();
+    items.retain(|item| !item.is_wholly_known() || seen.insert(encoding(item, None)));
+    items.sort_by_cached_key(|item| (rank(item), encoding(item, Some(ORDER_DIGITS))));
+    items
+}
+
+fn rank(value: &Value) -> (bool, bool) {
+    (value.is_null(), value.is_unknown())
+}
+
+fn compare_primitives(a: &Value, b: &Value) -> Ordering {
+    match (a.data(), b.data()) {
+        (Data::String(a), Data::String(b)) => a.cmp(b),
+        (Data::Number(a), Data::Number(b)) => a.cmp(b),
+        (Data::Bool(a), Data::Bool(b)) => a.cmp(b),
+        _ => rank(a).cmp(&rank(b)),
+    }
+}
+
+impl Value {
+    /// Returns a key for finding duplicates: two wholly known values of the same type are equal
+    /// exactly if their keys are equal. The key ignores marks and contains sensitive data.
+    pub fn equality_key(&self) -> String {
+        encoding(self, None)
+    }
+}
+
+fn encoding(value: &Value, digits: Option<usize>) -> String {
+    let mut out = String::new();
+    encode(&mut out, value, digits);
+    out
+}
+
+fn encode(out: &mut String, value: &Value, digits: Option<usize>) {
+    let (open, close) = match value.data() {
+        Data::Null => return out.push('~'),
+        Data::Unknown(_) => return out.push('?'),
+        Data::Bool(value) => return out.push(if *value { 'T' } else { 'F' }),
+        Data::String(text) => return quote(out, text),
+        Data::Number(number) => {
+            let short = number
+                .to_i64()
+                .filter(|small| small.unsigned_abs() < 1 << 32);
+            return out.push_str(&match (short, digits) {
+                (Some(small), _) => small.to_string(),
+                (None, Some(_)) => number.format('g', digits),
+                (None, None) if number.is_integer() => number.format('f', Some(0)),
+                (None, None) => number.to_string(),
+            });
+        }
+        Data::List(_) | Data::Set(_) => ('[', ']'),
+        Data::Tuple(_) | Data::Object(_) => ('<', '>'),
+        Data::Map(_) => ('{', '}'),
+    };
+    out.push(open);
+    let mut keys = value.entries().keys().filter(|_| open == '{');
+    for child in value.children() {
+        if let Some(key) = keys.next() {
+            quote(out, key);
+            out.push(':');
+        }
+        encode(out, child, digits);
+        out.push(';');
+    }
+    out.push(close);
+}
+
+fn quote(out: &mut String, text: &str) {
+    out.push('"');
+    for character in text.chars() {
+        let code = u32::from(character);
+        // Writing to a `String` cannot fail.
+        let _ = match character {
+            '"' | '\\' => write!(out, "\\{character}"),
+            ' '..='~' => out.write_char(character),
+            '\x07'..='\r' => write!(out, "\\{}", char::from(b"abtnvfr"[code as usize - 7])),
+            ..='\x7f' => write!(out, "\\x{code:02x}"),
+            _ if is_printable(character) => out.write_char(character),
+            ..='\u{ffff}' => write!(out, "\\u{code:04x}"),
+            _ => write!(out, "\\U{code:08x}"),
+        };
+    }
+    out.push('"');
+}
+
+fn is_printable(character: char) -> bool {
+    // `escape_debug` escapes a combining character only at the start of a string.
+    String::from_iter(['a', character]).escape_debug().count() == 2
+}

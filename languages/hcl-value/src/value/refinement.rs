@@ -1,0 +1,200 @@
+//! Facts about unknown values.
+
+use unicode_segmentation::UnicodeSegmentation;
+
+use super::{Data, Value, to_nfc};
+use crate::number::Number;
+use crate::types::Type;
+
+/// Collections of at most this exact length become known collections of unknown elements.
+const MAX_EXPANDED_LENGTH: usize = 1 << 20;
+/// Characters that no following character can change.
+const DELIMITERS: &str = "-_:;/\\,.(){}[]|?!~ \t@#$%^&*+\"'";
+
+/// The facts that are known about an unknown value. The default has none. All facts but `not_null`
+/// apply only if the value turns out not to be null.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Refinement {
+    /// The value will not be null.
+    pub not_null: bool,
+    /// The string will start with these bytes. See [`Refinement::stable_prefix`].
+    pub prefix: String,
+    /// The lower bound of a number.
+    pub min: Option<Bound>,
+    /// The upper bound of a number.
+    pub max: Option<Bound>,
+    /// The minimum length of a list, set or map.
+    pub min_length: usize,
+    /// The maximum length of a list, set or map.
+    pub max_length: Option<usize>,
+}
+
+/// A bound of an unknown number.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Bound {
+    /// The limit.
+    pub value: Number,
+    /// The number may equal the limit.
+    pub inclusive: bool,
+}
+
+impl Bound {
+    /// Creates a bound that includes `value`.
+    pub fn inclusive(value: impl Into<Number>) -> Self {
+        Self {
+            value: value.into(),
+            inclusive: true,
+        }
+    }
+}
+
+impl Refinement {
+    /// Returns the part of `text` that stays unchanged whichever characters are appended. The last
+    /// character is dropped unless it is a common delimiter, because a combining character could
+    /// follow.
+    pub fn stable_prefix(text: &str) -> String {
+        let text = to_nfc(text);
+        match text.grapheme_indices(true).next_back() {
+            Some((start, last)) if last.len() > 1 || !DELIMITERS.contains(last) => {
+                text[..start].to_owned()
+            }
+            _ => text.into_owned(),
+        }
+    }
+
+    /// Removes the facts that do not apply to `ty`.
+    fn restricted_to(self, ty: &Type) -> Self {
+        let mut kept = Self {
+            not_null: self.not_null && !ty.is_dynamic(),
+            ..Self::default()
+        };
+        match ty {
+            Type::String => kept.prefix = self.prefix,
+            Type::Number => {
+                kept.min = self.min.filter(|bound| !bound.value.is_infinite());
+                kept.max = self.max.filter(|bound| !bound.value.is_infinite());
+            }
+            _ if ty.is_collection() => {
+                kept.min_length = self.min_length;
+                kept.max_length = self.max_length;
+            }
+            _ => {}
+        }
+        kept
+    }
+
+    /// Returns the known value that these facts imply, if any.
+    fn implied_value(&self, ty: &Type) -> Option<Value> {
+        if !self.not_null {
+            return None;
+        }
+        if let (Some(min), Some(max)) = (&self.min, &self.max) {
+            return (min.inclusive && min == max).then(|| Value::number(min.value.clone()));
+        }
+        let length = self.max_length.filter(|max| *max == self.min_length)?;
+        let element = ty.element()?.clone();
+        let unknowns = std::iter::repeat_n(Value::unknown(element.clone()), length);
+        match (ty, length) {
+            (Type::List(_), ..=MAX_EXPANDED_LENGTH) => Some(Value::list(element, unknowns)),
+            (Type::Set(_), 0 | 1) => Some(Value::set(element, unknowns)),
+            (Type::Map(_), 0) => Some(Value::map(element, super::Entries::new())),
+            _ => None,
+        }
+    }
+}
+
+impl Value {
+    /// Creates an unknown value with the facts of `refinement` that apply to `ty`. The result is
+    /// known if the facts allow it: a non-null list of exact length is a list of unknown elements.
+    pub fn unknown_with(ty: Type, refinement: Refinement) -> Self {
+        let refinement = refinement.restricted_to(&ty);
+        let implied = refinement.implied_value(&ty);
+        implied.unwrap_or_else(|| Self::new(ty, Data::Unknown(Box::new(refinement))))
+    }
+
+    /// Creates an unknown value that will not be null.
+    pub fn unknown_not_null(ty: Type) -> Self {
+        Self::unknown(ty).refine_not_null()
+    }
+
+    /// Records that an unknown value will not be null. Known values are returned unchanged.
+    #[must_use]
+    pub fn refine_not_null(self) -> Self {
+        self.refine(|refinement| refinement.not_null = true)
+    }
+
+    /// Edits the refinement of an unknown value. Known values are returned unchanged.
+    #[must_use]
+    pub fn refine(self, edit: impl FnOnce(&mut Refinement)) -> Self {
+        let Some(mut refinement) = self.refinement().cloned() else {
+            return self;
+        };
+        edit(&mut refinement);
+        Self::unknown_with(self.ty().clone(), refinement).with_marks(self.marks)
+    }
+
+    /// Returns the refinement of an unknown value.
+    pub fn refinement(&self) -> Option<&Refinement> {
+        match self.data() {
+            Data::Unknown(refinement) => Some(refinement),
+            _ => None,
+        }
+    }
+
+    /// Returns `true` if the value is known and not null, or unknown and refined as not null.
+    pub fn is_definitely_not_null(&self) -> bool {
+        (self.refinement()).map_or(!self.is_null(), |refinement| refinement.not_null)
+    }
+
+    /// Describes any value, known or not, as a refinement. A known number is its own bounds, and a
+    /// known string its own prefix.
+    pub fn range(&self) -> Refinement {
+        let mut range = Refinement {
+            not_null: !self.is_null(),
+            ..Refinement::default()
+        };
+        match self.data() {
+            Data::Unknown(refinement) => return (**refinement).clone(),
+            Data::String(text) => range.prefix.clone_from(text),
+            Data::Number(number) => {
+                range.min = Some(Bound::inclusive(number.clone()));
+                range.max.clone_from(&range.min);
+            }
+            Data::Null | Data::Bool(_) => {}
+            _ => (range.min_length, range.max_length) = self.length_bounds(),
+        }
+        range
+    }
+
+    /// Returns the minimum and maximum number of children. The unknown elements of a set may turn
+    /// out to be duplicates.
+    pub fn length_bounds(&self) -> (usize, Option<usize>) {
+        let length = match (self.data(), self.ty()) {
+            (_, Type::Tuple(elements)) => elements.len(),
+            (_, Type::Object(attributes)) => attributes.len(),
+            (Data::Unknown(range), _) => return (range.min_length, range.max_length),
+            (Data::Set(items), _) if !self.is_wholly_known() => return (1, Some(items.len())),
+            _ => self.items().len() + self.entries().len(),
+        };
+        (length, Some(length))
+    }
+
+    /// Returns the number of children, if that number is known.
+    pub fn known_length(&self) -> Option<usize> {
+        let (min, max) = self.length_bounds();
+        max.filter(|max| *max == min)
+    }
+
+    /// Returns the number of children as a value with the same marks. An unknown length is refined
+    /// with its bounds.
+    pub fn length(&self) -> Self {
+        let (min, max) = self.length_bounds();
+        let refinement = Refinement {
+            not_null: true,
+            min: Some(Bound::inclusive(min)),
+            max: Some(max.map_or(Bound::inclusive(i64::MAX), Bound::inclusive)),
+            ..Refinement::default()
+        };
+        Self::unknown_with(Type::Number, refinement).with_marks(self.marks)
+    }
+}
