@@ -1,0 +1,256 @@
+//! The state of an evaluation, and the simple expression forms.
+//!
+//! Evaluation continues after an ordinary error, with a placeholder value. The language needs
+//! this: in `true ? [] : [x.missing]` the error is dropped, but the second arm is still a tuple
+//! with one element, so the result is a list.
+
+mod access;
+mod call;
+mod conditional;
+mod iteration;
+mod operator;
+mod render;
+mod template;
+
+use std::borrow::Cow;
+
+use anneal_definition::Limits;
+use anneal_definition::budget::{self, Exhausted};
+use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, ObjectItem, Span};
+use anneal_hcl_value::{Entries, Marks, Name, Number, Type, Value, convert};
+
+use crate::scope::Scope;
+
+/// Maximum combined depth of an expression and the templates that it renders.
+const MAX_DEPTH: usize = anneal_hcl_syntax::MAX_DEPTH + 56;
+
+/// An error that ends the evaluation, and that no expression form can hide.
+struct Fatal(Box<Diagnostic>);
+
+impl From<Diagnostic> for Fatal {
+    fn from(diagnostic: Diagnostic) -> Self {
+        Self(Box::new(diagnostic))
+    }
+}
+
+impl From<Exhausted> for Fatal {
+    fn from(exhausted: Exhausted) -> Self {
+        let detail = "Use smaller collections, or fewer nested `for` expressions.";
+        let diagnostic = match exhausted {
+            Exhausted::Steps(_) => Diagnostic::error("evaluation takes too many steps"),
+            Exhausted::Memory(_) => Diagnostic::error("evaluation needs too much memory"),
+            other => return Diagnostic::error(other.to_string()).into(),
+        };
+        diagnostic.with_detail(detail).into()
+    }
+}
+
+type Evaluation<T = Value> = Result<T, Fatal>;
+
+/// The value of a subexpression whose error the enclosing expression may drop.
+struct Isolated {
+    /// A placeholder if `error` is set.
+    value: Value,
+    error: Option<Box<Diagnostic>>,
+}
+
+/// The names and functions that an expression may use.
+#[derive(Clone)]
+pub(crate) enum Context {
+    /// The names of the scope, and all functions.
+    Configuration,
+    /// Only the entries of this map or object, and all functions.
+    Template(Value),
+    /// Neither names nor functions.
+    Constant,
+}
+
+pub(crate) struct Evaluator<'a> {
+    scope: &'a dyn Scope,
+    context: Context,
+    /// Iteration variables, innermost last.
+    bindings: Vec<(Name, Value)>,
+    first_error: Option<Box<Diagnostic>>,
+    error_count: usize,
+    depth: usize,
+    /// Estimated bytes that `for` expressions and templates have produced.
+    allocated: usize,
+}
+
+impl<'a> Evaluator<'a> {
+    pub(crate) fn new(scope: &'a dyn Scope, context: Context, bindings: &[(&str, Value)]) -> Self {
+        let owned = |(name, value): &(&str, Value)| (Name::from(*name), value.clone());
+        Self {
+            scope,
+            context,
+            bindings: bindings.iter().map(owned).collect(),
+            first_error: None,
+            error_count: 0,
+            depth: 0,
+            allocated: 0,
+        }
+    }
+
+    pub(crate) fn run(mut self, expr: &Expr) -> Result<Value, Diagnostic> {
+        let result = budget::metered(&Limits::default(), || {
+            let value = self.evaluate(expr)?;
+            budget::spend(0)?;
+            Ok(value)
+        });
+        match (result, self.first_error) {
+            (Err(Fatal(error)), _) | (_, Some(error)) => Err(error.or_at(expr.span())),
+            (Ok(value), None) => Ok(value),
+        }
+    }
+
+    fn evaluate(&mut self, expr: &Expr) -> Evaluation {
+        budget::spend(1)?;
+        if self.depth >= MAX_DEPTH {
+            return Err(too_deep(expr.span()));
+        }
+        self.depth += 1;
+        let result = self.dispatch(expr);
+        self.depth -= 1;
+        result
+    }
+
+    fn dispatch(&mut self, expr: &Expr) -> Evaluation {
+        let span = expr.span();
+        match expr.kind() {
+            ExprKind::Null => Ok(Value::null(Type::Dynamic)),
+            ExprKind::Bool(value) => Ok(Value::bool(*value)),
+            ExprKind::Number(text) => self.number(text, span),
+            ExprKind::String(text) => string(text),
+            ExprKind::Template(parts) => self.template(parts),
+            ExprKind::TemplateWrap(inner) | ExprKind::Parens(inner) => self.evaluate(inner),
+            ExprKind::TemplateJoin(inner) => self.template_join(inner),
+            ExprKind::Tuple(elements) => self.tuple(elements, span),
+            ExprKind::Object(items) => self.object(items, expr),
+            ExprKind::Traversal(traversal) => self.traversal(traversal),
+            ExprKind::Access { base, accessors } => self.access(base, accessors),
+            ExprKind::Call(call) => self.call(call, span),
+            ExprKind::Unary(operator, operand) => self.unary(*operator, operand),
+            ExprKind::Binary(operator, left, right) => self.binary(*operator, [left, right], span),
+            ExprKind::Conditional {
+                condition,
+                then,
+                otherwise,
+            } => self.conditional(condition, [then, otherwise], span),
+            ExprKind::For(each) => self.iterate(each, span),
+            ExprKind::Invalid(diagnostic) => {
+                self.report(Some(diagnostic.clone()));
+                Ok(Value::dynamic())
+            }
+        }
+    }
+
+    /// Evaluates `expr`, and returns `None` instead of a placeholder.
+    fn checked(&mut self, expr: &Expr) -> Evaluation<Option<Value>> {
+        let before = self.error_count;
+        let value = self.evaluate(expr)?;
+        Ok((self.error_count == before).then_some(value))
+    }
+
+    /// Evaluates `expr`, and returns its first error instead of recording the error.
+    fn isolated(&mut self, expr: &Expr) -> Evaluation<Isolated> {
+        let (outer, count) = (self.first_error.take(), self.error_count);
+        let value = self.evaluate(expr)?;
+        let error = std::mem::replace(&mut self.first_error, outer);
+        self.error_count = count;
+        Ok(Isolated { value, error })
+    }
+
+    fn report(&mut self, error: Option<Box<Diagnostic>>) {
+        if let Some(error) = error {
+            self.error_count += 1;
+            self.first_error.get_or_insert(error);
+        }
+    }
+
+    /// Records an error, and returns the placeholder that implies no type.
+    fn fail(&mut self, span: &Span, summary: impl Into<Cow<'static, str>>) -> Value {
+        self.report(Some(Box::new(Diagnostic::error(summary).at(span))));
+        Value::dynamic()
+    }
+
+    /// Converts a value that must not be null. `role` names the value in the error.
+    fn require(&mut self, value: &Value, ty: &Type, role: &str, span: &Span) -> Option<Value> {
+        let converted = convert_required(value, ty, role);
+        converted.map_err(|summary| self.fail(span, summary)).ok()
+    }
+
+    fn allocate(&mut self, bytes: usize) -> Evaluation<()> {
+        self.allocated = self.allocated.saturating_add(bytes);
+        Ok(budget::probe(self.allocated)?)
+    }
+
+    fn number(&mut self, text: &str, span: &Span) -> Evaluation {
+        Ok(match Number::parse(text) {
+            Some(number) => Value::number(number),
+            None => self.fail(span, "the number is out of range"),
+        })
+    }
+
+    fn tuple(&mut self, elements: &[Expr], span: &Span) -> Evaluation {
+        let mut values = Vec::with_capacity(elements.len());
+        for element in elements {
+            values.push(self.evaluate(element)?);
+        }
+        within_limits(Value::tuple(values), span)
+    }
+
+    fn object(&mut self, items: &[ObjectItem], expr: &Expr) -> Evaluation {
+        let mut attributes = Entries::new();
+        let mut marks = Marks::NONE;
+        let mut known = true;
+        for item in items {
+            let key = self.checked(&item.key)?;
+            let value = self.evaluate(&item.value)?;
+            let span = item.key.span();
+            let key = key.and_then(|key| self.require(&key, &Type::String, "an object key", span));
+            let Some(name) = key.as_ref().and_then(Value::as_str) else {
+                known = false;
+                continue;
+            };
+            marks |= key.as_ref().map_or(Marks::NONE, Value::marks);
+            if attributes.insert(name.into(), value).is_some() && expr.is_json() {
+                self.fail(span, "the JSON object already has this key");
+            }
+        }
+        match known {
+            true => within_limits(Value::object(attributes).with_marks(marks), expr.span()),
+            false => Ok(Value::dynamic()),
+        }
+    }
+}
+
+fn string(text: &str) -> Evaluation {
+    if text.len() >= budget::BYTES_PER_STEP {
+        budget::spend_bytes(text.len())?;
+    }
+    Ok(Value::string(text))
+}
+
+/// Converts a value that must not be null, or returns the summary of the error.
+fn convert_required(value: &Value, ty: &Type, role: &str) -> Result<Value, String> {
+    if value.is_null() {
+        return Err(format!("{role} must not be null"));
+    }
+    convert(value, ty).map_err(|error| format!("{role} is invalid: {error}"))
+}
+
+fn within_limits(value: Value, span: &Span) -> Evaluation {
+    match value.check_limits() {
+        Ok(()) => Ok(value),
+        Err(error) => Err(Diagnostic::error(error.to_string()).at(span).into()),
+    }
+}
+
+fn too_deep(span: &Span) -> Fatal {
+    let summary = format!("expressions and templates are nested more than {MAX_DEPTH} levels deep");
+    let detail = "Check whether a template renders itself without end.";
+    Diagnostic::error(summary)
+        .with_detail(detail)
+        .at(span)
+        .into()
+}

@@ -1,0 +1,217 @@
+//! Function calls, including `try` and `can`.
+
+use anneal_definition::budget;
+use anneal_hcl_functions::{self as functions, ErrorKind, Function};
+use anneal_hcl_syntax::{Call, Diagnostic, Expr, Span, closest};
+use anneal_hcl_value::{Type, Value};
+
+use super::render::TemplateSource;
+use super::{Context, Evaluation, Evaluator, Fatal};
+use crate::scope::{ProviderCallError, ProviderFunction};
+
+enum Callee<'a> {
+    Try,
+    Can,
+    Template(TemplateSource),
+    Builtin(&'static Function),
+    Provider(ProviderFunction<'a>),
+}
+
+impl<'a> Callee<'a> {
+    fn find(name: &'a str) -> Option<Self> {
+        match name.strip_prefix("core::").unwrap_or(name) {
+            "try" => Some(Self::Try),
+            "can" => Some(Self::Can),
+            "templatefile" => Some(Self::Template(TemplateSource::File)),
+            "templatestring" => Some(Self::Template(TemplateSource::String)),
+            _ => (functions::lookup(name).map(Self::Builtin))
+                .or_else(|| ProviderFunction::parse(name).map(Self::Provider)),
+        }
+    }
+}
+
+/// The arguments of a call: expressions, followed by the elements of an expanded last argument.
+struct Arguments<'a> {
+    written: &'a [Expr],
+    expanded: Vec<Value>,
+}
+
+impl Evaluator<'_> {
+    pub(super) fn call(&mut self, call: &Call, span: &Span) -> Evaluation {
+        let Some(callee) = self.callee(call) else {
+            return Ok(Value::dynamic());
+        };
+        let Some(arguments) = self.expand(call)? else {
+            return Ok(Value::dynamic());
+        };
+        match callee {
+            Callee::Try => self.first_success(arguments, span),
+            Callee::Can => self.succeeds(arguments, span),
+            Callee::Template(source) => self.with_values(arguments, &mut |this, values| {
+                this.render(source, values, call, span)
+            }),
+            Callee::Builtin(function) => self.with_values(arguments, &mut |this, values| {
+                let result = function.call(values, this.scope.host());
+                result
+                    .or_else(|error| this.call_failed(function.explain(&error), &error, call, span))
+            }),
+            Callee::Provider(function) => self.with_values(arguments, &mut |this, values| {
+                this.call_provider(function, values, call, span)
+            }),
+        }
+    }
+
+    fn callee<'c>(&mut self, call: &'c Call) -> Option<Callee<'c>> {
+        let name = call.name.as_str();
+        if matches!(self.context, Context::Constant) {
+            let summary = format!("`{name}` cannot be called here: the value must be a constant");
+            self.fail(&call.name.span, summary);
+            return None;
+        }
+        let callee = Callee::find(name);
+        if callee.is_none() {
+            let error = unknown_function(name).at(&call.name.span);
+            self.report(Some(Box::new(error)));
+        }
+        callee
+    }
+
+    /// Expands a last argument with `...`. Returns `None` if that argument is unknown or invalid.
+    fn expand<'c>(&mut self, call: &'c Call) -> Evaluation<Option<Arguments<'c>>> {
+        let Some((last, written)) = call.args.split_last().filter(|_| call.expand_last) else {
+            let (written, expanded) = (&call.args[..], Vec::new());
+            return Ok(Some(Arguments { written, expanded }));
+        };
+        let Some(sequence) = self.checked(last)? else {
+            return Ok(None);
+        };
+        if sequence.is_null() || !(sequence.ty().is_sequence() || sequence.ty().is_dynamic()) {
+            self.fail(
+                last.span(),
+                "an argument with `...` must be a list, set or tuple",
+            );
+        }
+        budget::spend(sequence.items().len())?;
+        Ok(sequence.as_slice().map(|items| {
+            let marked = |item: &Value| item.clone().with_marks(sequence.marks());
+            let expanded = items.iter().map(marked).collect();
+            Arguments { written, expanded }
+        }))
+    }
+
+    /// Evaluates all arguments, and runs `body` unless an argument failed.
+    fn with_values(
+        &mut self,
+        arguments: Arguments<'_>,
+        body: &mut dyn FnMut(&mut Self, &[Value]) -> Evaluation,
+    ) -> Evaluation {
+        let errors = self.error_count;
+        let mut values = Vec::with_capacity(arguments.written.len() + arguments.expanded.len());
+        for argument in arguments.written {
+            values.push(self.evaluate(argument)?);
+        }
+        values.extend(arguments.expanded);
+        match self.error_count == errors {
+            true => body(self, &values),
+            false => Ok(Value::dynamic()),
+        }
+    }
+
+    fn call_provider(
+        &mut self,
+        function: ProviderFunction<'_>,
+        values: &[Value],
+        call: &Call,
+        span: &Span,
+    ) -> Evaluation {
+        match self.scope.call_provider(function, values) {
+            Ok(value) => Ok(value),
+            Err(ProviderCallError::Unavailable(error)) => Err(error.or_at(&call.name.span).into()),
+            Err(ProviderCallError::Failed(error)) => {
+                let summary = match error.kind {
+                    ErrorKind::Arity => format!("`{}` {error}", call.name),
+                    _ => format!("`{}` failed: {error}", call.name),
+                };
+                self.call_failed(summary, &error, call, span)
+            }
+        }
+    }
+
+    pub(super) fn call_failed(
+        &mut self,
+        summary: String,
+        error: &functions::Error,
+        call: &Call,
+        span: &Span,
+    ) -> Evaluation {
+        budget::spend(0)?;
+        let span = match error.kind {
+            ErrorKind::Exhausted => return Err(Fatal::from(Diagnostic::error(summary).at(span))),
+            ErrorKind::Argument(index) => {
+                let argument = call.args.get(index).or(call.args.last());
+                argument.map_or(span, Expr::span)
+            }
+            ErrorKind::Arity | ErrorKind::Call => span,
+        };
+        Ok(self.fail(span, summary))
+    }
+
+    /// Implements `try`. An unknown part could still fail, so the choice then remains open.
+    fn first_success(&mut self, arguments: Arguments<'_>, span: &Span) -> Evaluation {
+        let decided = |value: Value| match value.is_wholly_known() {
+            true => value,
+            false => Value::dynamic(),
+        };
+        let mut failures = Vec::new();
+        for argument in arguments.written {
+            let attempt = self.isolated(argument)?;
+            match attempt.error {
+                None => return Ok(decided(attempt.value)),
+                Some(error) => failures.push(error.summary),
+            }
+        }
+        if let Some(value) = arguments.expanded.into_iter().next() {
+            return Ok(decided(value));
+        }
+        self.report(Some(Box::new(no_success(&failures).at(span))));
+        Ok(Value::dynamic())
+    }
+
+    /// Implements `can`.
+    fn succeeds(&mut self, arguments: Arguments<'_>, span: &Span) -> Evaluation {
+        let value = match (arguments.written, &arguments.expanded[..]) {
+            ([argument], []) => {
+                let attempt = self.isolated(argument)?;
+                attempt.error.is_none().then_some(attempt.value)
+            }
+            ([], [value]) => Some(value.clone()),
+            _ => return Ok(self.fail(span, "`can` takes exactly 1 argument")),
+        };
+        Ok(match value {
+            Some(value) if !value.is_wholly_known() => Value::unknown(Type::Bool),
+            value => Value::bool(value.is_some()),
+        })
+    }
+}
+
+fn no_success(failures: &[impl std::fmt::Display]) -> Diagnostic {
+    if failures.is_empty() {
+        return Diagnostic::error("`try` takes at least 1 argument");
+    }
+    let reasons = (1..).zip(failures);
+    let reasons: Vec<_> = reasons
+        .map(|(n, why)| format!("Argument {n}: {why}."))
+        .collect();
+    Diagnostic::error("every argument of `try` failed").with_detail(reasons.join("\n"))
+}
+
+fn unknown_function(name: &str) -> Diagnostic {
+    let detail = match name.strip_prefix("core::").unwrap_or(name) {
+        "type" => "`type` is available only in the console, as the outermost call.".to_owned(),
+        "list" => "Write `tolist([...])` instead.".to_owned(),
+        "map" => "Write `tomap({ ... })` instead.".to_owned(),
+        name => closest(name, functions::names())
+            .map_or_else(String::new, |similar| format!("Did you mean `{similar}`?")),
+    };
+    Diagnostic::error(format!("unknown function `{name}`")).with_detail(detail)
+}

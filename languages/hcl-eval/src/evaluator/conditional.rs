@@ -1,0 +1,129 @@
+//! Conditional expressions.
+
+use std::cmp::Ordering;
+
+use anneal_hcl_syntax::{Diagnostic, Expr, Span};
+use anneal_hcl_value::{Bound, Refinement, Type, Value, convert, unify};
+
+use super::{Evaluation, Evaluator, Isolated};
+
+impl Evaluator<'_> {
+    /// Evaluates both arms, because both determine the type and the marks of the result.
+    pub(super) fn conditional(
+        &mut self,
+        condition: &Expr,
+        [then, otherwise]: [&Expr; 2],
+        span: &Span,
+    ) -> Evaluation {
+        let chooser = self.checked(condition)?;
+        let arms = [self.isolated(then)?, self.isolated(otherwise)?];
+        Ok(self.choose(chooser, arms, condition.span(), span))
+    }
+
+    fn choose(
+        &mut self,
+        condition: Option<Value>,
+        [then, otherwise]: [Isolated; 2],
+        condition_span: &Span,
+        span: &Span,
+    ) -> Value {
+        let Some(ty) = result_type(&then.value, &otherwise.value) else {
+            let error =
+                Diagnostic::error("the two results of the conditional have different types")
+                    .with_detail(mismatch(then.value.ty(), otherwise.value.ty()));
+            self.report(Some(Box::new(error.at(span))));
+            return Value::dynamic();
+        };
+        let Some(condition) = condition else {
+            return Value::unknown(ty);
+        };
+        let marks = condition.marks() | then.value.marks() | otherwise.value.marks();
+        if condition.is_unknown() {
+            return either(&then.value, &otherwise.value, ty).with_marks(marks);
+        }
+        let condition = self.require(&condition, &Type::Bool, "the condition", condition_span);
+        let chosen = match condition.as_ref().and_then(Value::as_bool) {
+            Some(true) => then,
+            Some(false) => otherwise,
+            None => return Value::unknown(ty),
+        };
+        self.report(chosen.error);
+        let converted = convert(&chosen.value, &ty).unwrap_or_else(|error| {
+            let summary = format!("the result of the conditional must be of type {ty}: {error}");
+            self.fail(span, summary);
+            Value::unknown(ty)
+        });
+        converted.with_marks(marks)
+    }
+}
+
+fn result_type(then: &Value, otherwise: &Value) -> Option<Type> {
+    let is_plain_null =
+        |value: &Value| value.is_null() && value.ty().is_dynamic() && value.marks().is_empty();
+    match (then.ty(), otherwise.ty()) {
+        (_, ty) if is_plain_null(then) => Some(ty.clone()),
+        (ty, _) if is_plain_null(otherwise) => Some(ty.clone()),
+        (Type::Dynamic, _) | (_, Type::Dynamic) => Some(Type::Dynamic),
+        (first, second) => unify(&[first.clone(), second.clone()]),
+    }
+}
+
+/// Returns a value that has the facts which hold for both `first` and `second`.
+fn either(first: &Value, second: &Value, ty: Type) -> Value {
+    if first.is_null() && second.is_null() {
+        return Value::null(ty);
+    }
+    let mut facts = Refinement {
+        not_null: first.is_definitely_not_null() && second.is_definitely_not_null(),
+        ..Refinement::default()
+    };
+    if (ty == Type::Number || ty.is_collection()) && first.ty() == second.ty() {
+        let (first, second) = (first.range(), second.range());
+        facts.min = wider(first.min, second.min, Ordering::Less);
+        facts.max = wider(first.max, second.max, Ordering::Greater);
+        facts.min_length = first.min_length.min(second.min_length);
+        let max_lengths = first.max_length.zip(second.max_length);
+        facts.max_length = max_lengths.map(|(first, second)| first.max(second));
+    }
+    Value::unknown_with(ty, facts)
+}
+
+/// Returns the bound that lies further in the direction `outwards`.
+fn wider(first: Option<Bound>, second: Option<Bound>, outwards: Ordering) -> Option<Bound> {
+    let (first, second) = first.zip(second)?;
+    Some(match first.value.cmp(&second.value) {
+        Ordering::Equal if first.inclusive => first,
+        order if order == outwards => first,
+        _ => second,
+    })
+}
+
+/// Describes the first place at which two types cannot be unified. Attribute names are omitted,
+/// because they may come from sensitive keys.
+fn mismatch(then: &Type, otherwise: &Type) -> String {
+    let (mut first, mut second) = (then, otherwise);
+    while let Some(members) = conflicting_members(first, second) {
+        (first, second) = members;
+    }
+    let advice = "Give both results the same structure, or convert them with `tolist` or `tomap`.";
+    let verb = if first == then { "is" } else { "contains" };
+    match first.to_string() == second.to_string() {
+        true => format!("Each result {verb} a different kind of {first}. {advice}"),
+        false => format!(
+            "The true result {verb} a value of type {first}, where the false result has {second}. \
+             {advice}"
+        ),
+    }
+}
+
+fn conflicting_members<'a>(first: &'a Type, second: &'a Type) -> Option<(&'a Type, &'a Type)> {
+    let conflict = |(a, b): &(&Type, &Type)| unify(&[(*a).clone(), (*b).clone()]).is_none();
+    match (first, second) {
+        (Type::Tuple(a), Type::Tuple(b)) => a.iter().zip(b.iter()).find(conflict),
+        (Type::Object(a), Type::Object(b)) => {
+            let mut shared = a.iter().filter_map(|(name, ty)| Some((ty, b.get(name)?)));
+            shared.find(conflict)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,148 @@
+//! `templatefile` and `templatestring`.
+
+use std::sync::LazyLock;
+
+use anneal_definition::budget;
+use anneal_hcl_functions::{self as functions, Function, Param};
+use anneal_hcl_syntax::{Call, Diagnostic, Expr, Source, Span, is_identifier, parse_template};
+use anneal_hcl_value::{Type, Value};
+
+use super::access::missing_variable;
+use super::{Context, Evaluation, Evaluator, Isolated};
+
+/// Bytes of a template that the parser reads in one step of the budget.
+const PARSED_BYTES_PER_STEP: usize = 16;
+
+#[derive(Clone, Copy)]
+pub(super) enum TemplateSource {
+    File,
+    String,
+}
+
+impl TemplateSource {
+    /// Returns the signature, for use with [`Function::call_with`].
+    fn function(self) -> &'static Function {
+        fn declare(name: &'static str, params: [Param; 2]) -> Function {
+            Function::new(name, params, Type::Dynamic, |call| Ok(call.unknown())).nullable()
+        }
+        static FILE: LazyLock<Function> = LazyLock::new(|| {
+            let path = Param::string("path").allow_marked();
+            declare("templatefile", [path, Param::any("vars")])
+        });
+        static STRING: LazyLock<Function> = LazyLock::new(|| {
+            let params = [Param::string("template"), Param::any("vars")];
+            declare("templatestring", params.map(Param::allow_marked))
+        });
+        match self {
+            Self::File => &FILE,
+            Self::String => &STRING,
+        }
+    }
+
+    /// Checks the arguments, and returns the text of the template.
+    fn load(self, call: &functions::Call<'_>) -> functions::Result<Source> {
+        let variables = &call.args[1];
+        if !variables.ty().is_mapping() {
+            return Err(functions::Error::argument(1, "a map or object is required"));
+        }
+        budget::spend(variables.entries().len())?;
+        if let Some(name) = variables.entries().keys().find(|name| !is_identifier(name)) {
+            let message = format!("{name:?} is not a valid name for a variable");
+            return Err(functions::Error::argument(1, message));
+        }
+        let argument = call.string(0)?;
+        let source = match self {
+            Self::File => Source::new(
+                argument,
+                String::from_utf8_lossy(
+                    &call
+                        .host
+                        .read_file(argument)
+                        .map_err(functions::Error::new)?
+                        .ok_or(functions::Error::new("no file"))?,
+                ),
+            ),
+            Self::String => Source::new("<template>", argument),
+        };
+        budget::spend(source.text().len() / PARSED_BYTES_PER_STEP)?;
+        Ok(source)
+    }
+}
+
+impl Evaluator<'_> {
+    pub(super) fn render(
+        &mut self,
+        kind: TemplateSource,
+        values: &[Value],
+        call: &Call,
+        span: &Span,
+    ) -> Evaluation {
+        let mut loaded = None;
+        let checked = kind
+            .function()
+            .call_with(values, self.scope.host(), |call| {
+                loaded = Some((kind.load(call)?, call.args[1].clone()));
+                let marks = call.args[0].marks() | call.args[1].marks();
+                Ok(call.unknown().with_marks(marks))
+            });
+        let (unknown, (source, variables)) = match (checked, loaded) {
+            (Ok(unknown), Some(loaded)) => (unknown, loaded),
+            (Ok(unknown), None) => return Ok(unknown),
+            (Err(error), _) => {
+                return self.call_failed(kind.function().explain(&error), &error, call, span);
+            }
+        };
+        let marks = unknown.marks();
+        let rendered = match parse(&source, &variables) {
+            Ok(template) => self.in_template(&template, variables),
+            Err(error) => Ok(Isolated {
+                value: Value::dynamic(),
+                error: Some(Box::new(error)),
+            }),
+        };
+        let locate = |error: &Diagnostic| Box::new(locate(error, values, span));
+        let rendered = rendered.map_err(|fatal| super::Fatal(locate(&fatal.0)))?;
+        let Some(error) = rendered.error else {
+            return Ok(rendered.value.with_marks(marks));
+        };
+        self.report(Some(locate(&error)));
+        Ok(Value::dynamic())
+    }
+
+    fn in_template(&mut self, template: &Expr, variables: Value) -> Evaluation<Isolated> {
+        let context = std::mem::replace(&mut self.context, Context::Template(variables));
+        let bindings = std::mem::take(&mut self.bindings);
+        let rendered = self.isolated(template);
+        (self.context, self.bindings) = (context, bindings);
+        rendered
+    }
+}
+
+/// Parses a template, and checks that `variables` has every name, even those in untaken branches.
+fn parse(source: &Source, variables: &Value) -> Result<Expr, Diagnostic> {
+    let template = parse_template(source).map_err(|mut errors| errors.swap_remove(0))?;
+    let mut names = template.traversals().into_iter().map(|used| &used.root);
+    match names.find(|name| variables.get(name.as_str()).is_none()) {
+        Some(name) => Err(Diagnostic::error(missing_variable(name.as_str())).at(&name.span)),
+        None => Ok(template),
+    }
+}
+
+/// Adds the location of the call to an error in a template, and masks the text that marked
+/// arguments could have contributed.
+fn locate(error: &Diagnostic, arguments: &[Value], call: &Span) -> Diagnostic {
+    const NOTE: &str = "The template is rendered at ";
+    const HIDDEN: &str =
+        "the template failed; the reason is hidden because an argument is sensitive";
+    let mut error = error.clone();
+    if arguments[0].contains_marks() {
+        return Diagnostic::error(HIDDEN).at(call);
+    }
+    if arguments[1].contains_marks() {
+        (error.summary, error.detail) = (HIDDEN.into(), "".into());
+    }
+    // With nested templates, only the outermost call is named.
+    let (detail, _) = error.detail.split_once(NOTE).unwrap_or((&error.detail, ""));
+    let detail = format!("{}\n{NOTE}{call}.", detail.trim_end());
+    error.with_detail(detail.trim_start().to_owned())
+}

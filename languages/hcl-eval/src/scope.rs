@@ -1,0 +1,97 @@
+//! The interface through which an expression reaches names, providers and the outside world.
+
+use anneal_hcl_functions::{Host, NoHost};
+use anneal_hcl_syntax::{Diagnostic, Traversal};
+use anneal_hcl_value::Value;
+
+/// Resolves the references of an expression, and supplies its effects.
+pub trait Scope {
+    /// Resolves the leading names of `traversal`. The evaluator applies the remaining steps.
+    ///
+    /// For `aws_x.y[3].id`, a scope may return the whole resource and consume a single step, or
+    /// return the instance and consume two. Indexing a value does not copy its other elements, so
+    /// a cached value of the whole resource also serves `aws_x.y[count.index]` in constant time.
+    ///
+    /// Neither `try`, `can` nor an untaken branch hides an error from this method. For a missing
+    /// instance or output, which they must hide, consume fewer steps and let the evaluator fail.
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic>;
+
+    /// Returns the files, time and randomness that functions use.
+    fn host(&self) -> &dyn Host {
+        &NoHost
+    }
+
+    /// Calls a function that a provider defines. The arguments are not yet converted to the
+    /// parameter types, and may be null, unknown or marked.
+    fn call_provider(
+        &self,
+        function: ProviderFunction<'_>,
+        _arguments: &[Value],
+    ) -> Result<Value, ProviderCallError> {
+        let summary = format!(
+            "functions of provider `{}` cannot be called here",
+            function.provider
+        );
+        Err(ProviderCallError::Unavailable(Diagnostic::error(summary)))
+    }
+}
+
+/// The value of the leading names of a reference.
+#[derive(Clone, Debug)]
+pub struct Resolved {
+    pub value: Value,
+    /// Number of steps after the root name that `value` accounts for: 1 for `var.v`.
+    pub consumed: usize,
+}
+
+/// The parts of `provider::PROVIDER::NAME` or `provider::PROVIDER::ALIAS::NAME`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProviderFunction<'a> {
+    /// The local name of the provider in `required_providers`.
+    pub provider: &'a str,
+    pub alias: Option<&'a str>,
+    pub name: &'a str,
+}
+
+impl<'a> ProviderFunction<'a> {
+    /// Splits the name of a call, or returns `None` if the name is not a provider function's.
+    pub fn parse(name: &'a str) -> Option<Self> {
+        let parts: Vec<_> = name.strip_prefix("provider::")?.split("::").collect();
+        let (provider, alias, name) = match parts[..] {
+            [provider, name] => (provider, None, name),
+            [provider, alias, name] => (provider, Some(alias), name),
+            _ => return None,
+        };
+        Some(Self {
+            provider,
+            alias,
+            name,
+        })
+    }
+}
+
+/// The failure of [`Scope::call_provider`]. The evaluator adds the location.
+#[derive(Clone, Debug)]
+pub enum ProviderCallError {
+    /// The provider or function does not exist or cannot be reached. `try` does not hide this.
+    Unavailable(Diagnostic),
+    /// The function rejected the call. `try` hides this.
+    Failed(anneal_hcl_functions::Error),
+}
+
+/// A scope without names, in which functions use the given host.
+#[derive(Clone, Copy)]
+pub struct EmptyScope<'a>(pub &'a dyn Host);
+
+impl Scope for EmptyScope<'_> {
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
+        Err(
+            Diagnostic::error(format!("`{traversal}` cannot be referenced here"))
+                .with_detail("This expression must be a constant."),
+        )
+    }
+
+    fn host(&self) -> &dyn Host {
+        self.0
+    }
+}
