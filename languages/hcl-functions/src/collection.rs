@@ -1,0 +1,106 @@
+//! Functions on lists, tuples, sets, maps and objects.
+
+mod mappings;
+mod search;
+mod sequences;
+mod sets;
+
+use anneal_hcl_value::{Type, Value, unify};
+
+use crate::error::{Error, Result};
+use crate::function::{Function, Param};
+
+pub(crate) fn functions() -> Vec<Function> {
+    let modules = [
+        mappings::functions,
+        search::functions,
+        sequences::functions,
+        sets::functions,
+    ];
+    let mut functions: Vec<_> = modules.iter().flat_map(|functions| functions()).collect();
+    functions.push(removed(
+        "list",
+        "the function was removed; write tolist([a, b]) instead",
+    ));
+    functions.push(removed(
+        "map",
+        "the function was removed; write tomap({ a = b }) instead",
+    ));
+    functions
+}
+
+fn removed(name: &'static str, advice: &'static str) -> Function {
+    Function::new(name, [], Type::Dynamic, move |_| Err(Error::new(advice)))
+        .variadic(candidate("vals"))
+}
+
+/// Creates a parameter that also accepts null and unknown values of any type.
+fn candidate(name: &'static str) -> Param {
+    Param::any(name)
+        .allow_null()
+        .allow_unknown()
+        .allow_dynamic()
+}
+
+fn list_of(name: &'static str, element: Type) -> Param {
+    Param::new(name, Type::list(element))
+}
+
+fn first_type(args: &[Value]) -> Result<Type> {
+    Ok(args[0].ty().clone())
+}
+
+/// Returns the element type of a collection type.
+fn element_of(ty: &Type) -> Type {
+    ty.element().cloned().unwrap_or(Type::Dynamic)
+}
+
+fn unify_all<'a>(types: impl IntoIterator<Item = &'a Type>) -> Option<Type> {
+    unify(&types.into_iter().cloned().collect::<Vec<_>>())
+}
+
+fn is_list_or_tuple(value: &Value) -> bool {
+    matches!(value.ty(), Type::List(_) | Type::Tuple(_))
+}
+
+fn require_list_or_tuple(args: &[Value], index: usize) -> Result<()> {
+    match args[index].ty() {
+        Type::List(_) | Type::Tuple(_) => Ok(()),
+        Type::Set(_) => Err(Error::argument(
+            index,
+            "a list or tuple is required; convert the set with `tolist`",
+        )),
+        _ => Err(Error::argument(index, "a list or tuple is required")),
+    }
+}
+
+fn require_sequence(args: &[Value], index: usize) -> Result<()> {
+    match args[index].ty().is_sequence() {
+        true => Ok(()),
+        false => Err(Error::argument(index, "a list, set or tuple is required")),
+    }
+}
+
+fn require_any(args: &[Value]) -> Result<()> {
+    match args.is_empty() {
+        true => Err(Error::new("at least one argument is required")),
+        false => Ok(()),
+    }
+}
+
+/// Builds a list if `ty` is a list type, and a tuple otherwise.
+fn list_or_tuple(ty: &Type, elements: Vec<Value>) -> Result<Value> {
+    anneal_definition::budget::spend(elements.len())?;
+    Ok(match ty {
+        Type::List(element) => Value::list(settled(element, &elements), elements),
+        _ => Value::tuple(elements),
+    })
+}
+
+/// Returns the actual type of converted `elements` where the `declared` type has dynamic parts.
+fn settled<'a>(declared: &Type, elements: impl IntoIterator<Item = &'a Value>) -> Type {
+    let typed = elements
+        .into_iter()
+        .find(|element| !element.ty().is_dynamic());
+    typed.map_or(declared, |element| element.ty()).clone()
+}

@@ -1,0 +1,71 @@
+//! Functions that change the type or the marks of a value.
+
+use anneal_definition::budget;
+use anneal_hcl_value::{Marks, Type, Value, convert};
+
+use crate::error::Error;
+use crate::function::{Function, Param};
+
+pub(crate) fn functions() -> Vec<Function> {
+    vec![
+        to("tobool", Type::Bool),
+        to("tonumber", Type::Number),
+        to("tostring", Type::String),
+        to("tolist", Type::list(Type::Dynamic)),
+        to("tomap", Type::map(Type::Dynamic)),
+        to("toset", Type::set(Type::Dynamic)),
+        remark("sensitive", |value| {
+            value.clone().with_marks(Marks::SENSITIVE)
+        }),
+        remark("nonsensitive", |value| {
+            let (value, mut marks) = value.unmark();
+            marks.sensitive = false;
+            value.with_marks(marks)
+        }),
+        remark("ephemeralasnull", ephemeral_as_null),
+        Function::new("issensitive", [anything("value")], Type::Bool, |call| {
+            let value = &call.args[0];
+            Ok(match value.is_known() {
+                true => Value::bool(value.marks().sensitive),
+                false => call.unknown(),
+            })
+        })
+        .nullable(),
+    ]
+}
+
+fn anything(name: &'static str) -> Param {
+    Param::any(name)
+        .allow_null()
+        .allow_unknown()
+        .allow_dynamic()
+        .allow_marked()
+}
+
+fn to(name: &'static str, target: Type) -> Function {
+    Function::new(name, [anything("v")], target, |call| {
+        convert(&call.args[0], call.return_type).map_err(|error| Error::from(error).at(0))
+    })
+    .nullable()
+}
+
+fn remark(name: &'static str, change: fn(&Value) -> Value) -> Function {
+    let rule = |args: &[Value]| Ok(args[0].ty().clone());
+    Function::generic(name, [anything("value")], rule, move |call| {
+        let result = change(&call.args[0]);
+        budget::spend(0)?;
+        Ok(result)
+    })
+    .nullable()
+}
+
+fn ephemeral_as_null(value: &Value) -> Value {
+    let mut marks = value.marks();
+    if std::mem::take(&mut marks.ephemeral) {
+        return Value::null(value.ty().clone()).with_marks(marks);
+    }
+    match value.deep_marks().ephemeral && budget::spend(1).is_ok() {
+        true => value.map_children(|_, child| ephemeral_as_null(child)),
+        false => value.clone(),
+    }
+}

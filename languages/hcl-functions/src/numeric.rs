@@ -1,0 +1,167 @@
+//! Functions on numbers.
+
+use anneal_definition::budget;
+use anneal_hcl_value::{Number, Type, Value, convert};
+
+use crate::call::Call;
+use crate::error::{Error, Result};
+use crate::function::{Function, Param};
+
+/// Maximum length of the result of `range`, as in OpenTofu.
+const MAX_RANGE_LENGTH: usize = 1024;
+
+pub(crate) fn functions() -> Vec<Function> {
+    let num = || Param::number("num");
+    let unary = |name, param, operation: fn(&Number) -> Number| {
+        Function::new(name, [param], Type::Number, move |call| {
+            Ok(Value::number(operation(call.number(0)?)).with_marks(call.args[0].marks()))
+        })
+    };
+    let extreme = |name, prefer: fn(&Number, &Number) -> bool| {
+        Function::new(name, [], Type::Number, move |call| {
+            let numbers = call.args.iter().filter_map(Value::as_number);
+            let best = numbers.reduce(|best, next| if prefer(next, best) { next } else { best });
+            Ok(best
+                .ok_or_else(|| Error::new("at least one number is required"))?
+                .clone()
+                .into())
+        })
+        .variadic(Param::number("numbers"))
+    };
+    vec![
+        unary("abs", num().allow_marked(), Number::abs),
+        unary("ceil", num(), Number::ceil),
+        unary("floor", num(), Number::floor),
+        extreme("max", Number::gt),
+        extreme("min", Number::lt),
+        Function::new(
+            "log",
+            [num(), Param::number("base")],
+            Type::Number,
+            |call| from_float(libm::log(float(call, 0)?) / libm::log(float(call, 1)?)),
+        ),
+        Function::new(
+            "pow",
+            [num(), Param::number("power")],
+            Type::Number,
+            |call| from_float(power(float(call, 0)?, float(call, 1)?)),
+        ),
+        Function::new("signum", [num()], Type::Number, |call| {
+            Ok(Value::number(call.integer(0)?.signum()))
+        }),
+        Function::generic(
+            "parseint",
+            [Param::any("number"), Param::number("base")],
+            |args| match args[0].ty() {
+                Type::String => Ok(Type::Number),
+                _ => Err(Error::argument(0, "a string is required")),
+            },
+            parseint,
+        ),
+        Function::new("range", [], Type::list(Type::Number), range)
+            .variadic(Param::number("params")),
+        Function::new("sum", [Param::any("list")], Type::Number, sum),
+    ]
+}
+
+fn float(call: &Call<'_>, index: usize) -> Result<f64> {
+    let number = call.number(index)?;
+    let float = Some(number.to_f64()).filter(|float| float.is_finite() || number.is_infinite());
+    float.ok_or_else(|| Error::argument(index, "the number is too large for a 64-bit float"))
+}
+
+fn from_float(result: f64) -> Result<Value> {
+    let number = Number::from_f64(result).map(Value::number);
+    number.ok_or_else(|| Error::new("the result is not a real number"))
+}
+
+/// Raises `base` to the whole part of `exponent` by repeated squaring, which rounds as OpenTofu does.
+fn power(base: f64, exponent: f64) -> f64 {
+    let accurate = libm::pow(base, exponent);
+    if !accurate.is_normal() || exponent.abs() > f64::from(u32::MAX) || !base.is_normal() {
+        return accurate;
+    }
+    let whole = (exponent.abs() - 0.5).ceil();
+    let mut result = match exponent.abs() - whole {
+        0.0 => 1.0,
+        0.5 if whole == 0.0 => base.sqrt(),
+        fraction => libm::exp(fraction * libm::log(base)),
+    };
+    let (mut square, mut bits) = (base, whole as u64);
+    while bits > 0 {
+        if bits % 2 == 1 {
+            result *= square;
+        }
+        (square, bits) = (square * square, bits / 2);
+    }
+    if exponent < 0.0 {
+        result.recip()
+    } else {
+        result
+    }
+}
+
+fn parseint(call: &Call<'_>) -> Result<Value> {
+    let (text, base) = (call.string(0)?, call.integer(1)?);
+    if !(2..=62).contains(&base) {
+        return Err(Error::argument(1, "the base must be between 2 and 62"));
+    }
+    budget::spend(text.len())?;
+    let number = Number::parse_radix(text, base as u32).map(Value::number);
+    number.ok_or_else(|| Error::argument(0, format!("the string is not an integer in base {base}")))
+}
+
+fn range(call: &Call<'_>) -> Result<Value> {
+    let numbers: Vec<_> = call.args.iter().filter_map(Value::as_number).collect();
+    let towards = |start: &Number, end: &Number| Number::from(if end < start { -1 } else { 1 });
+    let (mut next, end, step) = match numbers[..] {
+        [end] => (Number::from(0), end, towards(&Number::from(0), end)),
+        [start, end] => (start.clone(), end, towards(start, end)),
+        [start, end, step] => (start.clone(), end, step.clone()),
+        _ => return Err(Error::new("one, two or three arguments are required")),
+    };
+    let precedes = if step.is_negative() {
+        Number::gt
+    } else {
+        Number::lt
+    };
+    if precedes(end, &next) {
+        return Err(Error::argument(
+            2,
+            "the step must lead from the start towards the end",
+        ));
+    }
+    let mut elements = Vec::new();
+    while precedes(&next, end) && !next.is_equivalent(end) {
+        if elements.len() == MAX_RANGE_LENGTH {
+            return Err(Error::new(
+                "the range has more than 1024 elements; use a larger step, or nest two ranges",
+            ));
+        }
+        let following = next.checked_add(&step)?;
+        elements.push(Value::number(std::mem::replace(&mut next, following)));
+    }
+    budget::spend(elements.len())?;
+    Ok(Value::list(Type::Number, elements))
+}
+
+fn sum(call: &Call<'_>) -> Result<Value> {
+    let list = &call.args[0];
+    let Some((first, rest)) = list.items().split_first() else {
+        return Err(Error::argument(
+            0,
+            "a non-empty list, set or tuple is required",
+        ));
+    };
+    if !list.is_wholly_known() {
+        return Ok(call.unknown());
+    }
+    budget::spend(rest.len())?;
+    let term = |element: &Value| {
+        let number = convert(element, &Type::Number).ok();
+        let number = number.and_then(|number| number.as_number().cloned());
+        number.ok_or_else(|| Error::argument(0, "all elements must be numbers"))
+    };
+    let add = |total: Number, element| Ok(total.checked_add(&term(element)?)?);
+    rest.iter().try_fold(term(first)?, add).map(Value::number)
+}
