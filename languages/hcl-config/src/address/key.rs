@@ -1,0 +1,65 @@
+//! Instance keys.
+
+use std::fmt::{self, Write};
+use std::sync::Arc;
+
+/// Selects an instance of a resource, a module call or a provider configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum InstanceKey {
+    /// The only instance of a block without `count` or `for_each`.
+    #[default]
+    None,
+    /// An instance of a block with `count`.
+    Int(u64),
+    /// An instance of a block with `for_each`.
+    String(Arc<str>),
+}
+
+impl InstanceKey {
+    pub fn is_none(&self) -> bool {
+        matches!(self, Self::None)
+    }
+}
+
+/// Writes the key with its brackets, or nothing for [`InstanceKey::None`].
+impl fmt::Display for InstanceKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::None => Ok(()),
+            Self::Int(index) => write!(f, "[{index}]"),
+            Self::String(key) => {
+                f.write_str("[\"")?;
+                write_escaped(f, key)?;
+                f.write_str("\"]")
+            }
+        }
+    }
+}
+
+/// Writes `text` as the content of a quoted HCL string.
+fn write_escaped(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
+    let mut characters = text.chars().peekable();
+    while let Some(character) = characters.next() {
+        match character {
+            '\n' => f.write_str("\\n")?,
+            '\r' => f.write_str("\\r")?,
+            '\t' => f.write_str("\\t")?,
+            '"' | '\\' => write!(f, "\\{character}")?,
+            '$' | '%' if characters.peek() == Some(&'{') => write!(f, "{character}{character}")?,
+            _ if is_printable(character) => f.write_char(character)?,
+            '\0'..='\u{ffff}' => write!(f, "\\u{:04x}", u32::from(character))?,
+            _ => write!(f, "\\U{:08x}", u32::from(character))?,
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the character is a letter, mark, number, punctuation, symbol or ASCII space.
+fn is_printable(character: char) -> bool {
+    if character.is_ascii() {
+        return !character.is_ascii_control();
+    }
+    // `str::escape_debug` escapes exactly the other categories, and also a mark at the start of
+    // the string, which the leading space prevents.
+    format!(" {character}").escape_debug().nth(1) == Some(character)
+}

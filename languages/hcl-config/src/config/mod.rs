@@ -1,0 +1,67 @@
+//! The module tree of a configuration.
+
+mod providers;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub use providers::ResolvedProvider;
+
+use crate::address::{ConfigResource, ModulePath};
+use crate::module::{Module, ModuleCall, Resource};
+
+/// A root module and the modules that it calls, directly or indirectly.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Contains the root module, the parent of each module, and a module for each call.
+    pub(crate) modules: BTreeMap<ModulePath, ModuleNode>,
+}
+
+/// A module at its place in the tree.
+#[derive(Clone, Debug)]
+pub struct ModuleNode {
+    pub path: ModulePath,
+    pub module: Arc<Module>,
+    /// The value of `path.module`: `.` for the root module, and `m` for the source `./m`.
+    pub directory: Arc<str>,
+    /// The value of the call's `source`. Empty for the root module.
+    pub source: String,
+    /// The value of the call's `version`.
+    pub version_constraint: Option<String>,
+}
+
+impl Config {
+    pub fn root(&self) -> &ModuleNode {
+        &self.modules[&ModulePath::root()]
+    }
+
+    pub fn module(&self, path: &ModulePath) -> Option<&ModuleNode> {
+        self.modules.get(path)
+    }
+
+    /// Iterates over all modules depth first, parents before their children.
+    pub fn modules(&self) -> impl Iterator<Item = &ModuleNode> {
+        self.modules.values()
+    }
+
+    /// Iterates over the calls in a module, and the called modules.
+    pub fn children<'a>(
+        &'a self,
+        node: &'a ModuleNode,
+    ) -> impl Iterator<Item = (&'a ModuleCall, &'a ModuleNode)> {
+        let calls = node.module.module_calls.values();
+        calls.filter_map(|call| Some((call, self.module(&node.path.child(call.name.clone()))?)))
+    }
+
+    /// Returns the calling module and its `module` block, or `None` for the root module.
+    pub fn caller(&self, path: &ModulePath) -> Option<(&ModuleNode, &ModuleCall)> {
+        let parent = self.module(&path.parent()?)?;
+        let call = parent.module.module_calls.get(path.names().last()?)?;
+        Some((parent, call))
+    }
+
+    pub fn resource(&self, address: &ConfigResource) -> Option<&Resource> {
+        let module = &self.module(&address.module)?.module;
+        module.resources.get(&address.resource)
+    }
+}

@@ -1,0 +1,134 @@
+//! Resolves provider requirements, aliases and inheritance.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_syntax::Expr;
+
+use super::{Config, ModuleNode};
+use crate::address::{LocalProvider, ModulePath, Name, ProviderAddress, ProviderConfigAddress};
+use crate::module::{PassedProvider, ProviderConfig, Resource};
+use crate::version::VersionConstraints;
+
+/// The provider configuration that a reference in a module leads to.
+#[derive(Clone, Debug)]
+pub struct ResolvedProvider<'a> {
+    pub address: ProviderConfigAddress,
+    /// The `provider` block, in the module of `address`. `None` for an empty
+    /// configuration that the root module implies.
+    pub block: Option<&'a ProviderConfig>,
+    /// The instance key in a `providers` argument on the way, and the path of the module that the
+    /// call creates. The key is evaluated in the calling module, with the call's `each` or `count`.
+    /// A key in the reference itself is not repeated here.
+    pub passed_key: Option<(&'a Expr, ModulePath)>,
+}
+
+impl Config {
+    /// Returns every provider that the configuration uses, with the constraints of all modules.
+    pub fn provider_requirements(&self) -> BTreeMap<ProviderAddress, VersionConstraints> {
+        let mut requirements = BTreeMap::<_, VersionConstraints>::new();
+        let none = VersionConstraints::default();
+        for ModuleNode { module, .. } in self.modules() {
+            let mut require = |name: &str, version: &VersionConstraints| {
+                let constraints = requirements.entry(module.provider_address(name));
+                constraints.or_default().extend(version);
+            };
+            for (name, required) in &module.required_providers {
+                require(name, &required.version);
+            }
+            for block in module.providers.values() {
+                require(&block.local.name, &block.version);
+            }
+            for resource in module.resources.values() {
+                require(&resource.local_provider().name, &none);
+            }
+        }
+        requirements
+    }
+
+    /// Returns the configuration that a resource of the module at `path` uses.
+    pub fn resource_provider(
+        &self,
+        path: &ModulePath,
+        resource: &Resource,
+    ) -> Option<ResolvedProvider<'_>> {
+        self.resolve_provider(path, &resource.local_provider())
+    }
+
+    /// Follows a provider reference in the module at `path` through `providers` arguments and
+    /// inheritance. Returns `None` for an alias that is not configured. Loading rejects such a
+    /// reference in a resource, so only the alias of a provider function can be missing.
+    pub fn resolve_provider(
+        &self,
+        path: &ModulePath,
+        local: &LocalProvider,
+    ) -> Option<ResolvedProvider<'_>> {
+        let mut node = self.module(path)?;
+        let provider = node.module.provider_address(&local.name);
+        let mut alias = local.alias.clone();
+        let mut passed_key = None;
+        let block = loop {
+            let block = node.provider_block(&provider, &alias);
+            let Some((parent, call)) = self.caller(&node.path) else {
+                break block;
+            };
+            if block.is_some_and(|block| !block.is_empty()) {
+                break block;
+            }
+            let is_match = |passed: &&PassedProvider| {
+                node.refers_to(&passed.in_child.local, &provider, &alias)
+            };
+            match call.providers.iter().find(is_match) {
+                Some(PassedProvider { in_parent, .. }) => {
+                    alias.clone_from(&in_parent.local.alias);
+                    if let Some(key) = &in_parent.key {
+                        passed_key = Some((key, node.path.clone()));
+                    }
+                }
+                None if block.is_some() => break block,
+                None if alias.is_some() => return None,
+                None => {}
+            }
+            node = parent;
+        };
+        // A reusable module with `configuration_aliases` can be validated as the root module.
+        let name = node.module.local_name(&provider);
+        let local = LocalProvider {
+            name,
+            alias: alias.clone(),
+        };
+        if block.is_none() && alias.is_some() && !node.module.requires_alias(&local) {
+            return None;
+        }
+        let address = ProviderConfigAddress {
+            module: node.path.clone(),
+            provider,
+            alias,
+        };
+        Some(ResolvedProvider {
+            address,
+            block,
+            passed_key,
+        })
+    }
+}
+
+impl ModuleNode {
+    /// Returns the `provider` block that configures a provider in this module.
+    pub fn provider_block(
+        &self,
+        provider: &ProviderAddress,
+        alias: &Option<Name>,
+    ) -> Option<&ProviderConfig> {
+        let mut blocks = self.module.providers.values();
+        blocks.find(|block| self.refers_to(&block.local, provider, alias))
+    }
+
+    fn refers_to(
+        &self,
+        local: &LocalProvider,
+        provider: &ProviderAddress,
+        alias: &Option<Name>,
+    ) -> bool {
+        local.alias == *alias && self.module.provider_address(&local.name) == *provider
+    }
+}

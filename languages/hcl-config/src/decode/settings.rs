@@ -1,0 +1,147 @@
+//! Decodes `terraform` blocks.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_eval::evaluate_constant;
+use anneal_hcl_syntax::{Block, Content, Diagnostic, Diagnostics, Expr};
+
+use super::Decoder;
+use crate::module::{Module, ProviderMeta};
+use crate::version::{LANGUAGE_VERSION, VersionConstraints};
+
+const ARGUMENTS: [&str; 3] = ["required_version", "experiments", "language"];
+const BLOCKS: [(&str, usize); 5] = [
+    ("required_providers", 0),
+    ("provider_meta", 1),
+    ("backend", 1),
+    ("cloud", 0),
+    ("encryption", 0),
+];
+
+impl Decoder {
+    /// Decodes the settings, and returns an error for each unsatisfied `required_version`.
+    pub(super) fn settings(
+        &mut self,
+        primary: &[Block],
+        override_files: &[Vec<Block>],
+        module: &mut Module,
+    ) -> Diagnostics {
+        let mut versions = Vec::new();
+        for blocks in [primary]
+            .into_iter()
+            .chain(override_files.iter().map(Vec::as_slice))
+        {
+            let content = self.combined_settings(blocks);
+            let required = content.attributes.iter();
+            let required = required.filter(|it| it.name.as_str() == "required_version");
+            let required: Vec<_> = required.map(|it| it.expr.clone()).collect();
+            if !required.is_empty() {
+                versions = required;
+            }
+            self.check_language(&content);
+            self.required_providers(&content, module);
+            self.provider_metas(&content, module);
+            self.state_settings(&content, module);
+        }
+        let versions = versions.iter();
+        versions
+            .filter_map(|expr| self.check_version(expr))
+            .collect()
+    }
+
+    fn combined_settings(&mut self, blocks: &[Block]) -> Content {
+        let mut combined = Content::default();
+        for block in blocks.iter().filter(|it| it.kind.as_str() == "terraform") {
+            let content = block
+                .body
+                .decode(&ARGUMENTS, &BLOCKS, &mut self.diagnostics);
+            combined.attributes.extend(content.attributes);
+            combined.blocks.extend(content.blocks);
+        }
+        combined
+    }
+
+    fn check_version(&mut self, expr: &Expr) -> Option<Diagnostic> {
+        let parse = VersionConstraints::parse_lenient;
+        let constraints = self.version_constraints("required_version", expr, parse)?;
+        let error = Diagnostic::error(format!("`required_version` excludes {LANGUAGE_VERSION}"))
+            .with_detail(format!(
+                "Anneal implements the language of OpenTofu {LANGUAGE_VERSION}. If the module \
+                 works with that version, widen the constraint."
+            ));
+        (!constraints.allows(&LANGUAGE_VERSION)).then(|| error.at(expr.span()))
+    }
+
+    fn check_language(&mut self, content: &Content) {
+        if let Some(edition) = content.expr("language")
+            && edition.as_keyword().as_deref() != Some("TF2021")
+        {
+            let detail = "The only edition is `TF2021`. Remove the argument.";
+            self.error(edition.span(), "unsupported language edition", detail);
+        }
+        for experiment in self.list(content, "experiments") {
+            let detail = "Remove the experiment. `optional()` attributes need no experiment.";
+            self.error(
+                experiment.span(),
+                "language experiments are not supported",
+                detail,
+            );
+        }
+    }
+
+    fn required_providers(&mut self, content: &Content, module: &mut Module) {
+        let Some(block) = self.single(content, "required_providers") else {
+            return;
+        };
+        let mut names = BTreeMap::new();
+        for entry in block.body.attributes(&mut self.diagnostics) {
+            let Some(required) = self.required_provider(&entry) else {
+                continue;
+            };
+            if let Some(other) = names.insert(required.address.clone(), entry.name.name.clone()) {
+                let provider = required.address.short();
+                self.warn(
+                    &required.span,
+                    format!("provider {provider} is already required as `{other}`"),
+                    "Use a single name, and give additional configurations an `alias`.",
+                );
+            }
+            module.required_providers.insert(entry.name.name, required);
+        }
+    }
+
+    fn provider_metas(&mut self, content: &Content, module: &mut Module) {
+        let mut metas = BTreeMap::new();
+        for block in content.blocks_of("provider_meta") {
+            for attribute in block.body.attributes(&mut self.diagnostics) {
+                self.report(evaluate_constant(&attribute.expr));
+            }
+            if let Some(name) = self.local_provider_name(&block.labels[0]) {
+                let meta = ProviderMeta {
+                    name: name.clone(),
+                    body: block.body.clone(),
+                    span: block.span.clone(),
+                };
+                self.insert("provider_meta", &mut metas, name, meta, |it| &it.span);
+            }
+        }
+        module.provider_metas.extend(metas);
+    }
+
+    fn state_settings(&mut self, content: &Content, module: &mut Module) {
+        let (backend, cloud) = (
+            self.single(content, "backend"),
+            self.single(content, "cloud"),
+        );
+        if let (Some(_), Some(cloud)) = (backend, cloud) {
+            let summary = "`backend` and `cloud` cannot be combined";
+            self.error(&cloud.span, summary, "Remove one of the blocks.");
+        }
+        if let Some(block) = backend.or(cloud) {
+            module.backend = Some(block.span.clone());
+        }
+        if let Some(block) = self.single(content, "encryption") {
+            module.encryption = Some(block.span.clone());
+        }
+    }
+}

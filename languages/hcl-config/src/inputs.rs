@@ -1,0 +1,215 @@
+//! Values of the root module's variables.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_eval::evaluate_constant;
+use anneal_hcl_syntax::{
+    Diagnostic, Diagnostics, Expr, Source, Span, closest, parse_expression, parse_json,
+    parse_native,
+};
+use anneal_hcl_value::Value;
+
+use crate::address::Name;
+use crate::module::{Module, Variable};
+
+/// Maximum number of warnings about undeclared variables. Shared files often set many.
+const MAX_UNDECLARED_WARNINGS: usize = 2;
+
+/// Sets root variables.
+#[derive(Clone)]
+pub enum InputSource {
+    /// The environment variable `TF_VAR_name`.
+    Environment { name: String, text: String },
+    /// A variable definitions file.
+    File(Source),
+    /// The option `-var name=text`.
+    Flag { name: String, text: String },
+}
+
+/// The value of a root variable. The value is unmarked, and not yet converted to the type.
+#[derive(Clone, Debug)]
+pub struct InputValue {
+    pub value: Value,
+    /// A phrase for messages, such as `TF_VAR_zone`, `-var zone` or `prod.tfvars:3:8`.
+    pub origin: String,
+    /// The expression in a variable definitions file. `None` for a sensitive variable, so that no
+    /// excerpt shows the value.
+    pub span: Option<Span>,
+}
+
+impl InputValue {
+    /// Creates an input that has no location in a file.
+    pub fn new(value: Value, origin: impl Into<String>) -> Self {
+        Self {
+            value,
+            origin: origin.into(),
+            span: None,
+        }
+    }
+}
+
+/// The declared root variables that have a value from outside. Defaults are not included.
+pub type InputValues = BTreeMap<Name, InputValue>;
+
+/// The winning assignment to a variable, before parsing or evaluation.
+enum Assignment<'a> {
+    Environment(&'a str),
+    File(Expr, Span),
+    Flag(&'a str),
+}
+
+/// Determines the values of the root variables. Later sources replace earlier sources.
+pub fn resolve_inputs(
+    root: &Module,
+    sources: &[InputSource],
+    diagnostics: &mut Diagnostics,
+) -> InputValues {
+    let mut values = InputValues::new();
+    let mut undeclared = Vec::new();
+    for (name, assignment) in assignments(sources, diagnostics) {
+        match (root.variables.get(&name), assignment) {
+            (Some(variable), assignment) => match parse(variable, &assignment) {
+                Ok(input) => drop(values.insert(name, input)),
+                Err(errors) => diagnostics.extend(errors),
+            },
+            (None, Assignment::Environment(_)) => {}
+            (None, Assignment::File(_, span)) => undeclared.push((name, span)),
+            (None, Assignment::Flag(_)) => diagnostics.push(
+                Diagnostic::error(format!("-var sets the undeclared variable `{name}`"))
+                    .with_detail(declaration_hint(root, &name)),
+            ),
+        }
+    }
+    warn_about_undeclared(root, &undeclared, diagnostics);
+    values
+}
+
+fn assignments<'a>(
+    sources: &'a [InputSource],
+    diagnostics: &mut Diagnostics,
+) -> BTreeMap<Name, Assignment<'a>> {
+    let mut assignments = BTreeMap::new();
+    for source in sources {
+        match source {
+            InputSource::Environment { name, text } => {
+                assignments.insert(name.as_str().into(), Assignment::Environment(text));
+            }
+            InputSource::Flag { name, text } => {
+                assignments.insert(name.as_str().into(), Assignment::Flag(text));
+            }
+            InputSource::File(file) => assignments.extend(read_file(file, diagnostics)),
+        }
+    }
+    assignments
+}
+
+fn read_file(file: &Source, diagnostics: &mut Diagnostics) -> Vec<(Name, Assignment<'static>)> {
+    // A pipe such as `<(...)` has no extension, and native syntax cannot start with a brace.
+    let is_json = file.name().ends_with(".json")
+        || (!file.name().ends_with(".tfvars") && file.text().trim_start().starts_with('{'));
+    let (body, mut errors) = if is_json {
+        parse_json(file)
+    } else {
+        parse_native(file)
+    };
+    let content = body.content(|_| None, &mut errors);
+    errors.extend(content.blocks.iter().map(|block| {
+        Diagnostic::error(format!("unexpected block `{}`", block.kind))
+            .with_detail(
+                "A variable definitions file contains only assignments (`name = value`). Declare \
+                 variables in a .tf file.",
+            )
+            .at(&block.span)
+    }));
+    diagnostics.extend(errors.into_iter().map(without_excerpt));
+    let assignments = content.attributes.into_iter();
+    assignments
+        .map(|item| (item.name.name, Assignment::File(item.expr, item.name.span)))
+        .collect()
+}
+
+/// Moves the location into the text, because a variable definitions file may contain secrets.
+fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
+    if let Some(span) = diagnostic.span.take() {
+        diagnostic.summary = format!("{span}: {}", diagnostic.summary).into();
+    }
+    diagnostic
+}
+
+fn parse(variable: &Variable, assignment: &Assignment<'_>) -> Result<InputValue, Diagnostics> {
+    let name = &variable.name;
+    let is_secret = !variable.marks().is_empty();
+    let (origin, span, value) = match assignment {
+        Assignment::Environment(text) => {
+            let origin = format!("TF_VAR_{name}");
+            let value = parse_text(variable, &origin, text);
+            (origin, None, value)
+        }
+        Assignment::Flag(text) => {
+            let origin = format!("-var {name}");
+            let value = parse_text(variable, &origin, text);
+            (origin, None, value)
+        }
+        Assignment::File(expr, _) => {
+            let value = evaluate_constant(expr).map_err(Diagnostics::from);
+            let span = (!is_secret).then(|| expr.span().clone());
+            (expr.span().to_string(), span, value)
+        }
+    };
+    match value {
+        Ok(value) => Ok(InputValue {
+            value,
+            origin,
+            span,
+        }),
+        Err(_) if is_secret => Err(Diagnostic::error(format!(
+            "the value of variable `{name}` from {origin} is not a valid constant"
+        ))
+        .with_detail("The details are hidden because the variable is sensitive or ephemeral.")
+        .at(&variable.span)
+        .into()),
+        Err(errors) => Err(errors),
+    }
+}
+
+/// Takes the text literally for a primitive or missing type, and as an expression otherwise.
+fn parse_text(variable: &Variable, origin: &str, text: &str) -> Result<Value, Diagnostics> {
+    let constraint = variable.constraint.as_ref();
+    if constraint.is_none_or(|constraint| constraint.ty().is_primitive()) {
+        return Ok(Value::string(text));
+    }
+    let expr = parse_expression(&Source::new(format!("<{origin}>"), text))?;
+    evaluate_constant(&expr).map_err(|error| {
+        let hint = format!(
+            "The type of variable `{}` is not string, number or bool, so the value is read as an \
+             expression. Put strings in double quotes.",
+            variable.name
+        );
+        error.with_detail(hint).into()
+    })
+}
+
+fn declaration_hint(root: &Module, name: &str) -> String {
+    match closest(name, root.variables.keys().map(|name| &**name)) {
+        Some(similar) => format!("Did you mean `{similar}`?"),
+        None => {
+            format!("Add a `variable \"{name}\"` block to the root module, or remove the value.")
+        }
+    }
+}
+
+fn warn_about_undeclared(
+    root: &Module,
+    undeclared: &[(Name, Span)],
+    diagnostics: &mut Diagnostics,
+) {
+    for (name, span) in undeclared.iter().take(MAX_UNDECLARED_WARNINGS) {
+        let warning = Diagnostic::warning(format!("{span} sets the undeclared variable `{name}`"));
+        diagnostics.push(warning.with_detail(declaration_hint(root, name)));
+    }
+    if let rest @ 1.. = undeclared.len().saturating_sub(MAX_UNDECLARED_WARNINGS) {
+        diagnostics.push(Diagnostic::warning(format!(
+            "variable definitions files set undeclared variables: {rest} more"
+        )));
+    }
+}

@@ -1,0 +1,278 @@
+//! Builds the module tree.
+
+mod checks;
+mod loader;
+mod static_values;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_hcl_functions::Host;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
+
+pub use loader::{MemoryLoader, ModuleLoader, ModuleLocation, ModuleRequest};
+use static_values::StaticValues;
+
+use crate::address::ModulePath;
+use crate::config::{Config, ModuleNode};
+use crate::decode::decode_module;
+use crate::inputs::{InputSource, InputValues, resolve_inputs};
+use crate::module::{Module, ModuleCall};
+use crate::version::VersionConstraints;
+
+/// Maximum nesting of module calls. Real configurations stay below 10, so the limit mainly stops
+/// modules that call themselves.
+pub const MAX_MODULE_DEPTH: usize = 32;
+
+/// Maximum number of modules in the tree, before `count` and `for_each`. A few files whose modules
+/// each call the next module twice would otherwise create billions.
+pub const MAX_MODULES: usize = 20_000;
+
+const ROOT_DIRECTORY: &str = ".";
+
+/// A valid configuration, and the values of its root variables.
+#[derive(Clone, Debug)]
+pub struct Loaded {
+    pub config: Config,
+    pub inputs: InputValues,
+}
+
+/// Loads the root module and every module that it calls. Returns `None` if there are errors.
+///
+/// `sources` are in ascending precedence. Module sources may use the variables, `host`'s files and
+/// the name of the `workspace`.
+pub fn load(
+    loader: &mut dyn ModuleLoader,
+    sources: &[InputSource],
+    host: &dyn Host,
+    workspace: &str,
+    diagnostics: &mut Diagnostics,
+) -> Option<Loaded> {
+    let mut builder = Builder {
+        loader,
+        decoded: BTreeMap::new(),
+        modules: BTreeMap::new(),
+        diagnostics: Diagnostics::new(),
+    };
+    let loaded = builder.load(sources, host, workspace);
+    let is_valid = !has_errors(&builder.diagnostics);
+    // A module that is called several times would repeat its diagnostics.
+    let mut seen = BTreeSet::new();
+    diagnostics.extend(builder.diagnostics.into_iter().filter(|diagnostic| {
+        let span = diagnostic.span.as_ref();
+        let place = span.map(|span| (span.source().name().to_owned(), span.range().start));
+        seen.insert((place, diagnostic.summary.clone()))
+    }));
+    loaded.filter(|_| is_valid)
+}
+
+struct Builder<'a> {
+    loader: &'a mut dyn ModuleLoader,
+    /// The module in each directory that was read, or `None` if the module has errors.
+    decoded: BTreeMap<String, Option<Arc<Module>>>,
+    modules: BTreeMap<ModulePath, ModuleNode>,
+    diagnostics: Diagnostics,
+}
+
+impl Builder<'_> {
+    fn load(
+        &mut self,
+        sources: &[InputSource],
+        host: &dyn Host,
+        workspace: &str,
+    ) -> Option<Loaded> {
+        let module = self.decode(ROOT_DIRECTORY, &ModulePath::root());
+        let module = module
+            .map_err(|error| self.diagnostics.push(error))
+            .ok()??;
+        self.diagnostics.extend(ignored_settings(&module));
+        let inputs = resolve_inputs(&module, sources, &mut self.diagnostics);
+        let root = ModuleNode {
+            path: ModulePath::root(),
+            module,
+            directory: ROOT_DIRECTORY.into(),
+            source: String::new(),
+            version_constraint: None,
+        };
+        let mut values = StaticValues::new(&inputs, host, workspace);
+        let added = self.add(root, None, &mut values);
+        added.map_err(|error| self.diagnostics.push(error)).ok()?;
+        let modules = std::mem::take(&mut self.modules);
+        let config = Config { modules };
+        checks::check(&config, &mut self.diagnostics);
+        Some(Loaded { config, inputs })
+    }
+
+    fn decode(
+        &mut self,
+        directory: &str,
+        path: &ModulePath,
+    ) -> Result<Option<Arc<Module>>, Diagnostic> {
+        if let Some(module) = self.decoded.get(directory) {
+            return Ok(module.clone());
+        }
+        let mut diagnostics = Diagnostics::new();
+        let module = decode_module(self.loader.read(directory)?, &mut diagnostics);
+        let module = (!has_errors(&diagnostics)).then(|| Arc::new(module));
+        let located = diagnostics.into_iter().map(|it| it.in_module(path));
+        self.diagnostics.extend(located);
+        self.decoded.insert(directory.to_owned(), module.clone());
+        Ok(module)
+    }
+
+    /// Adds a module and its descendants. `package` is the downloaded directory that contains the
+    /// module. Fails only at a limit, and records all other errors.
+    fn add(
+        &mut self,
+        node: ModuleNode,
+        package: Option<&str>,
+        values: &mut StaticValues<'_>,
+    ) -> Result<(), Diagnostic> {
+        self.modules.insert(node.path.clone(), node.clone());
+        values.enter(node.clone());
+        for for_each in node.module.providers.values().flat_map(|it| &it.for_each) {
+            if let Err(error) = values.evaluate(for_each, "the `for_each` of a provider") {
+                self.diagnostics.push(error.in_module(&node.path));
+            }
+        }
+        for call in node.module.module_calls.values() {
+            self.check_limits(&node, call)?;
+            match self.child(&node, call, package, values) {
+                Ok(Some((child, package))) => self.add(child, package.as_deref(), values)?,
+                Ok(None) => {}
+                Err(error) => {
+                    let error = error.or_at(call.source.span()).in_module(&node.path);
+                    self.diagnostics.push(error);
+                }
+            }
+        }
+        values.leave();
+        Ok(())
+    }
+
+    fn check_limits(&self, parent: &ModuleNode, call: &ModuleCall) -> Result<(), Diagnostic> {
+        let (summary, detail) = if parent.path.names().len() >= MAX_MODULE_DEPTH {
+            let summary = format!("modules are nested more than {MAX_MODULE_DEPTH} levels deep");
+            (
+                summary,
+                "Check whether a module calls itself, directly or indirectly.",
+            )
+        } else if self.modules.len() >= MAX_MODULES {
+            let summary = format!("the configuration has more than {MAX_MODULES} module calls");
+            (
+                summary,
+                "Use `for_each` instead of repeating calls, or split the configuration.",
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Diagnostic::error(summary)
+            .with_detail(detail)
+            .at(&call.span))
+    }
+
+    /// Returns the called module and its package, or `None` if the module has errors.
+    fn child(
+        &mut self,
+        parent: &ModuleNode,
+        call: &ModuleCall,
+        package: Option<&str>,
+        values: &mut StaticValues<'_>,
+    ) -> Result<Option<(ModuleNode, Option<String>)>, Diagnostic> {
+        let path = parent.path.child(call.name.clone());
+        let source = values.string(&call.source, "the `source` of a module")?;
+        let source = source.ok_or_else(|| Diagnostic::error("`source` must not be null"))?;
+        let version = version_constraint(call, values)?;
+        let request = ModuleRequest {
+            path: &path,
+            source: &source,
+            version: version.as_deref(),
+        };
+        let (directory, package) = if is_local(&source) {
+            let directory = local_directory(parent, &request, package)?;
+            self.loader.record_local(&request, &directory);
+            (directory, package.map(str::to_owned))
+        } else {
+            let location = self.loader.install(&request)?;
+            (location.directory, Some(location.package))
+        };
+        let node = self.decode(&directory, &path)?.map(|module| ModuleNode {
+            path,
+            module,
+            directory: directory.into(),
+            source,
+            version_constraint: version,
+        });
+        Ok(node.map(|node| (node, package)))
+    }
+}
+
+fn ignored_settings(root: &Module) -> impl Iterator<Item = Diagnostic> {
+    let blocks = [&root.backend, &root.encryption].into_iter().flatten();
+    blocks.map(|span| {
+        Diagnostic::warning("this block is ignored")
+            .with_detail("Anneal stores the state itself, and reads no existing Terraform state.")
+            .at(span)
+    })
+}
+
+fn version_constraint(
+    call: &ModuleCall,
+    values: &mut StaticValues<'_>,
+) -> Result<Option<String>, Diagnostic> {
+    let Some(expr) = &call.version else {
+        return Ok(None);
+    };
+    let version = values.string(expr, "the `version` of a module")?;
+    if let Some(Err(reason)) = version.as_deref().map(VersionConstraints::parse_lenient) {
+        let error = Diagnostic::error(format!("invalid version constraint: {reason}"));
+        return Err(error.at(expr.span()));
+    }
+    Ok(version)
+}
+
+fn is_local(source: &str) -> bool {
+    let prefixes = ["./", "../", ".\\", "..\\"];
+    prefixes.iter().any(|prefix| source.starts_with(prefix))
+}
+
+fn local_directory(
+    parent: &ModuleNode,
+    request: &ModuleRequest<'_>,
+    package: Option<&str>,
+) -> Result<String, Diagnostic> {
+    if request.version.is_some() {
+        return Err(Diagnostic::error("a local module cannot have a `version`")
+            .with_detail("Only registry modules have versions. Remove the argument."));
+    }
+    let relative = request.source.replace('\\', "/");
+    let directory = normalize(&format!("{}/{relative}", parent.directory));
+    let is_inside =
+        |package| format!("{directory}/").starts_with(&format!("{}/", normalize(package)));
+    if !package.is_none_or(is_inside) {
+        return Err(
+            Diagnostic::error("the source leads out of the downloaded package").with_detail(
+                "A downloaded module can call only local modules of its own package. If the \
+                 package is part of a larger repository, select the directory with `//`.",
+            ),
+        );
+    }
+    Ok(directory)
+}
+
+/// Resolves `.` and `..` without following symbolic links, as OpenTofu does for `path.module`.
+fn normalize(path: &str) -> String {
+    let mut components = Vec::new();
+    for component in path.split('/') {
+        match component {
+            "" | "." => {}
+            ".." if components.last().is_some_and(|last| *last != "..") => drop(components.pop()),
+            _ => components.push(component),
+        }
+    }
+    match (path.starts_with('/'), components.join("/")) {
+        (true, joined) => format!("/{joined}"),
+        (false, joined) if joined.is_empty() => ROOT_DIRECTORY.to_owned(),
+        (false, joined) => joined,
+    }
+}

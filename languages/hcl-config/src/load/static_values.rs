@@ -1,0 +1,225 @@
+//! Evaluates expressions while the module tree is being built.
+//!
+//! Such expressions may use only variables, locals, `path` and the workspace. Dependencies are
+//! evaluated from an explicit stack, so that a long chain of locals cannot overflow the call stack.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_hcl_eval::{Resolved, Scope, evaluate};
+use anneal_hcl_functions::Host;
+use anneal_hcl_syntax::{Diagnostic, Expr, Traversal};
+use anneal_hcl_value::{Type, Value, convert};
+
+use crate::address::Name;
+use crate::config::ModuleNode;
+use crate::inputs::InputValues;
+use crate::module::Variable;
+
+/// A variable or a local of the module at a level of [`StaticValues::modules`].
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Symbol {
+    level: usize,
+    is_local: bool,
+    name: Name,
+}
+
+pub(super) struct StaticValues<'a> {
+    inputs: &'a InputValues,
+    host: &'a dyn Host,
+    workspace: &'a str,
+    /// The current module and its ancestors, starting with the root module.
+    modules: Vec<ModuleNode>,
+    values: BTreeMap<Symbol, Value>,
+}
+
+impl<'a> StaticValues<'a> {
+    pub(super) fn new(inputs: &'a InputValues, host: &'a dyn Host, workspace: &'a str) -> Self {
+        Self {
+            inputs,
+            host,
+            workspace,
+            modules: Vec::new(),
+            values: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn enter(&mut self, child: ModuleNode) {
+        self.modules.push(child);
+    }
+
+    pub(super) fn leave(&mut self) {
+        self.modules.pop();
+        self.values.split_off(&Symbol {
+            level: self.modules.len(),
+            is_local: false,
+            name: "".into(),
+        });
+    }
+
+    /// Evaluates an expression of the current module to a known string, or `None` for null.
+    pub(super) fn string(
+        &mut self,
+        expr: &Expr,
+        usage: &str,
+    ) -> Result<Option<String>, Diagnostic> {
+        let value = self.evaluate(expr, usage)?;
+        let error = match convert(&value, &Type::String) {
+            _ if value.contains_marks() => {
+                Diagnostic::error(format!("{usage} cannot be sensitive or ephemeral"))
+                    .with_detail("The value appears in messages and in the module manifest.")
+            }
+            Ok(value) if value.is_known() => return Ok(value.as_str().map(str::to_owned)),
+            Ok(_) => {
+                Diagnostic::error(format!("{usage} is not known")).with_detail(self.unset_hint())
+            }
+            Err(_) => Diagnostic::error(format!("{usage} must be a string")),
+        };
+        Err(error.at(expr.span()))
+    }
+
+    fn unset_hint(&self) -> String {
+        let mut values = self.values.iter();
+        match values.find(|(it, value)| it.level == 0 && !it.is_local && value.is_unknown()) {
+            Some((Symbol { name, .. }, _)) => {
+                format!(
+                    "Variable `{name}` has no value. Set one with -var, -var-file or TF_VAR_{name}."
+                )
+            }
+            None => "Functions such as `timestamp` and `uuid` have no value yet.".to_owned(),
+        }
+    }
+
+    /// Evaluates an expression of the current module. A root variable without a value is unknown.
+    pub(super) fn evaluate(&mut self, expr: &Expr, usage: &str) -> Result<Value, Diagnostic> {
+        let level = self.modules.len() - 1;
+        // The flag is set once the dependencies of the symbol are on the stack.
+        let mut stack: Vec<_> = symbols(level, expr).map(|it| (it, false)).collect();
+        let mut started = BTreeSet::new();
+        while let Some((symbol, is_ready)) = stack.pop() {
+            if self.values.contains_key(&symbol) {
+                continue;
+            }
+            let definition = self.definition(&symbol);
+            if let (Some((level, expr)), false) = (&definition, is_ready) {
+                if !started.insert(symbol.clone()) {
+                    let summary = format!("local value `{}` depends on itself", symbol.name);
+                    return Err(Diagnostic::error(summary).at(expr.span()));
+                }
+                stack.push((symbol, true));
+                stack.extend(symbols(*level, expr).map(|it| (it, false)));
+                continue;
+            }
+            let given = definition.map(|(level, expr)| self.evaluate_at(level, &expr, usage));
+            let value = match self.variable(&symbol) {
+                Some(variable) => {
+                    Some(self.variable_value(&symbol, variable, given.transpose()?)?)
+                }
+                None => given.transpose()?,
+            };
+            self.values.extend(value.map(|value| (symbol, value)));
+        }
+        self.evaluate_at(level, expr, usage)
+    }
+
+    fn evaluate_at(&self, level: usize, expr: &Expr, usage: &str) -> Result<Value, Diagnostic> {
+        let scope = StaticScope {
+            values: self,
+            level,
+            usage,
+        };
+        evaluate(expr, &scope)
+    }
+
+    fn variable(&self, symbol: &Symbol) -> Option<&Variable> {
+        let variables = &self.modules[symbol.level].module.variables;
+        variables.get(&symbol.name).filter(|_| !symbol.is_local)
+    }
+
+    /// Returns the expression of a local or of a module argument, and the level of its scope.
+    fn definition(&self, symbol: &Symbol) -> Option<(usize, Expr)> {
+        let node = &self.modules[symbol.level];
+        if symbol.is_local {
+            return Some((
+                symbol.level,
+                node.module.locals.get(&symbol.name)?.expr.clone(),
+            ));
+        }
+        let level = symbol.level.checked_sub(1)?;
+        let calls = &self.modules[level].module.module_calls;
+        let call = calls.get(node.path.names().last()?)?;
+        Some((level, call.arguments.get(&symbol.name)?.expr.clone()))
+    }
+
+    fn variable_value(
+        &self,
+        symbol: &Symbol,
+        variable: &Variable,
+        argument: Option<Value>,
+    ) -> Result<Value, Diagnostic> {
+        let input = self.inputs.get(&symbol.name).filter(|_| symbol.level == 0);
+        let given = argument.or_else(|| input.map(|input| input.value.clone()));
+        let given = given.filter(|value| variable.nullable || !value.is_null());
+        let value = given.or_else(|| variable.default.clone());
+        let value = value
+            .unwrap_or_else(Value::dynamic)
+            .with_marks(variable.marks());
+        variable.convert(&value).map_err(|error| {
+            let summary = format!("invalid value for variable `{}`: {error}", variable.name);
+            Diagnostic::error(summary).at(&variable.span)
+        })
+    }
+}
+
+fn symbol(level: usize, traversal: &Traversal) -> Option<Symbol> {
+    let root = traversal.root.as_str();
+    let name = traversal
+        .attr(0)
+        .filter(|_| matches!(root, "var" | "local"))?;
+    Some(Symbol {
+        level,
+        is_local: root == "local",
+        name: name.into(),
+    })
+}
+
+fn symbols(level: usize, expr: &Expr) -> impl Iterator<Item = Symbol> {
+    let traversals = expr.traversals().into_iter();
+    traversals.filter_map(move |traversal| symbol(level, traversal))
+}
+
+struct StaticScope<'a> {
+    values: &'a StaticValues<'a>,
+    level: usize,
+    /// A phrase that names the argument that needs the value.
+    usage: &'a str,
+}
+
+impl Scope for StaticScope<'_> {
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
+        let error = |summary: String| Diagnostic::error(summary).at(&traversal.span());
+        let value = match (traversal.root.as_str(), traversal.attr(0)) {
+            (root @ ("var" | "local"), Some(name)) => {
+                let value =
+                    symbol(self.level, traversal).and_then(|it| self.values.values.get(&it));
+                let undeclared = || error(format!("`{root}.{name}` is not declared"));
+                value.cloned().ok_or_else(undeclared)?
+            }
+            ("path", Some("module")) => Value::string(&*self.values.modules[self.level].directory),
+            ("path", Some("root")) => Value::string(super::ROOT_DIRECTORY),
+            ("path", Some("cwd")) => Value::string(self.host().working_directory().map_err(error)?),
+            ("terraform" | "tofu", Some("workspace")) => Value::string(self.values.workspace),
+            _ => {
+                let summary = format!("{} cannot depend on `{traversal}`", self.usage);
+                return Err(error(summary).with_detail(
+                    "The value is needed before planning, so it can use only variables, locals, \
+                     `path` and `terraform.workspace`.",
+                ));
+            }
+        };
+        Ok(Resolved { value, consumed: 1 })
+    }
+
+    fn host(&self) -> &dyn Host {
+        self.values.host
+    }
+}

@@ -1,0 +1,125 @@
+//! The declarations of a module, after override files are merged.
+//!
+//! Each `span` is the header of the declaring block. Each `body` holds only the arguments that
+//! need a schema, without the meta-arguments.
+
+mod provider;
+mod refactoring;
+mod resource;
+mod values;
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_syntax::{Attribute, Expr, Source, Span, Traversal};
+
+pub use provider::{PassedProvider, ProviderConfig, ProviderMeta, ProviderRef, RequiredProvider};
+pub use refactoring::{Import, ImportTarget, Moved, Removed};
+pub use resource::{
+    Connection, IgnoreChanges, Lifecycle, OnFailure, Provisioner, ProvisionerWhen, Resource,
+};
+pub use values::{Local, Output, Variable};
+
+use crate::address::{LocalProvider, Name, ProviderAddress, ResourceAddress};
+
+/// The contents of a module directory. All calls of the directory share the same `Module`.
+#[derive(Clone, Debug, Default)]
+pub struct Module {
+    /// The files in the order of their decoding.
+    pub sources: Vec<Source>,
+    /// The entries of `required_providers`, by local name.
+    pub required_providers: BTreeMap<Name, RequiredProvider>,
+    pub provider_metas: BTreeMap<Name, ProviderMeta>,
+    pub providers: BTreeMap<LocalProvider, ProviderConfig>,
+    pub variables: BTreeMap<Name, Variable>,
+    pub locals: BTreeMap<Name, Local>,
+    pub outputs: BTreeMap<Name, Output>,
+    /// Resources of all modes, including the data sources of `check` blocks.
+    pub resources: BTreeMap<ResourceAddress, Resource>,
+    pub module_calls: BTreeMap<Name, ModuleCall>,
+    pub checks: BTreeMap<Name, Check>,
+    pub moved: Vec<Moved>,
+    pub imports: Vec<Import>,
+    pub removed: Vec<Removed>,
+    /// The header of the `backend` or `cloud` block, which Anneal ignores.
+    pub backend: Option<Span>,
+    /// The header of the state `encryption` block, which Anneal ignores.
+    pub encryption: Option<Span>,
+}
+
+impl Module {
+    /// Returns the provider that a local name refers to in this module.
+    pub fn provider_address(&self, local_name: &str) -> ProviderAddress {
+        match self.required_providers.get(local_name) {
+            Some(required) => required.address.clone(),
+            None => ProviderAddress::implied(local_name),
+        }
+    }
+
+    /// Returns whether `configuration_aliases` lists the configuration.
+    pub fn requires_alias(&self, local: &LocalProvider) -> bool {
+        let required = self.required_providers.get(&local.name);
+        required.is_some_and(|required| required.configuration_aliases.contains(local))
+    }
+
+    /// Returns the name of a provider in this module, which defaults to the provider's type.
+    pub fn local_name(&self, provider: &ProviderAddress) -> Name {
+        let mut required = self.required_providers.iter();
+        let declared = required.find(|(_, required)| required.address == *provider);
+        declared
+            .map_or(&provider.type_name, |(name, _)| name)
+            .clone()
+    }
+}
+
+/// The meta-argument that determines the instances of a block.
+#[derive(Clone, Debug, Default)]
+pub enum Repetition {
+    #[default]
+    Single,
+    Count(Expr),
+    ForEach(Expr),
+    /// `lifecycle.enabled`, which yields no instance or a single instance without a key.
+    Enabled(Expr),
+}
+
+impl Repetition {
+    pub fn expr(&self) -> Option<&Expr> {
+        match self {
+            Self::Single => None,
+            Self::Count(expr) | Self::ForEach(expr) | Self::Enabled(expr) => Some(expr),
+        }
+    }
+}
+
+/// A `validation`, `precondition`, `postcondition` or `assert` block.
+#[derive(Clone, Debug)]
+pub struct Condition {
+    pub condition: Expr,
+    pub error_message: Expr,
+    pub span: Span,
+}
+
+/// A `check` block.
+#[derive(Clone, Debug)]
+pub struct Check {
+    pub name: Name,
+    /// The nested data source, which is in [`Module::resources`].
+    pub data: Option<ResourceAddress>,
+    pub assertions: Vec<Condition>,
+    pub span: Span,
+}
+
+/// A `module` block.
+#[derive(Clone, Debug)]
+pub struct ModuleCall {
+    pub name: Name,
+    pub source: Expr,
+    pub version: Option<Expr>,
+    pub repetition: Repetition,
+    pub depends_on: Vec<Traversal>,
+    pub providers: Vec<PassedProvider>,
+    /// The input variables. In a `Config`, each is declared by the module, and none that is
+    /// required is missing.
+    pub arguments: BTreeMap<Name, Attribute>,
+    pub span: Span,
+}

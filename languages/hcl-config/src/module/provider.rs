@@ -1,0 +1,60 @@
+//! Declarations of providers, and references to their configurations.
+
+use anneal_hcl_syntax::{Body, Expr, Span};
+
+use crate::address::{LocalProvider, Name, ProviderAddress};
+use crate::version::VersionConstraints;
+
+/// An entry of `required_providers`.
+#[derive(Clone, Debug)]
+pub struct RequiredProvider {
+    pub address: ProviderAddress,
+    pub version: VersionConstraints,
+    /// The configurations that the calling module must pass.
+    pub configuration_aliases: Vec<LocalProvider>,
+    pub span: Span,
+}
+
+/// A `provider` block.
+#[derive(Clone, Debug)]
+pub struct ProviderConfig {
+    pub local: LocalProvider,
+    /// The deprecated `version` argument.
+    pub version: VersionConstraints,
+    /// Refers only to variables and locals. Requires an alias.
+    pub for_each: Option<Expr>,
+    pub body: Body,
+    pub span: Span,
+}
+
+impl ProviderConfig {
+    /// Returns whether the block configures nothing. In a child module, such a block only declares
+    /// a configuration that the caller may pass.
+    pub fn is_empty(&self) -> bool {
+        self.body.is_empty() && self.version.is_empty() && self.for_each.is_none()
+    }
+}
+
+/// A `provider_meta` block.
+#[derive(Clone, Debug)]
+pub struct ProviderMeta {
+    pub name: Name,
+    pub body: Body,
+    pub span: Span,
+}
+
+/// A reference to a provider configuration: `aws`, `aws.west` or `aws.by_region[each.key]`.
+#[derive(Clone, Debug)]
+pub struct ProviderRef {
+    pub local: LocalProvider,
+    /// Selects an instance of a configuration with `for_each`.
+    pub key: Option<Expr>,
+    pub span: Span,
+}
+
+/// An entry `in_child = in_parent` of the `providers` argument of a module call.
+#[derive(Clone, Debug)]
+pub struct PassedProvider {
+    pub in_child: ProviderRef,
+    pub in_parent: ProviderRef,
+}

@@ -1,0 +1,87 @@
+//! `resource`, `data` and `ephemeral` blocks.
+
+use anneal_hcl_syntax::{Body, Expr, Span, StepKind, Traversal};
+
+use super::{Condition, ProviderRef, Repetition};
+use crate::address::{LocalProvider, Name, ResourceAddress};
+
+#[derive(Clone, Debug)]
+pub struct Resource {
+    pub address: ResourceAddress,
+    pub body: Body,
+    pub repetition: Repetition,
+    /// The `provider` argument.
+    pub provider: Option<ProviderRef>,
+    pub depends_on: Vec<Traversal>,
+    pub lifecycle: Lifecycle,
+    pub connection: Option<Connection>,
+    pub provisioners: Vec<Provisioner>,
+    /// The `check` block that contains this data source.
+    pub check: Option<Name>,
+    pub span: Span,
+}
+
+impl Resource {
+    /// Returns the configuration that the `provider` argument names or the resource type implies.
+    pub fn local_provider(&self) -> LocalProvider {
+        match &self.provider {
+            Some(reference) => reference.local.clone(),
+            None => LocalProvider::default_for(self.address.implied_provider()),
+        }
+    }
+}
+
+/// A `lifecycle` block. Its `enabled` argument is a [`Repetition`].
+#[derive(Clone, Debug, Default)]
+pub struct Lifecycle {
+    pub create_before_destroy: bool,
+    pub prevent_destroy: bool,
+    pub ignore_changes: IgnoreChanges,
+    /// References to managed resources, indexed only by literals, `count.index` or `each.key`.
+    pub replace_triggered_by: Vec<Expr>,
+    pub preconditions: Vec<Condition>,
+    pub postconditions: Vec<Condition>,
+}
+
+#[derive(Clone, Debug)]
+pub enum IgnoreChanges {
+    All,
+    /// Paths from the resource's object. The first step of each is an attribute or a key.
+    Paths(Vec<(Vec<StepKind>, Span)>),
+}
+
+impl Default for IgnoreChanges {
+    fn default() -> Self {
+        Self::Paths(Vec::new())
+    }
+}
+
+/// A `connection` block.
+#[derive(Clone, Debug)]
+pub struct Connection {
+    pub body: Body,
+    pub span: Span,
+}
+
+/// A `provisioner` block.
+#[derive(Clone, Debug)]
+pub struct Provisioner {
+    pub type_name: Name,
+    pub body: Body,
+    pub connection: Option<Connection>,
+    pub when: ProvisionerWhen,
+    pub on_failure: OnFailure,
+    pub span: Span,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProvisionerWhen {
+    Create,
+    Destroy,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnFailure {
+    Fail,
+    Continue,
+}

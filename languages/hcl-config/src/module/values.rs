@@ -1,0 +1,66 @@
+//! Variables, locals and outputs.
+
+use anneal_hcl_syntax::{Expr, Span, Traversal};
+use anneal_hcl_value::{Constraint, Error, Marks, Value};
+
+use super::Condition;
+use crate::address::Name;
+
+/// A `variable` block.
+#[derive(Clone, Debug)]
+pub struct Variable {
+    pub name: Name,
+    pub description: Option<String>,
+    /// The `type` argument.
+    pub constraint: Option<Constraint>,
+    /// The default, converted to the type. A variable without a default is required.
+    pub default: Option<Value>,
+    pub nullable: bool,
+    pub sensitive: bool,
+    pub ephemeral: bool,
+    /// The warning for callers that set the variable.
+    pub deprecated: Option<String>,
+    pub validations: Vec<Condition>,
+    pub span: Span,
+}
+
+impl Variable {
+    /// Applies the defaults of optional attributes, and converts the value to the declared type.
+    pub fn convert(&self, value: &Value) -> Result<Value, Error> {
+        match &self.constraint {
+            Some(constraint) => constraint.apply(value),
+            None => Ok(value.clone()),
+        }
+    }
+
+    /// Returns the marks that every value of the variable receives.
+    pub fn marks(&self) -> Marks {
+        Marks {
+            sensitive: self.sensitive,
+            ephemeral: self.ephemeral,
+        }
+    }
+}
+
+/// An argument of a `locals` block.
+#[derive(Clone, Debug)]
+pub struct Local {
+    pub name: Name,
+    pub expr: Expr,
+    pub span: Span,
+}
+
+/// An `output` block.
+#[derive(Clone, Debug)]
+pub struct Output {
+    pub name: Name,
+    pub description: Option<String>,
+    pub value: Expr,
+    pub sensitive: bool,
+    pub ephemeral: bool,
+    /// The warning for callers that use the output.
+    pub deprecated: Option<String>,
+    pub depends_on: Vec<Traversal>,
+    pub preconditions: Vec<Condition>,
+    pub span: Span,
+}
