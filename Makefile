@@ -9,7 +9,7 @@ N ?= 100000
 SIZES ?= 1000,10000,100000
 SEED ?= 1
 MINUTES ?= 10
-FUZZ ?= template yaql heat
+FUZZ ?= template yaql heat hcl
 FUZZ_SECONDS ?= 120
 FUZZ_MIB ?= 1024
 STORM ?= 150
@@ -42,7 +42,7 @@ COST_release = A release build takes about 11 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -123,6 +123,10 @@ HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") \
 test-hcl: debug-binary ## Compare plans with those of tofu for the Terraform configurations in DIRS (REGISTRY=DIR holds registry modules)
 	@python3 -B tests/hcl/compare.py --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/hcl" $(HCL_FLAGS) \
 		$(or $(DIRS),tests/hcl/configurations/*)
+
+test-hcl-expressions: ## Compare the results of 100,000 random expressions with those of tofu
+	@$(CARGO) build --release --locked -p anneal-hcl-eval --example answers
+	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
 
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files
 	@scripts/setup.sh node-typescript
@@ -243,7 +247,7 @@ mutants: setup ## Run mutation tests: the tests must detect every injected bug (
 		--report "$(CARGO_TARGET_DIR)/mutants.json"
 
 # The crates have no unsafe code, so no sanitizer is needed, and stable Rust is enough.
-fuzz: ## Fuzz the parsers under a memory limit (FUZZ="template yaql heat" FUZZ_SECONDS=120 FUZZ_MIB=1024)
+fuzz: ## Fuzz the parsers under a memory limit (FUZZ="template yaql heat hcl" FUZZ_SECONDS=120 FUZZ_MIB=1024)
 	@$(CARGO) fuzz --version >/dev/null 2>&1 || { echo "cargo-fuzz is not installed. Run: cargo install --locked cargo-fuzz"; exit 1; }
 	@cp Cargo.lock fuzz/Cargo.lock
 	@set -e; for target in $(FUZZ); do \
