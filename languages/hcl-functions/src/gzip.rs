@@ -1,0 +1,51 @@
+//! The gzip format, with the bytes that OpenTofu 1.11 produces.
+//!
+//! Any compressor yields valid gzip, but a different byte in `user_data` replaces a server. This
+//! compressor therefore makes the same choices as Go's at its default level, where RFC 1951 leaves
+//! them open: which matches to use, where blocks end, and how to break ties between code lengths.
+
+mod block;
+mod huffman;
+mod matcher;
+
+use std::io::Read;
+
+use anneal_definition::budget;
+use flate2::Crc;
+use flate2::bufread::MultiGzDecoder;
+
+use crate::error::{Error, Result};
+use crate::output;
+
+/// Deflate, without flags or a modification time, from an unknown operating system.
+const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+/// Bytes to decompress between two checks of the limits.
+const CHUNK_BYTES: u64 = 1 << 20;
+
+pub(crate) fn compress(input: &[u8]) -> Result<Vec<u8>> {
+    budget::spend(input.len())?;
+    let mut writer = block::Writer::new(HEADER.to_vec());
+    matcher::for_each_block(input, |tokens, source| writer.block(tokens, source));
+    // OpenTofu flushes the stream before closing it, and each step adds an empty block.
+    writer.stored(&[], false);
+    writer.stored(&[], true);
+    let mut out = writer.into_bytes();
+    let mut crc = Crc::new();
+    crc.update(input);
+    out.extend(crc.sum().to_le_bytes());
+    out.extend(crc.amount().to_le_bytes());
+    Ok(out)
+}
+
+pub(crate) fn decompress(input: &[u8]) -> Result<Vec<u8>> {
+    let mut decoder = MultiGzDecoder::new(input);
+    let mut out = Vec::new();
+    loop {
+        let read = decoder.by_ref().take(CHUNK_BYTES).read_to_end(&mut out);
+        match read.map_err(|_| Error::new("the decoded bytes are not valid gzip"))? {
+            0 => return Ok(out),
+            count => output::charge_parsing(count)?,
+        }
+        output::check_length(out.len())?;
+    }
+}

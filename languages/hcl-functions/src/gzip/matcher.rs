@@ -1,0 +1,124 @@
+//! Finds repetitions with hash chains and lazy matching. Every constant affects the output.
+
+const WINDOW: usize = 1 << 15;
+const HASH_BITS: u32 = 17;
+const HASH_MULTIPLIER: u32 = 0x1e35_a7bd;
+const MIN_MATCH: usize = 4;
+const MAX_MATCH: usize = 258;
+/// A match of the minimum length is only used up to this distance.
+const MAX_SHORT_DISTANCE: usize = 4096;
+/// A match of this length is used without trying the next position.
+const LAZY_LENGTH: usize = 16;
+/// A match of this length ends the search.
+const SUFFICIENT_LENGTH: usize = 128;
+const MAX_CANDIDATES: usize = 128;
+const TOKENS_PER_BLOCK: usize = 1 << 14;
+
+#[derive(Clone, Copy)]
+pub(super) enum Token {
+    Literal(u8),
+    Match(Match),
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Match {
+    pub(super) length: usize,
+    pub(super) distance: usize,
+}
+
+struct Matcher<'a> {
+    input: &'a [u8],
+    /// The latest position with each hash, plus one.
+    heads: Vec<usize>,
+    /// The previous position with the same hash, plus one, by position modulo the window.
+    chain: Vec<usize>,
+    /// The first position that a streaming compressor with a buffer of two windows still holds.
+    buffer_start: usize,
+}
+
+/// Splits `input` into blocks of tokens. `emit` also receives the block's source bytes, if they are
+/// still in the buffer.
+pub(super) fn for_each_block(input: &[u8], mut emit: impl FnMut(&[Token], Option<&[u8]>)) {
+    let mut matcher = Matcher {
+        input,
+        heads: vec![0; 1 << HASH_BITS],
+        chain: vec![0; WINDOW],
+        buffer_start: 0,
+    };
+    let mut tokens = Vec::new();
+    let (mut position, mut block_start) = (0, 0);
+    let mut current = matcher.visit(0, 0);
+    while position < input.len() {
+        let following = matcher.visit(position + 1, current.map_or(0, |found| found.length));
+        let chosen =
+            current.filter(|found| following.is_none_or(|next| next.length <= found.length));
+        let length = chosen.map_or(1, |found| found.length);
+        tokens.push(chosen.map_or(Token::Literal(input[position]), Token::Match));
+        for skipped in position + 2..position + length {
+            matcher.insert(skipped);
+        }
+        position += length;
+        if tokens.len() == TOKENS_PER_BLOCK || position == input.len() {
+            let buffered = block_start >= matcher.buffer_start;
+            emit(&tokens, buffered.then(|| &input[block_start..position]));
+            tokens.clear();
+            block_start = position;
+        }
+        current = match chosen {
+            Some(_) => matcher.visit(position, 0),
+            None => following,
+        };
+    }
+}
+
+impl Matcher<'_> {
+    /// Adds `position` to its hash chain, and returns the previous position in that chain.
+    fn insert(&mut self, position: usize) -> Option<usize> {
+        let word = u32::from_be_bytes(*self.input.get(position..)?.first_chunk()?);
+        let hash = word.wrapping_mul(HASH_MULTIPLIER) >> (32 - HASH_BITS);
+        let previous = std::mem::replace(&mut self.heads[hash as usize], position + 1);
+        self.chain[position % WINDOW] = previous;
+        previous.checked_sub(1)
+    }
+
+    /// Inserts `position`, and returns its best match. `rival` is the length of the match that
+    /// starts a byte earlier.
+    fn visit(&mut self, position: usize, rival: usize) -> Option<Match> {
+        let buffer_end = self.buffer_start + 2 * WINDOW;
+        if buffer_end < self.input.len() && position + MIN_MATCH + MAX_MATCH > buffer_end {
+            self.buffer_start += WINDOW;
+        }
+        let latest = self.insert(position)?;
+        let ahead = &self.input[position..self.input.len().min(position + MAX_MATCH)];
+        if rival >= LAZY_LENGTH || rival >= ahead.len() {
+            return None;
+        }
+        let oldest = position.saturating_sub(WINDOW).max(self.buffer_start);
+        let earlier = |candidate: &usize| match *candidate > oldest {
+            true => self.chain[candidate % WINDOW].checked_sub(1),
+            false => None,
+        };
+        let candidates = std::iter::successors(Some(latest), earlier);
+        let mut best = None;
+        let mut best_length = MIN_MATCH - 1;
+        for candidate in candidates
+            .take_while(|candidate| *candidate >= oldest)
+            .take(MAX_CANDIDATES)
+        {
+            let behind = &self.input[candidate..];
+            if behind[best_length] != ahead[best_length] {
+                continue;
+            }
+            let length = ahead.iter().zip(behind).take_while(|(a, b)| a == b).count();
+            let distance = position - candidate;
+            if length > best_length && (length > MIN_MATCH || distance <= MAX_SHORT_DISTANCE) {
+                best = Some(Match { length, distance });
+                best_length = length;
+                if length >= SUFFICIENT_LENGTH.min(ahead.len()) {
+                    break;
+                }
+            }
+        }
+        best
+    }
+}

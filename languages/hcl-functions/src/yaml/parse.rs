@@ -1,0 +1,104 @@
+//! Parses YAML into events.
+//!
+//! `libyaml-safer` accepts the same documents as OpenTofu, including some that YAML 1.2 forbids,
+//! such as a closing bracket in the first column. Version 0.3 panics on two forms of input, which
+//! this module keeps from the parser: a last line without a line break, and a comma directly after
+//! a tag.
+
+use anneal_definition::budget;
+use anneal_hcl_value::MAX_DEPTH;
+use libyaml_safer::{Event, EventData, Parser, ScalarStyle};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::output;
+
+/// Estimated steps for parsing an event and building its value.
+const STEPS_PER_EVENT: usize = 8;
+
+/// Calls `visit` with each event of `text`, and adds the line number to errors.
+pub(super) fn for_each_event(
+    text: &str,
+    mut visit: impl FnMut(EventData) -> Result<()>,
+) -> Result<()> {
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let unpadded = text.trim_end_matches(' ');
+    let (source, added_break) = match unpadded.ends_with('\n') {
+        true => (unpadded.to_owned(), false),
+        false => (format!("{text}\n"), true),
+    };
+    reject_comma_after_tag(&source)?;
+    parse(&source, |mut event| {
+        if let EventData::Scalar {
+            value,
+            style: ScalarStyle::Literal | ScalarStyle::Folded,
+            ..
+        } = &mut event.data
+            && added_break
+            && event.end_mark.index == source.len() as u64
+            && value.ends_with('\n')
+        {
+            value.pop();
+        }
+        visit(event.data)
+    })
+}
+
+/// Parses a copy with a space between each possible tag and a following comma. If the tag is real,
+/// the copy has a tagged scalar without content.
+fn reject_comma_after_tag(source: &str) -> Result<()> {
+    let mut spaced = String::new();
+    let mut in_tag = false;
+    for c in source.chars() {
+        if in_tag && c == ',' {
+            spaced.push(' ');
+        }
+        in_tag = c == '!' || (in_tag && c != ',' && !c.is_whitespace());
+        spaced.push(c);
+    }
+    if spaced.len() == source.len() {
+        return Ok(());
+    }
+    parse(&spaced, |event| match event.data {
+        EventData::Scalar {
+            tag: Some(_),
+            value,
+            style: ScalarStyle::Plain,
+            ..
+        } if value.is_empty() => Err(Error::new("a value must follow the tag")),
+        _ => Ok(()),
+    })
+}
+
+fn parse(source: &str, mut visit: impl FnMut(Event) -> Result<()>) -> Result<()> {
+    output::charge_parsing(source.len())?;
+    let located = |line: u64, reason: &str| {
+        Error::new(format!("invalid YAML on line {}: {reason}", line + 1))
+    };
+    let mut parser = Parser::new();
+    parser.set_input(source.as_bytes());
+    let mut depth = 0;
+    for event in parser {
+        budget::spend(STEPS_PER_EVENT)?;
+        let event = event.map_err(|error| match error.problem_mark() {
+            Some(mark) => located(mark.line, error.problem()),
+            None => Error::new(format!("invalid YAML: {}", error.problem())),
+        })?;
+        let line = event.start_mark.line;
+        match event.data {
+            EventData::SequenceStart { .. } | EventData::MappingStart { .. } => depth += 1,
+            EventData::SequenceEnd | EventData::MappingEnd => depth -= 1,
+            _ => {}
+        }
+        if depth > MAX_DEPTH {
+            return Err(located(
+                line,
+                &format!("collections are nested more than {MAX_DEPTH} levels deep"),
+            ));
+        }
+        visit(event).map_err(|error| match error.kind {
+            ErrorKind::Exhausted => error,
+            _ => located(line, &error.message),
+        })?;
+    }
+    Ok(())
+}
