@@ -3,7 +3,7 @@
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span, closest};
 
 use crate::config::{Config, ModuleNode};
-use crate::module::{ModuleCall, PassedProvider, ProviderRef};
+use crate::module::{ModuleCall, PassedProvider, ProviderRef, Repetition};
 
 pub(super) fn check(config: &Config, diagnostics: &mut Diagnostics) {
     for node in config.modules() {
@@ -34,14 +34,18 @@ impl Checker<'_> {
 
     fn check_module(&mut self) {
         let module = &self.node.module;
-        for reference in module.resources.values().flat_map(|it| &it.provider) {
-            self.check_reference(reference);
+        for resource in module.resources.values() {
+            if let Some(reference) = &resource.provider {
+                self.check_reference(reference);
+                self.check_provider_lifetime(reference, &resource.repetition);
+            }
         }
         for (call, child) in self.config.children(self.node) {
             self.check_arguments(call, child);
             self.check_required_aliases(call, child);
             for passed in &call.providers {
                 self.check_passed(passed, child);
+                self.check_provider_lifetime(&passed.in_parent, &call.repetition);
             }
         }
         if !self.node.path.is_root() {
@@ -154,6 +158,22 @@ impl Checker<'_> {
                 "No `provider` block in this module has this alias and `for_each`. Remove the key.",
             ),
             _ => {}
+        }
+    }
+
+    fn check_provider_lifetime(&mut self, reference: &ProviderRef, repetition: &Repetition) {
+        let block = self.node.module.providers.get(&reference.local);
+        if let Some(for_each) = block.and_then(|block| block.for_each.as_ref())
+            && let Repetition::ForEach(own) = repetition
+            && own.span().text() == for_each.span().text()
+            && !own.traversals().is_empty()
+        {
+            self.report(
+                Diagnostic::warning("`for_each` is the same as in the provider"),
+                own.span(),
+                "Removing a key would also remove the provider instance that must delete the \
+                 objects. Give the provider a collection in which keys can stay longer.",
+            );
         }
     }
 
