@@ -1,0 +1,232 @@
+//! Installs modules into `.terraform/modules`, in a layout that Terraform and OpenTofu share.
+//!
+//! This module knows nothing about the contents of a module. The loader finds the module calls.
+
+mod archive;
+mod fetch;
+mod git;
+mod manifest;
+mod source;
+mod store;
+
+use std::{
+    collections::BTreeMap,
+    ffi::OsString,
+    fmt, io,
+    path::{Path, PathBuf},
+};
+
+use anneal_hcl_config::VersionConstraints;
+use anneal_hcl_syntax::{Diagnostic, is_identifier, printable};
+use semver::Version;
+use tokio::runtime::Handle;
+
+use self::{
+    fetch::Fetcher,
+    manifest::{Manifest, Record},
+    source::{ModuleSource, Package, clean_path},
+    store::{Store, find_subdirectory},
+};
+
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Whether to download every module again, in the newest allowed version.
+    pub upgrade: bool,
+    /// Terraform's data directory, relative to the root module unless absolute.
+    pub data_dir: PathBuf,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            upgrade: false,
+            data_dir: ".terraform".into(),
+        }
+    }
+}
+
+/// A module that was downloaded in this run. Displays as a single line.
+#[derive(Clone, Debug, PartialEq)]
+pub struct InstalledModule {
+    pub key: String,
+    /// The normalized source address, without credentials.
+    pub source: String,
+    pub version: Option<Version>,
+}
+
+impl fmt::Display for InstalledModule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (key, source) = (&self.key, printable(&self.source));
+        write!(f, "Installed module {key} from {source}")?;
+        self.version.iter().try_for_each(|v| write!(f, " {v}"))
+    }
+}
+
+/// Finds or installs the modules of a root module.
+///
+/// A module is identified by its key: the names of the calls from the root, joined by dots. The
+/// methods block, so they must not be called from an async task.
+pub struct Installer {
+    root: PathBuf,
+    /// The directory of installed modules, relative to `root`.
+    modules: PathBuf,
+    upgrade: bool,
+    fetcher: Fetcher,
+    /// The manifest as first read in this run.
+    existing: Option<Manifest>,
+    /// The modules that the configuration has called so far.
+    used: Manifest,
+    installed: Vec<InstalledModule>,
+}
+
+impl Installer {
+    /// Creates an installer that takes registry settings from the process environment.
+    pub fn new(root: &Path, runtime: Handle, options: Options) -> Self {
+        Self::with_environment(root, runtime, options, std::env::vars_os().collect())
+    }
+
+    /// Like [`Self::new`], but takes `TF_CLI_CONFIG_FILE` and `TF_TOKEN_*` from `environment`.
+    pub fn with_environment(
+        root: &Path,
+        runtime: Handle,
+        options: Options,
+        environment: BTreeMap<OsString, OsString>,
+    ) -> Self {
+        Self {
+            root: root.to_owned(),
+            modules: options.data_dir.join("modules"),
+            upgrade: options.upgrade,
+            fetcher: Fetcher::new(runtime, environment),
+            existing: None,
+            used: Manifest::new(),
+            installed: Vec::new(),
+        }
+    }
+
+    /// Returns the directory of a module that is not local, relative to the root module. The module
+    /// is downloaded unless an installed copy fits `source` and the `version` constraint.
+    pub fn install(
+        &mut self,
+        key: &str,
+        source: &str,
+        version: Option<&str>,
+    ) -> Result<PathBuf, Diagnostic> {
+        let record = self.find_or_download(key, source, version);
+        let record = record.map_err(|reason| {
+            let shown = ModuleSource::parse(source).map(|source| source.redacted());
+            let from = shown.map_or(String::new(), |source| format!(" from {source}"));
+            Diagnostic::error(format!("cannot install module `{key}`{from}")).with_detail(reason)
+        })?;
+        let directory = record.dir.clone();
+        self.used.insert(key.to_owned(), record);
+        Ok(directory)
+    }
+
+    /// Notes a call of a local module, because OpenTofu expects those in the manifest too.
+    pub fn record_local(&mut self, key: &str, source: &str, directory: &Path) {
+        let source = match clean_path(&source.replace('\\', "/")) {
+            path if path == ".." => "../".to_owned(),
+            path if path.starts_with("../") => path,
+            path => format!("./{path}"),
+        };
+        let record = Record {
+            key: key.to_owned(),
+            source,
+            version: String::new(),
+            dir: directory.to_owned(),
+        };
+        self.used.insert(key.to_owned(), record);
+    }
+
+    pub fn installed(&self) -> &[InstalledModule] {
+        &self.installed
+    }
+
+    /// Writes a manifest that lists exactly the modules of this run. Call this method only after
+    /// the whole configuration has been loaded.
+    pub fn save(&self) -> Result<(), Diagnostic> {
+        let directory = self.root.join(&self.modules);
+        if self.used.is_empty() && !directory.exists() {
+            return Ok(());
+        }
+        let written = Store::lock(&directory).and_then(|store| store.write_manifest(&self.used));
+        written.map_err(|error| Diagnostic::error(write_error(&directory, &error)))
+    }
+
+    fn find_or_download(
+        &mut self,
+        key: &str,
+        source: &str,
+        version: Option<&str>,
+    ) -> Result<Record, String> {
+        if !key.split('.').all(is_identifier) || key == manifest::FILE_NAME {
+            return Err("the name cannot be used as a directory; rename the module".to_owned());
+        }
+        let source = ModuleSource::parse(source)?;
+        let constraints = match (version, &source.package) {
+            (None, _) => VersionConstraints::default(),
+            (Some(text), Package::Registry { .. }) => VersionConstraints::parse_lenient(text)?,
+            (Some(_), _) => return Err("`version` applies only to registry modules".to_owned()),
+        };
+        let (root, upgrade) = (self.root.clone(), self.upgrade);
+        let directory = root.join(&self.modules);
+        let reusable = |records: &Manifest| {
+            let record = records.get(key).filter(|_| !upgrade)?;
+            let is_allowed = |version: Version| constraints.allows(&version);
+            let fits = source.matches(&record.source)
+                && (version.is_none() || record.version.parse().is_ok_and(is_allowed))
+                && root.join(&record.dir).is_dir();
+            fits.then(|| record.clone())
+        };
+        let existing = (self.existing).get_or_insert_with(|| manifest::read(&directory));
+        if let Some(record) = reusable(existing) {
+            return Ok(record);
+        }
+        let store = Store::lock(&directory).map_err(|error| write_error(&directory, &error))?;
+        // Another run may have installed the module while this run waited for the lock.
+        if let Some(record) = reusable(&manifest::read(&directory)) {
+            return Ok(record);
+        }
+        let downloaded = self.download(&store, key, &source, &constraints);
+        downloaded.inspect_err(|_| self.fetcher.forget(&directory.join(key)))
+    }
+
+    fn download(
+        &mut self,
+        store: &Store,
+        key: &str,
+        source: &ModuleSource,
+        constraints: &VersionConstraints,
+    ) -> Result<Record, String> {
+        let (version, remote) = match &source.package {
+            Package::Registry { host, module } => {
+                let (version, mut remote) = self.fetcher.resolve(host, module, constraints)?;
+                remote.subdirectory = format!("{}/{}", remote.subdirectory, source.subdirectory);
+                (Some(version), remote)
+            }
+            _ => (None, source.clone()),
+        };
+        let mut dir = self.modules.join(key);
+        let destination = self.root.join(&dir);
+        let subdirectory = self.fetcher.fetch(&remote, &store.staged(), &destination)?;
+        dir.extend(&find_subdirectory(&store.staged(), &subdirectory)?);
+        let record = Record {
+            key: key.to_owned(),
+            source: source.to_string(),
+            version: version.as_ref().map(Version::to_string).unwrap_or_default(),
+            dir,
+        };
+        let committed = store.commit(&record, &self.used);
+        committed.map_err(|error| write_error(&destination, &error))?;
+        self.installed.push(InstalledModule {
+            key: key.to_owned(),
+            source: source.redacted(),
+            version,
+        });
+        Ok(record)
+    }
+}
+
+fn write_error(path: &Path, error: &io::Error) -> String {
+    format!("cannot write to {}: {error}", path.display())
+}

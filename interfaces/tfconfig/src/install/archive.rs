@@ -1,0 +1,237 @@
+//! Unpacks module archives without writing outside of the target directory.
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, BufReader, Read},
+    os::unix::fs::{OpenOptionsExt, symlink},
+    path::{Component, Path, PathBuf},
+};
+
+use flate2::read::MultiGzDecoder;
+use zip::ZipArchive;
+
+/// Maximum length of the target of a symbolic link, as on Linux.
+const LINK_MAX_BYTES: u64 = 4096;
+/// Allowance for the headers and the padding of each entry of a tar archive.
+const TAR_OVERHEAD_BYTES: u64 = 2048;
+
+/// Limits on the unpacked contents of an archive.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    bytes: u64,
+    entries: u64,
+}
+
+/// Public modules take a few megabytes. The margin is for modules that ship programs.
+pub(super) const LIMITS: Limits = Limits {
+    bytes: 512 << 20,
+    entries: 50_000,
+};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Format {
+    Zip,
+    Tar,
+    TarGzip,
+}
+
+impl Format {
+    /// Returns the format that a file name ends in, or `None` if the name is not an archive's.
+    pub(super) fn of_name(name: &str) -> Result<Option<Self>, String> {
+        let has = |extension: &str| name.ends_with(&format!(".{extension}"));
+        let unsupported = ["bz2", "tbz2", "xz", "txz", "zst", "tzst"];
+        if let Some(extension) = unsupported.into_iter().find(|extension| has(extension)) {
+            return Err(format!(
+                "`{extension}` archives are not supported; use zip, tar or tar.gz"
+            ));
+        }
+        let formats = [
+            ("zip", Self::Zip),
+            ("tar", Self::Tar),
+            ("tar.gz", Self::TarGzip),
+            ("tgz", Self::TarGzip),
+        ];
+        let found = formats.into_iter().find(|(extension, _)| has(extension));
+        Ok(found.map(|(_, format)| format))
+    }
+}
+
+/// Unpacks the file `archive` into the new directory `to`.
+pub(super) fn unpack(archive: &Path, format: Format, to: &Path, limits: Limits) -> io::Result<()> {
+    let file = BufReader::new(File::open(archive)?);
+    fs::create_dir(to)?;
+    let mut writer = Writer {
+        root: to,
+        limits,
+        bytes: 0,
+        entries: 0,
+        links: Vec::new(),
+    };
+    match format {
+        Format::Zip => writer.zip(file),
+        Format::Tar => writer.tar(file),
+        Format::TarGzip => writer.tar(MultiGzDecoder::new(file)),
+    }?;
+    // Links are created last, so that no entry can be written through a link.
+    let mut links = writer.links.iter();
+    links.try_for_each(|(path, target)| symlink(target, path))
+}
+
+struct Writer<'a> {
+    root: &'a Path,
+    limits: Limits,
+    bytes: u64,
+    entries: u64,
+    /// The path and the target of each symbolic link.
+    links: Vec<(PathBuf, PathBuf)>,
+}
+
+fn invalid(name: &Path, reason: &str) -> io::Error {
+    io::Error::other(format!("the entry `{}` {reason}", name.display()))
+}
+
+fn descends(component: Component<'_>) -> bool {
+    matches!(component, Component::Normal(_) | Component::CurDir)
+}
+
+impl Writer<'_> {
+    fn zip(&mut self, file: BufReader<File>) -> io::Result<()> {
+        let mut archive = ZipArchive::new(file)?;
+        for index in 0..archive.len() {
+            let mut entry = archive.by_index(index)?;
+            let name = PathBuf::from(&*entry.name()?);
+            if entry.is_dir() {
+                fs::create_dir_all(self.place(&name)?)?;
+            } else if entry.is_symlink() {
+                let target = io::read_to_string(entry.take(LINK_MAX_BYTES))?;
+                self.link(&name, Path::new(&target))?;
+            } else {
+                let mode = entry.unix_mode().unwrap_or(0);
+                self.file(&name, mode, &mut entry)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn tar(&mut self, stream: impl Read) -> io::Result<()> {
+        // The stream is limited as well, because the library reads long names into memory.
+        let limit = self.limits.bytes + self.limits.entries * TAR_OVERHEAD_BYTES;
+        for entry in tar::Archive::new(stream.take(limit)).entries()? {
+            let mut entry = entry?;
+            let name = entry.path()?.into_owned();
+            match entry.header().entry_type() {
+                tar::EntryType::Directory => fs::create_dir_all(self.place(&name)?)?,
+                tar::EntryType::Regular => self.file(&name, entry.header().mode()?, &mut entry)?,
+                tar::EntryType::Symlink => {
+                    self.link(&name, &entry.link_name()?.unwrap_or_default())?;
+                }
+                tar::EntryType::XGlobalHeader => {}
+                _ => return Err(invalid(&name, "is not a file, directory or symbolic link")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts an entry, creates its parent directories and returns its path.
+    fn place(&mut self, name: &Path) -> io::Result<PathBuf> {
+        self.entries += 1;
+        if self.entries > self.limits.entries {
+            let reason = format!("exceeds the limit of {} entries", self.limits.entries);
+            return Err(invalid(name, &reason));
+        }
+        if !name.components().all(descends) {
+            return Err(invalid(name, "leads out of the archive"));
+        }
+        fs::create_dir_all(self.root.join(name.parent().unwrap_or(name)))?;
+        Ok(self.root.join(name))
+    }
+
+    fn file(&mut self, name: &Path, mode: u32, contents: &mut dyn Read) -> io::Result<()> {
+        let mode = if mode & 0o111 == 0 { 0o644 } else { 0o755 };
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(mode);
+        let mut file = options.open(self.place(name)?)?;
+        let allowed = self.limits.bytes - self.bytes;
+        self.bytes += io::copy(&mut contents.take(allowed + 1), &mut file)?;
+        if self.bytes > self.limits.bytes {
+            let reason = format!("exceeds the limit of {} unpacked bytes", self.limits.bytes);
+            return Err(invalid(name, &reason));
+        }
+        Ok(())
+    }
+
+    /// Accepts a target that first ascends within the archive and then only descends. A later
+    /// `..` could follow another link and ascend from an unknown place.
+    fn link(&mut self, name: &Path, target: &Path) -> io::Result<()> {
+        let path = self.place(name)?;
+        let is_name = |component: &Component<'_>| matches!(component, Component::Normal(_));
+        let is_parent = |component: &Component<'_>| *component == Component::ParentDir;
+        let ascents = target.components().take_while(is_parent).count();
+        if ascents >= name.components().filter(is_name).count()
+            || !target.components().skip(ascents).all(descends)
+        {
+            return Err(invalid(name, "is a link that leads out of the archive"));
+        }
+        self.links.push((path, target.to_owned()));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tar::EntryType::{self, Fifo, Regular, Symlink};
+
+    use super::*;
+
+    /// Unpacks entries of a name, a type, and the contents or the link target.
+    fn unpacked(entries: &[(&str, EntryType, &str)]) -> io::Result<tempfile::TempDir> {
+        let directory = tempfile::tempdir()?;
+        let archive = directory.path().join("archive");
+        let mut builder = tar::Builder::new(File::create(&archive)?);
+        for (name, kind, text) in entries {
+            let mut header = tar::Header::new_old();
+            header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+            header.set_entry_type(*kind);
+            header.set_mode(0o644);
+            let contents = if *kind == Regular { text } else { "" };
+            if *kind == Symlink {
+                header.set_link_name(text)?;
+            }
+            header.set_size(contents.len() as u64);
+            header.set_cksum();
+            builder.append(&header, contents.as_bytes())?;
+        }
+        builder.finish()?;
+        let limits = Limits {
+            bytes: 10,
+            entries: 3,
+        };
+        unpack(&archive, Format::Tar, &directory.path().join("out"), limits)?;
+        Ok(directory)
+    }
+
+    #[test]
+    fn links_within_the_archive_are_kept() {
+        let directory = unpacked(&[("a/link", Symlink, "../b"), ("b", Regular, "text")]).unwrap();
+        let link = directory.path().join("out/a/link");
+        assert_eq!(fs::read_to_string(link).unwrap(), "text");
+    }
+
+    #[test]
+    fn escapes_and_oversized_archives_are_rejected() {
+        let empty = ("a", Regular, "");
+        let cases: [(&[_], &str); 7] = [
+            (&[("../x", Regular, "")], "leads out"),
+            (&[("a", Symlink, "..")], "leads out"),
+            (&[("a", Symlink, "."), ("b", Symlink, "a/..")], "leads out"),
+            (&[("a", Symlink, "."), ("a/b", Symlink, "..")], "exists"),
+            (&[("a", Fifo, "")], "is not a file"),
+            (&[("a", Regular, "123456"); 2], "10 unpacked bytes"),
+            (&[empty; 4], "3 entries"),
+        ];
+        for (entries, reason) in cases {
+            let error = unpacked(entries).unwrap_err().to_string();
+            assert!(error.contains(reason), "{entries:?}: {error}");
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! Obtains the files of a package from a registry, a repository, a web server or a directory.
+
+use std::{
+    collections::BTreeMap,
+    ffi::OsString,
+    fs, io,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+};
+
+use anneal_hcl_config::VersionConstraints;
+use anneal_terraform::install::{Error, ModuleClient};
+use reqwest::Url;
+use semver::Version;
+use tokio::runtime::Handle;
+
+use super::{
+    archive::{self, Format},
+    git,
+    source::{ModuleSource, Package, clean_path},
+};
+
+/// Maximum number of sources in a chain of pages that each point to another source.
+const REDIRECTIONS_MAX: usize = 5;
+
+pub(super) struct Fetcher {
+    runtime: Handle,
+    environment: BTreeMap<OsString, OsString>,
+    /// Created on first use, so that a configuration without registry modules reads no settings.
+    client: Option<ModuleClient>,
+    /// The versions of each registry module, with their spelling in the registry.
+    versions: BTreeMap<String, BTreeMap<Version, String>>,
+    /// The directory and subdirectory of each package installed in this run, by address.
+    installed: BTreeMap<String, (PathBuf, String)>,
+}
+
+/// Formats an error of the HTTP client. Advice about installing providers does not apply here.
+fn describe(error: Error) -> String {
+    match error.advice().contains("anneal provider") {
+        true => error.message().to_owned(),
+        false => error.to_string(),
+    }
+}
+
+impl Fetcher {
+    pub(super) fn new(runtime: Handle, environment: BTreeMap<OsString, OsString>) -> Self {
+        Self {
+            runtime,
+            environment,
+            client: None,
+            versions: BTreeMap::new(),
+            installed: BTreeMap::new(),
+        }
+    }
+
+    fn client(&mut self) -> Result<&mut ModuleClient, String> {
+        let client = match self.client.take() {
+            Some(client) => client,
+            None => ModuleClient::of_environment(&self.environment).map_err(describe)?,
+        };
+        Ok(self.client.insert(client))
+    }
+
+    /// Returns the newest allowed version of a registry module, and the source of its package.
+    pub(super) fn resolve(
+        &mut self,
+        host: &str,
+        module: &str,
+        constraints: &VersionConstraints,
+    ) -> Result<(Version, ModuleSource), String> {
+        let runtime = self.runtime.clone();
+        let address = format!("{host}/{module}");
+        if !self.versions.contains_key(&address) {
+            let listed = runtime.block_on(self.client()?.versions(host, module));
+            let parsed = listed.map_err(describe)?.into_iter().filter_map(|text| {
+                Some((Version::parse(text.trim_start_matches('v')).ok()?, text))
+            });
+            self.versions.insert(address.clone(), parsed.collect());
+        }
+        let (version, spelling) = newest_allowed(&self.versions[&address], constraints)?;
+        let location = runtime.block_on(self.client()?.location(host, module, &spelling));
+        Ok((version, remote_source(&location.map_err(describe)?)?))
+    }
+
+    /// Creates `to` with the contents of a package, and returns the subdirectory that the source
+    /// and any redirections select. `destination` is the place that `to` will be moved to.
+    pub(super) fn fetch(
+        &mut self,
+        source: &ModuleSource,
+        to: &Path,
+        destination: &Path,
+    ) -> Result<String, String> {
+        let address = format!("{:?}", source.package);
+        let inner = match self.installed.get(&address) {
+            Some((earlier, inner)) if copy_tree(earlier, to).is_ok() => inner.clone(),
+            _ => {
+                let _ = fs::remove_dir_all(to);
+                self.download(&source.package, to, REDIRECTIONS_MAX)?
+            }
+        };
+        let subdirectory = clean_path(&format!("{inner}/{}", source.subdirectory));
+        (self.installed).insert(address, (destination.to_owned(), inner));
+        Ok(subdirectory)
+    }
+
+    /// Stops copying from `destination`, because the installation there has failed.
+    pub(super) fn forget(&mut self, destination: &Path) {
+        self.installed.retain(|_, (path, _)| path != destination);
+    }
+
+    fn download(&self, package: &Package, to: &Path, hops: usize) -> Result<String, String> {
+        match package {
+            Package::Git(url) => git::clone(url, to)?,
+            Package::Directory(path) if Path::new(path).is_dir() => {
+                symlink(path, to).map_err(|error| format!("cannot link to {path}: {error}"))?;
+            }
+            Package::Directory(path) => return Err(format!("{path} is not a directory")),
+            Package::Http(url) => match ArchiveUrl::parse(url)? {
+                Some(archive) => self.download_archive(&archive, to)?,
+                None if hops == 0 => return Err("the source redirects too often".to_owned()),
+                None => {
+                    let location = self.runtime.block_on(ModuleClient::redirection(url));
+                    let next = remote_source(&location.map_err(describe)?)?;
+                    let inner = self.download(&next.package, to, hops - 1)?;
+                    return Ok(format!("{inner}/{}", next.subdirectory));
+                }
+            },
+            Package::Registry { .. } => {
+                return Err("the server points to a registry instead of a package".to_owned());
+            }
+        }
+        Ok(String::new())
+    }
+
+    fn download_archive(&self, archive: &ArchiveUrl, to: &Path) -> Result<(), String> {
+        let file = to.with_extension("archive");
+        let download = ModuleClient::download(archive.url.as_str(), &file);
+        let digest = self.runtime.block_on(download).map_err(describe)?;
+        if let Some(expected) = archive.sha256.as_ref().filter(|sum| **sum != digest) {
+            return Err(format!(
+                "the archive has the SHA-256 digest {digest}, but `checksum` requires {expected}"
+            ));
+        }
+        archive::unpack(&file, archive.format, to, archive::LIMITS)
+            .map_err(|error| format!("cannot unpack the archive: {error}"))
+    }
+}
+
+fn newest_allowed(
+    versions: &BTreeMap<Version, String>,
+    constraints: &VersionConstraints,
+) -> Result<(Version, String), String> {
+    let allowed = versions
+        .iter()
+        .rfind(|(version, _)| constraints.allows(version));
+    match (allowed, versions.keys().next_back()) {
+        (Some((version, spelling)), _) => Ok((version.clone(), spelling.clone())),
+        (None, Some(newest)) => Err(format!(
+            "no release matches the `version` argument; the newest version is {newest}"
+        )),
+        (None, None) => Err("the registry lists no versions of the module".to_owned()),
+    }
+}
+
+/// Parses a source address that a server has returned.
+fn remote_source(location: &str) -> Result<ModuleSource, String> {
+    let source = ModuleSource::parse(location)
+        .map_err(|reason| format!("the server points to an unusable source: {reason}"))?;
+    match source.package {
+        Package::Directory(_) => Err("the server points to a local directory".to_owned()),
+        _ => Ok(source),
+    }
+}
+
+/// The URL of an archive, without the query parameters that are meant for the installer.
+struct ArchiveUrl {
+    url: Url,
+    format: Format,
+    sha256: Option<String>,
+}
+
+impl ArchiveUrl {
+    /// Returns `None` if the URL does not name an archive.
+    fn parse(text: &str) -> Result<Option<Self>, String> {
+        let mut url = Url::parse(text).map_err(|error| format!("invalid URL: {error}"))?;
+        let parameter = |name: &str| {
+            let found = url.query_pairs().find(|(key, _)| key == name);
+            found.map(|(_, value)| value.to_lowercase())
+        };
+        let format = match parameter("archive") {
+            Some(name) => Format::of_name(&format!(".{name}"))?
+                .ok_or_else(|| format!("unknown archive format `{name}`"))?,
+            None => match Format::of_name(url.path())? {
+                Some(format) => format,
+                None => return Ok(None),
+            },
+        };
+        let sha256 = parameter("checksum").map(|sum| sum.trim_start_matches("sha256:").to_owned());
+        if sha256.as_ref().is_some_and(|sum| sum.len() != 64) {
+            return Err("only checksums of the form `sha256:DIGEST` are supported".to_owned());
+        }
+        // The other parameters keep their encoding, because a signature may cover them.
+        let pairs = url.query().unwrap_or_default().split('&');
+        let kept: Vec<&str> = pairs
+            .filter(|pair| !pair.starts_with("archive=") && !pair.starts_with("checksum="))
+            .collect();
+        let query = kept.join("&");
+        url.set_query(Some(query.as_str()).filter(|query| !query.is_empty()));
+        Ok(Some(Self {
+            url,
+            format,
+            sha256,
+        }))
+    }
+}
+
+/// Copies a directory, keeping symbolic links as links.
+fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    let mut pending = vec![(from.to_owned(), to.to_owned())];
+    while let Some((from, to)) = pending.pop() {
+        let kind = from.symlink_metadata()?.file_type();
+        if kind.is_symlink() {
+            symlink(from.read_link()?, to)?;
+        } else if kind.is_dir() {
+            fs::create_dir(&to)?;
+            for entry in from.read_dir()? {
+                let entry = entry?;
+                pending.push((entry.path(), to.join(entry.file_name())));
+            }
+        } else {
+            fs::copy(from, to)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,60 @@
+//! Reads and writes `modules.json`, in which Terraform and OpenTofu record installed modules.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Write},
+    path::{Path, PathBuf},
+};
+
+use serde::{Deserialize, Serialize};
+
+pub(super) const FILE_NAME: &str = "modules.json";
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(super) struct Record {
+    /// The names of the module calls from the root, joined by dots.
+    pub(super) key: String,
+    pub(super) source: String,
+    /// Empty unless the module comes from a registry.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) version: String,
+    /// The module's directory, relative to the root module.
+    pub(super) dir: PathBuf,
+}
+
+/// Records by key.
+pub(super) type Manifest = BTreeMap<String, Record>;
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Document {
+    modules: Vec<Record>,
+}
+
+/// Reads the manifest in `directory`. A missing or damaged manifest is empty, so that the modules
+/// are installed again.
+pub(super) fn read(directory: &Path) -> Manifest {
+    let bytes = fs::read(directory.join(FILE_NAME)).unwrap_or_default();
+    let document: Document = serde_json::from_slice(&bytes).unwrap_or_default();
+    let records = document.modules.into_iter();
+    records.map(|record| (record.key.clone(), record)).collect()
+}
+
+/// Replaces the manifest atomically. The caller must hold the lock on `directory`.
+pub(super) fn write(directory: &Path, manifest: &Manifest) -> io::Result<()> {
+    let root = Record {
+        dir: ".".into(),
+        ..Record::default()
+    };
+    let children = manifest.values().filter(|record| !record.key.is_empty());
+    let modules = [root].into_iter().chain(children.cloned()).collect();
+    let temporary = directory.join(format!(".{FILE_NAME}"));
+    // A leftover may be a link, which must not be written through.
+    let _ = fs::remove_file(&temporary);
+    let mut file = File::create_new(&temporary)?;
+    file.write_all(&serde_json::to_vec(&Document { modules })?)?;
+    file.sync_all()?;
+    fs::rename(temporary, directory.join(FILE_NAME))
+}

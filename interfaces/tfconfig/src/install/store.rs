@@ -1,0 +1,94 @@
+//! Changes the directory of installed modules, so that a crash or a concurrent run never leaves a
+//! record for incomplete files.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+};
+
+use super::manifest::{self, Manifest, Record};
+
+/// Name of the directory in which a package is prepared. No module key starts with a dot.
+const STAGING: &str = ".staging";
+
+/// Exclusive access to `.terraform/modules`. Dropping the store removes the staged files.
+pub(super) struct Store {
+    directory: PathBuf,
+    _lock: File,
+}
+
+impl Store {
+    /// Waits for other runs, and removes the files that an interrupted run has staged.
+    pub(super) fn lock(directory: &Path) -> io::Result<Self> {
+        fs::create_dir_all(directory)?;
+        let lock = File::open(directory)?;
+        lock.lock()?;
+        let staging = directory.join(STAGING);
+        let _ = fs::remove_dir_all(&staging);
+        fs::create_dir(staging)?;
+        Ok(Self {
+            directory: directory.to_owned(),
+            _lock: lock,
+        })
+    }
+
+    /// Returns the path at which to create the next package.
+    pub(super) fn staged(&self) -> PathBuf {
+        self.directory.join(STAGING).join("package")
+    }
+
+    /// Moves the staged package into place, and adds `record` and `others` to the manifest.
+    pub(super) fn commit(&self, record: &Record, others: &Manifest) -> io::Result<()> {
+        let mut records = manifest::read(&self.directory);
+        records.extend(others.clone());
+        if records.remove(&record.key).is_some() {
+            self.write_manifest(&records)?;
+        }
+        let place = self.directory.join(&record.key);
+        if place.symlink_metadata().is_ok() {
+            fs::rename(&place, self.directory.join(STAGING).join("replaced"))?;
+        }
+        fs::rename(self.staged(), place)?;
+        records.insert(record.key.clone(), record.clone());
+        self.write_manifest(&records)
+    }
+
+    pub(super) fn write_manifest(&self, records: &Manifest) -> io::Result<()> {
+        manifest::write(&self.directory, records)
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(self.directory.join(STAGING));
+    }
+}
+
+/// Resolves a module's directory within `package`. A `*` component stands for the only entry of
+/// its parent, such as the top directory of a release archive.
+pub(super) fn find_subdirectory(package: &Path, subdirectory: &str) -> Result<PathBuf, String> {
+    let missing = || format!("the package has no directory `{subdirectory}`");
+    let mut found = PathBuf::new();
+    for part in subdirectory.split('/').filter(|part| !part.is_empty()) {
+        let Some((prefix, suffix)) = part.split_once('*') else {
+            found.push(part);
+            continue;
+        };
+        let entries = package.join(&found).read_dir().map_err(|_| missing())?;
+        let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+        let mut names = names.filter(|name| name.starts_with(prefix) && name.ends_with(suffix));
+        found.push(names.next().ok_or_else(missing)?);
+        if names.next().is_some() {
+            return Err(format!(
+                "`{subdirectory}` matches several entries of the package"
+            ));
+        }
+    }
+    let real = |path: &Path| path.canonicalize().map_err(|_| missing());
+    let directory = real(&package.join(&found))?;
+    if !directory.is_dir() || !directory.starts_with(real(package)?) {
+        return Err(missing());
+    }
+    Ok(found)
+}

@@ -1,0 +1,3 @@
+//! Integration tests of loading, installing and planning configurations.
+
+mod install;
