@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anneal_terraform::language::{self, Block, Body, literal};
 use serde_json::{Map, Value as Json};
 
 use crate::files::{read_text, skipped_file_note};
 use crate::origins::Sources;
+use crate::outline::{self, Block, Body, literal};
 use crate::overrides;
 use crate::variables::{Values, resolve_values};
 
@@ -96,7 +96,7 @@ impl Configuration {
     }
 
     fn read_lock_file(&mut self, text: &str) {
-        let body = language::read(text).unwrap_or_default();
+        let body = outline::read(text).unwrap_or_default();
         for block in body.blocks {
             let version = block.body.arguments.get("version");
             let version = version.and_then(|it| literal(it)?.as_str().map(str::to_owned));
@@ -130,7 +130,7 @@ impl Configuration {
                     self.resources.insert(address, resource_block(&block.body));
                 }
                 ("provider", [name]) if path.is_empty() => {
-                    let alias = block.body.arguments.get("alias").and_then(|it| literal(it));
+                    let alias = block.body.arguments.get("alias").and_then(literal);
                     let name = match alias.as_ref().and_then(Json::as_str) {
                         Some(alias) => format!("{name}.{alias}"),
                         None => name.clone(),
@@ -138,8 +138,8 @@ impl Configuration {
                     self.providers.insert(name, provider(&block.body, &values));
                 }
                 ("output", [name]) if path.is_empty() => {
-                    if let Some(value) = block.body.arguments.get("value") {
-                        self.outputs.insert(name.clone(), value.clone());
+                    if let Some(value) = block.body.text("value") {
+                        self.outputs.insert(name.clone(), value.to_owned());
                     }
                 }
                 ("module", [name]) if depth < DEPTH_MAX => {
@@ -147,11 +147,7 @@ impl Configuration {
                         true => name.clone(),
                         false => format!("{path}.{name}"),
                     };
-                    let source = block
-                        .body
-                        .arguments
-                        .get("source")
-                        .and_then(|it| literal(it));
+                    let source = block.body.arguments.get("source").and_then(literal);
                     let source = source.as_ref().and_then(Json::as_str);
                     let relative = source
                         .filter(|it| it.starts_with('.'))
@@ -181,7 +177,7 @@ impl Configuration {
             if !(name.ends_with(".tf") || name.ends_with(".tofu")) {
                 continue;
             }
-            match read_text(&path).and_then(|text| language::read(&text)) {
+            match read_text(&path).and_then(|text| outline::read(&text)) {
                 Ok(body) => {
                     self.files += 1;
                     match overrides::is_override(&path) {
@@ -217,8 +213,8 @@ fn resource_block(body: &Body) -> ResourceBlock {
             _ => block.kind.clone(),
         });
     let lifecycle = body.blocks.iter().find(|block| block.kind == "lifecycle");
-    let protects = lifecycle.and_then(|it| it.body.arguments.get("prevent_destroy"));
-    let ignored = lifecycle.and_then(|it| it.body.arguments.get("ignore_changes"));
+    let protects = lifecycle.and_then(|it| it.body.text("prevent_destroy"));
+    let ignored = lifecycle.and_then(|it| it.body.text("ignore_changes"));
     // Ignoring part of an argument, as in `[tags["owner"], size]`, is treated as ignoring the whole
     // argument.
     let ignored = ignored.map(|it| it.trim_matches(['[', ']']).split([',', '\n']));
@@ -231,7 +227,7 @@ fn resource_block(body: &Body) -> ResourceBlock {
     let ignored = ignored.into_iter().flatten().map(first_word);
     ResourceBlock {
         arguments: body.arguments.keys().cloned().chain(blocks).collect(),
-        protect: protects.is_some_and(|it| it == "true"),
+        protect: protects == Some("true"),
         ignored: ignored.filter(|name| !name.is_empty()).collect(),
     }
 }
@@ -261,8 +257,9 @@ fn provider(body: &Body, values: &Values) -> ProviderBlock {
             found.config.insert(name.clone(), value);
             continue;
         }
+        let expression = expression.span().text();
         let Some(variable) = values.get(expression) else {
-            found.computed.insert(name.clone(), expression.clone());
+            found.computed.insert(name.clone(), expression.to_owned());
             continue;
         };
         let is_location = LOCATION_ARGUMENTS.contains(&name.as_str());
@@ -271,7 +268,7 @@ fn provider(body: &Body, values: &Values) -> ProviderBlock {
             found.secret.insert(name.clone());
         }
         if variable.is_default {
-            found.defaulted.insert(name.clone(), expression.clone());
+            found.defaulted.insert(name.clone(), expression.to_owned());
         }
         found.config.insert(name.clone(), variable.value.clone());
     }

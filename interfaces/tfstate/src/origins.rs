@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use anneal_terraform::language::{Access, Body, Expression};
 use serde_json::Value as Json;
 
+use crate::expression::{Access, Expression};
+use crate::outline::Body;
 use crate::variables::Values;
 
 /// Maximum nesting depth of a trace. Stops cycles among locals without exhausting the stack.
@@ -62,7 +63,7 @@ impl Sources {
         let module = self.0.entry(path.to_owned()).or_default();
         for block in files.iter().flat_map(|file| &file.blocks) {
             let arguments = &block.body.arguments;
-            let argument = |name: &str| arguments.get(name).map(|it| Expression::parse(it));
+            let argument = |name: &str| arguments.get(name).map(Expression::of);
             match (block.kind.as_str(), block.labels.as_slice()) {
                 ("resource", [kind, name]) => {
                     let address = format!("{kind}.{name}");
@@ -83,7 +84,7 @@ impl Sources {
                 }
                 ("locals", []) => {
                     let locals = arguments.iter();
-                    let locals = locals.map(|(name, it)| (name.clone(), Expression::parse(it)));
+                    let locals = locals.map(|(name, it)| (name.clone(), Expression::of(it)));
                     module.locals.extend(locals);
                 }
                 _ => {}
@@ -179,7 +180,7 @@ fn as_object(body: &Body) -> Expression {
         (Some(kind.to_owned()), list)
     });
     let arguments = body.arguments.iter();
-    let arguments = arguments.map(|(name, it)| (Some(name.clone()), Expression::parse(it)));
+    let arguments = arguments.map(|(name, it)| (Some(name.clone()), Expression::of(it)));
     Expression::Object(arguments.chain(blocks).collect())
 }
 
@@ -198,10 +199,10 @@ fn dynamic_blocks(kind: &str, body: &Body) -> Expression {
     let entry = (Some("value".to_owned()), Expression::Name("x".to_owned()));
     let entries = for_loop(
         "x",
-        Expression::parse(for_each),
+        Expression::of(for_each),
         Expression::Object(vec![entry]),
     );
-    let iterator = body.arguments.get("iterator").map_or(kind, String::as_str);
+    let iterator = body.text("iterator").unwrap_or(kind);
     for_loop(iterator, entries, as_object(&content.body))
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anneal_terraform::language::{Block, Body};
+use crate::outline::{Block, Body};
 
 pub(crate) fn is_override(path: &Path) -> bool {
     let stem = path.file_stem().and_then(|stem| stem.to_str());
@@ -23,7 +23,7 @@ pub(crate) fn merge(bodies: &mut Vec<Body>, overriding: Body) {
 }
 
 fn is_same(one: &Block, other: &Block) -> bool {
-    let [alias, others] = [one, other].map(|it| it.body.arguments.get("alias"));
+    let [alias, others] = [one, other].map(|it| it.body.text("alias"));
     one.kind == other.kind
         && one.labels == other.labels
         && (one.kind != "provider" || alias == others)

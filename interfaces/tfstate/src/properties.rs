@@ -227,7 +227,7 @@ impl PropertyWriter<'_> {
                 };
                 let converted = values.iter().filter(|(_, value)| is_included(value));
                 let converted = converted.map(|(name, value)| {
-                    let value = match attributes.get(name) {
+                    let value = match attributes.get(name.as_str()) {
                         Some(of) => self.named(name, |it| it.value(of, value, extent)),
                         None => value.clone(),
                     };

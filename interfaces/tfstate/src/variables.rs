@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use anneal_terraform::language::{self, Body, literal};
 use serde_json::{Map, Value as Json};
 
 use crate::files::{read_text, skipped_file_note};
+use crate::outline::{self, Body, literal, parse_literal};
 
 /// Known values, keyed by expression, such as `var.region` or `local.name`.
 pub(crate) type Values = BTreeMap<String, VariableValue>;
@@ -31,18 +31,18 @@ pub(crate) fn resolve_values(dir: &Path, bodies: &[Body], notes: &mut Vec<String
         let arguments = &block.body.arguments;
         match (block.kind.as_str(), block.labels.as_slice()) {
             ("variable", [name]) => {
-                let is_string = arguments.get("type").is_none_or(|it| it == "string");
+                let is_string = block.body.text("type").is_none_or(|it| it == "string");
                 let from_env = std::env::var(format!("TF_VAR_{name}")).ok();
-                let from_env = from_env.map(|text| match literal(&text) {
+                let from_env = from_env.map(|text| match parse_literal(&text) {
                     Some(value) if !is_string => value,
                     _ => Json::String(text),
                 });
                 let given = given.get(name).cloned().or(from_env);
                 let is_default = given.is_none();
-                let default = arguments.get("default").and_then(|it| literal(it));
+                let default = arguments.get("default").and_then(literal);
                 let variable = given.or(default).map(|value| VariableValue {
                     value,
-                    is_secret: arguments.get("sensitive").is_some_and(|it| it == "true"),
+                    is_secret: block.body.text("sensitive") == Some("true"),
                     is_default,
                 });
                 values.extend(variable.map(|variable| (format!("var.{name}"), variable)));
@@ -90,7 +90,7 @@ fn read_tfvars(path: &Path) -> Result<Map<String, Json>, String> {
     if path.extension().is_some_and(|it| it == "json") {
         return serde_json::from_str(&text).map_err(|error| error.to_string());
     }
-    let values = language::read(&text)?.arguments.into_iter();
+    let values = outline::read(&text)?.arguments.into_iter();
     Ok(values
         .filter_map(|(name, it)| Some((name, literal(&it)?)))
         .collect())

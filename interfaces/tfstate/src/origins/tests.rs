@@ -1,9 +1,9 @@
 //! Tests for tracing an argument back to the references in the Terraform source.
 
-use anneal_terraform::language::read;
 use serde_json::json;
 
 use super::*;
+use crate::outline::read;
 
 const ROOT: &str = r#"
 variable "name" {}
@@ -100,11 +100,7 @@ fn references_are_followed_through_value_preserving_expressions() {
 
 #[test]
 fn other_values_have_no_origin() {
-    let deep = format!(
-        "x = {}a_role.r.id{}",
-        "(".repeat(10_000),
-        ")".repeat(10_000)
-    );
+    let deep = format!("x = a_role.r{}.id", ".*[0]".repeat(10_000));
     for (body, path) in [
         ("x = \"same\"\ny = a_role.r.id", "x"),
         ("x = var.name\ndepends_on = [a_role.r]", "x"),
