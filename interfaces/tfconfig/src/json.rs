@@ -1,0 +1,78 @@
+//! Terraform's machine-readable formats: the plan of `show -json`, and the report of
+//! `validate -json`.
+//!
+//! As in Terraform, the plan contains sensitive values in clear text, next to masks that mark them.
+
+mod changes;
+mod checks;
+mod configuration;
+mod diagnostics;
+mod expressions;
+mod provider_configs;
+mod state;
+mod values;
+mod writer;
+
+use std::io::{self, Write};
+use std::time::{Duration, UNIX_EPOCH};
+
+use anneal_hcl_config::{InputValues, LANGUAGE_VERSION, Module};
+use anneal_hcl_plan::{Context, Plan};
+
+pub use self::diagnostics::write_validation;
+use self::writer::Json;
+
+const PLAN_FORMAT_VERSION: &str = "1.2";
+
+/// Writes a plan as a single line. `inputs` are the variables that the plan was created with.
+///
+/// The output is written in chunks, so `out` needs no buffer and the document is never in memory.
+pub fn write_plan(
+    out: &mut dyn Write,
+    plan: &Plan,
+    context: Context<'_>,
+    inputs: &InputValues,
+) -> io::Result<()> {
+    let mut json = Json::new(out);
+    json.object(|json| {
+        json.key("format_version").string(PLAN_FORMAT_VERSION);
+        json.key("terraform_version").display(LANGUAGE_VERSION);
+        let root = &context.config.root().module;
+        json.unless_empty("variables", |json| variables(json, root, inputs));
+        state::planned_values(json.key("planned_values"), plan);
+        json.unless_empty("resource_drift", |json| {
+            json.array(&plan.drift, changes::resource_change);
+        });
+        json.unless_empty("resource_changes", |json| {
+            json.array(&plan.resources, changes::resource_change);
+        });
+        json.unless_empty("output_changes", |json| {
+            json.map(&plan.outputs, changes::output_change);
+        });
+        json.unless_empty("prior_state", |json| state::prior_state(json, plan));
+        configuration::write(json.key("configuration"), context);
+        json.unless_empty("checks", |json| checks::write(json, &plan.checks));
+        if let Some(Ok(seconds)) = context.host.plan_time().map(u64::try_from) {
+            let time = UNIX_EPOCH + Duration::from_secs(seconds);
+            json.key("timestamp")
+                .display(humantime::format_rfc3339_seconds(time));
+        }
+        json.key("errored").literal(false);
+    });
+    json.finish()
+}
+
+/// Writes the values as they were given, before conversion. Given ephemeral values are omitted.
+fn variables(json: &mut Json<'_>, root: &Module, inputs: &InputValues) {
+    let values = root.variables.iter().filter_map(|(name, variable)| {
+        let value = match inputs.get(name) {
+            Some(_) if variable.ephemeral => return None,
+            Some(input) => &input.value,
+            None => variable.default.as_ref()?,
+        };
+        Some((name, value))
+    });
+    json.map(values, |json, value| {
+        json.object(|json| values::known(json.key("value"), value));
+    });
+}

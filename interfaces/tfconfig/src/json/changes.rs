@@ -1,0 +1,85 @@
+//! Writes the entries of `resource_changes`, `resource_drift` and `output_changes`.
+
+use anneal_hcl_config::address::{InstanceAddress, ResourceAddress};
+use anneal_hcl_plan::{Action, OutputChange, ProviderInstance, ResourceChange};
+use anneal_hcl_value::{Path, Step, Value};
+
+use super::values::{instance_key, known, sensitive_mask, unknown_mask};
+use super::writer::Json;
+
+/// Writes the fields `mode`, `type` and `name`.
+pub(super) fn resource_fields(json: &mut Json<'_>, resource: &ResourceAddress) {
+    json.key("mode").string(resource.mode.as_str());
+    json.key("type").string(&resource.type_name);
+    json.key("name").string(&resource.name);
+}
+
+/// Writes the fields that identify an instance.
+pub(super) fn instance_fields(
+    json: &mut Json<'_>,
+    address: &InstanceAddress,
+    provider: &ProviderInstance,
+) {
+    json.key("address").display(address);
+    resource_fields(json, &address.resource);
+    instance_key(json, "index", &address.key);
+    json.key("provider_name").display(&provider.config.provider);
+}
+
+pub(super) fn resource_change(json: &mut Json<'_>, change: &ResourceChange) {
+    json.object(|json| {
+        instance_fields(json, &change.address, &change.provider);
+        json.optional("previous_address", change.previous_address.as_ref());
+        json.optional("module_address", Some(&change.address.module));
+        json.key("change").object(|json| {
+            transition(json, change.action, &change.before, &change.after, "{}");
+            sensitive_mask(json.key("before_sensitive"), &change.before);
+            sensitive_mask(json.key("after_sensitive"), &change.after);
+            json.unless_empty("replace_paths", |json| {
+                json.array(&change.replace_paths, path)
+            });
+            if let Some(id) = &change.import_id {
+                json.key("importing")
+                    .object(|json| json.key("id").string(id));
+            }
+        });
+        json.optional("action_reason", change.reason.map(|it| it.as_str()));
+    });
+}
+
+pub(super) fn output_change(json: &mut Json<'_>, change: &OutputChange) {
+    json.object(|json| {
+        transition(json, change.action, &change.before, &change.after, "false");
+        let is_sensitive = (change.before.marks() | change.after.marks()).sensitive;
+        json.key("before_sensitive").literal(is_sensitive);
+        json.key("after_sensitive").literal(is_sensitive);
+    });
+}
+
+/// `known_mask` is the `after_unknown` of a value without unknown parts.
+fn transition(
+    json: &mut Json<'_>,
+    action: Action,
+    before: &Value,
+    after: &Value,
+    known_mask: &str,
+) {
+    json.key("actions")
+        .array(action.names().iter().copied(), Json::string);
+    known(json.key("before"), before);
+    if after.is_known() {
+        known(json.key("after"), after);
+    }
+    if after.is_wholly_known() {
+        json.key("after_unknown").literal(known_mask);
+    } else {
+        unknown_mask(json.key("after_unknown"), after);
+    }
+}
+
+fn path(json: &mut Json<'_>, path: &Path) {
+    json.array(&path.0, |json, step| match step {
+        Step::Attribute(name) | Step::Key(name) => json.string(name),
+        Step::Index(index) => json.literal(index),
+    });
+}

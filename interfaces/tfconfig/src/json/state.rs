@@ -1,0 +1,139 @@
+//! Writes `planned_values` and `prior_state`, which nest instances by module.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_config::LANGUAGE_VERSION;
+use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, Name};
+use anneal_hcl_plan::{Action, Plan, ResourceChange, StateObject};
+use anneal_hcl_value::Value;
+
+use super::changes::instance_fields;
+use super::values::{known, sensitive_mask, typed};
+use super::writer::Json;
+
+const STATE_FORMAT_VERSION: &str = "1.0";
+
+/// The instances of a module instance, and its child instances by address.
+struct ModuleTree<T> {
+    resources: Vec<T>,
+    children: BTreeMap<String, Self>,
+}
+
+impl<T> Default for ModuleTree<T> {
+    fn default() -> Self {
+        Self {
+            resources: Vec::new(),
+            children: BTreeMap::new(),
+        }
+    }
+}
+
+impl<T: Copy> ModuleTree<T> {
+    fn new<'a>(instances: impl IntoIterator<Item = (&'a ModuleInstance, T)>) -> Self {
+        let mut root = Self::default();
+        for (module, instance) in instances {
+            let (mut tree, mut address) = (&mut root, String::new());
+            for step in module.steps() {
+                let separator = if address.is_empty() { "" } else { "." };
+                address = format!("{address}{separator}{step}");
+                tree = tree.children.entry(address.clone()).or_default();
+            }
+            tree.resources.push(instance);
+        }
+        root
+    }
+
+    fn write(&self, json: &mut Json<'_>, address: &str, resource: fn(&mut Json<'_>, T)) {
+        json.object(|json| {
+            json.unless_empty("resources", |json| {
+                json.array(self.resources.iter().copied(), resource);
+            });
+            json.optional("address", Some(address));
+            json.unless_empty("child_modules", |json| {
+                json.array(&self.children, |json, (address, child)| {
+                    child.write(json, address, resource);
+                });
+            });
+        });
+    }
+}
+
+pub(super) fn planned_values(json: &mut Json<'_>, plan: &Plan) {
+    let outputs = plan.outputs.iter();
+    let outputs = outputs.filter(|(_, change)| change.action != Action::Delete);
+    let outputs = outputs.map(|(name, change)| (name, &change.after));
+    let changes = plan.resources.iter();
+    let mut changes: Vec<_> = changes.filter(|it| it.action != Action::Delete).collect();
+    // This section is ordered by text, so `[10]` precedes `[2]`.
+    changes.sort_by_cached_key(|change| change.address.to_string());
+    let tree = ModuleTree::new(changes.into_iter().map(|it| (&it.address.module, it)));
+    json.object(|json| {
+        json.unless_empty("outputs", |json| json.map(outputs, output));
+        tree.write(json.key("root_module"), "", planned_resource);
+    });
+}
+
+fn output(json: &mut Json<'_>, value: &Value) {
+    json.object(|json| {
+        json.key("sensitive").literal(value.marks().sensitive);
+        if value.is_wholly_known() {
+            typed(json, value);
+        }
+    });
+}
+
+fn planned_resource(json: &mut Json<'_>, change: &ResourceChange) {
+    json.object(|json| {
+        instance_fields(json, &change.address, &change.provider);
+        attributes(json, change.schema.version, &change.after);
+    });
+}
+
+fn attributes(json: &mut Json<'_>, schema_version: i64, value: &Value) {
+    json.key("schema_version").literal(schema_version);
+    json.unless(&["null", "{}"], "values", |json| known(json, value));
+    sensitive_mask(json.key("sensitive_values"), value);
+}
+
+/// Writes nothing if the state is empty.
+pub(super) fn prior_state(json: &mut Json<'_>, plan: &Plan) {
+    let (outputs, resources) = (refreshed_outputs(plan), &plan.prior_state.resources);
+    if outputs.is_empty() && resources.is_empty() {
+        return;
+    }
+    let tree = ModuleTree::new(resources.iter().map(|entry| (&entry.0.module, entry)));
+    json.object(|json| {
+        json.key("format_version").string(STATE_FORMAT_VERSION);
+        json.key("terraform_version").display(LANGUAGE_VERSION);
+        json.key("values").object(|json| {
+            json.unless_empty("outputs", |json| json.map(outputs, output));
+            tree.write(json.key("root_module"), "", prior_resource);
+        });
+    });
+}
+
+/// Returns the stored outputs, updated with the planned values that are already known.
+fn refreshed_outputs(plan: &Plan) -> BTreeMap<&Name, &Value> {
+    let mut outputs: BTreeMap<_, _> = plan.prior_state.outputs.iter().collect();
+    let planned = plan
+        .outputs
+        .iter()
+        .map(|(name, change)| (name, &change.after));
+    outputs.extend(planned.filter(|(_, value)| value.is_wholly_known() && !value.is_null()));
+    outputs
+}
+
+fn prior_resource(json: &mut Json<'_>, (address, object): (&InstanceAddress, &StateObject)) {
+    let mut dependencies: Vec<_> = object
+        .dependencies
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    dependencies.sort();
+    json.object(|json| {
+        instance_fields(json, address, &object.provider);
+        attributes(json, object.schema_version, &object.value);
+        json.unless_empty("depends_on", |json| json.array(dependencies, Json::display));
+        json.flag("tainted", object.tainted);
+    });
+}

@@ -1,0 +1,68 @@
+//! Writes values, and the masks that mark their unknown and sensitive parts.
+
+use anneal_hcl_config::address::InstanceKey;
+use anneal_hcl_value::json::encode_type;
+use anneal_hcl_value::{Data, Value};
+
+use super::writer::Json;
+
+/// Writes a value without its unknown entries. Unknown elements become null, to keep the indexes.
+pub(super) fn known(json: &mut Json<'_>, value: &Value) {
+    match value.data() {
+        Data::Null | Data::Unknown(_) => json.literal("null"),
+        Data::Bool(value) => json.literal(value),
+        Data::Number(number) if number.is_infinite() => {
+            json.fail("the plan contains an infinite number, which JSON cannot represent");
+        }
+        Data::Number(number) => json.literal(number),
+        Data::String(text) => json.string(text),
+        Data::List(items) | Data::Set(items) | Data::Tuple(items) => json.array(items, known),
+        Data::Map(entries) | Data::Object(entries) => {
+            json.map(entries.iter().filter(|(_, it)| it.is_known()), known);
+        }
+    }
+}
+
+/// Writes the `value` and `type` fields of an output.
+pub(super) fn typed(json: &mut Json<'_>, value: &Value) {
+    json.key("type").literal(encode_type(value.ty()));
+    known(json.key("value"), value);
+}
+
+pub(super) fn unknown_mask(json: &mut Json<'_>, value: &Value) {
+    mask(json, value, Value::is_unknown);
+}
+
+pub(super) fn sensitive_mask(json: &mut Json<'_>, value: &Value) {
+    mask(json, value, |value| value.marks().sensitive);
+}
+
+/// Writes the structure of a value with a boolean for each leaf. Objects omit false entries.
+fn mask(json: &mut Json<'_>, value: &Value, is_selected: fn(&Value) -> bool) {
+    if is_selected(value) {
+        json.literal(true);
+    } else if value.ty().is_sequence() && !value.is_null() {
+        json.array(value.items(), |json, item| mask(json, item, is_selected));
+    } else if value.ty().is_mapping() && !value.is_null() {
+        json.object(|json| {
+            for (key, entry) in value.entries() {
+                let is_leaf =
+                    entry.is_null() || !(entry.ty().is_sequence() || entry.ty().is_mapping());
+                if is_selected(entry) || !is_leaf {
+                    mask(json.key(key), entry, is_selected);
+                }
+            }
+        });
+    } else {
+        json.literal(false);
+    }
+}
+
+/// Writes a field with the instance key, if the instance has a key.
+pub(super) fn instance_key(json: &mut Json<'_>, field: &str, key: &InstanceKey) {
+    match key {
+        InstanceKey::None => {}
+        InstanceKey::Int(index) => json.key(field).literal(index),
+        InstanceKey::String(key) => json.key(field).string(key),
+    }
+}

@@ -1,0 +1,72 @@
+//! Reads a root module, the modules that it calls, and the values of its variables.
+
+mod read;
+mod variables;
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use anneal_hcl_config::{Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
+use anneal_hcl_functions::Host;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
+
+use self::read::Reader;
+pub use self::variables::VariableOption;
+use crate::install::Installer;
+
+/// The inputs of [`load`].
+pub struct Request<'a> {
+    /// The directory of the root module. Relative `-var-file` paths start here.
+    pub root: &'a Path,
+    /// The `-var` and `-var-file` options, in the order of the command line.
+    pub variables: &'a [VariableOption],
+    /// The process environment, for `TF_VAR_*`.
+    pub environment: &'a [(OsString, OsString)],
+    pub workspace: &'a str,
+    /// Serves the functions in module sources.
+    pub host: &'a dyn Host,
+}
+
+/// Loads a configuration, and installs missing modules. Returns `None` if there are errors.
+/// A directory without configuration files is an empty module.
+pub fn load(
+    request: &Request<'_>,
+    installer: &mut Installer,
+    diagnostics: &mut Diagnostics,
+) -> Option<Loaded> {
+    let mut reader = Reader::new(request.root);
+    let sources = variables::sources(&mut reader, request.variables, request.environment);
+    let sources = sources.map_err(|errors| diagnostics.extend(errors)).ok()?;
+    let mut loader = Loader { reader, installer };
+    let (host, workspace) = (request.host, request.workspace);
+    anneal_hcl_config::load(&mut loader, &sources, host, workspace, diagnostics)
+}
+
+struct Loader<'a> {
+    reader: Reader<'a>,
+    installer: &'a mut Installer,
+}
+
+impl ModuleLoader for Loader<'_> {
+    fn read(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
+        self.reader.module(directory)
+    }
+
+    fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {
+        let key = request.path.manifest_key();
+        let directory = (self.installer).install(&key, request.source, request.version)?;
+        // The installer puts each package in `modules/KEY`.
+        let suffix = Path::new("modules").join(&key);
+        let ancestors = directory.ancestors();
+        let package = ancestors.filter(|it| it.ends_with(&suffix)).last();
+        Ok(ModuleLocation {
+            package: package.unwrap_or(&directory).display().to_string(),
+            directory: directory.display().to_string(),
+        })
+    }
+
+    fn record_local(&mut self, request: &ModuleRequest<'_>, directory: &str) {
+        let key = request.path.manifest_key();
+        (self.installer).record_local(&key, request.source, Path::new(directory));
+    }
+}

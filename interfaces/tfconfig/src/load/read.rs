@@ -1,0 +1,111 @@
+//! Reads directories and text files within size limits.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+
+use anneal_hcl_config::select_files;
+use anneal_hcl_syntax::{Diagnostic, MAX_SOURCE_BYTES, Source};
+
+/// Maximum size of all files of a configuration. Syntax trees take many times the size of their
+/// sources, and the largest public modules have less than 1 MiB.
+const MAX_TOTAL_BYTES: usize = 128 << 20;
+
+/// Reads files by their paths from the root module.
+pub(super) struct Reader<'a> {
+    root: &'a Path,
+    total_bytes: usize,
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(root: &'a Path) -> Self {
+        Self {
+            root,
+            total_bytes: 0,
+        }
+    }
+
+    /// Reads the configuration files of a directory.
+    pub(super) fn module(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
+        let names = self.list(directory)?;
+        let selected = select_files(names.iter().map(String::as_str));
+        let read = |name: &str| match directory {
+            "." => self.regular_file(name),
+            _ => self.regular_file(&format!("{directory}/{name}")),
+        };
+        selected.into_iter().map(read).collect()
+    }
+
+    /// Returns the sorted names of a directory's entries, except subdirectories.
+    pub(super) fn list(&self, directory: &str) -> Result<Vec<String>, Diagnostic> {
+        let list = || {
+            let mut names = Vec::new();
+            for entry in fs::read_dir(self.root.join(directory))? {
+                let entry = entry?;
+                if !entry.file_type()?.is_dir() {
+                    names.push(entry.file_name().to_string_lossy().into_owned());
+                }
+            }
+            names.sort();
+            Ok(names)
+        };
+        list().map_err(|error: io::Error| {
+            let shown = match directory {
+                "." => self.root,
+                _ => Path::new(directory),
+            };
+            let summary = format!("cannot read module directory {}: {error}", shown.display());
+            Diagnostic::error(summary)
+        })
+    }
+
+    /// Reads a file that was found in a directory, where opening a named pipe would block forever.
+    pub(super) fn regular_file(&mut self, path: &str) -> Result<Source, Diagnostic> {
+        let path = Path::new(path);
+        match fs::metadata(self.root.join(path)) {
+            Ok(metadata) if metadata.is_file() => self.file(path),
+            Ok(_) => Err(unreadable(path, "not a regular file")),
+            Err(error) => Err(unreadable(path, error)),
+        }
+    }
+
+    /// Reads a file or a pipe.
+    pub(super) fn file(&mut self, path: &Path) -> Result<Source, Diagnostic> {
+        let mut bytes = Vec::new();
+        File::open(self.root.join(path))
+            .and_then(|file| {
+                file.take(MAX_SOURCE_BYTES as u64 + 1)
+                    .read_to_end(&mut bytes)
+            })
+            .map_err(|error| unreadable(path, error))?;
+        if bytes.len() > MAX_SOURCE_BYTES {
+            let reason = format!("the file is larger than {} MiB", MAX_SOURCE_BYTES >> 20);
+            return Err(unreadable(path, reason).with_detail("Split the file."));
+        }
+        self.total_bytes += bytes.len();
+        if self.total_bytes > MAX_TOTAL_BYTES {
+            let reason = format!("the configuration exceeds {} MiB", MAX_TOTAL_BYTES >> 20);
+            return Err(unreadable(path, reason).with_detail("Split the configuration."));
+        }
+        let text = decode(bytes).map_err(|reason| {
+            unreadable(path, reason).with_detail("Save the file with the encoding UTF-8.")
+        })?;
+        Ok(Source::new(path.display().to_string(), text))
+    }
+}
+
+fn unreadable(path: &Path, reason: impl std::fmt::Display) -> Diagnostic {
+    Diagnostic::error(format!("cannot read {}: {reason}", path.display()))
+}
+
+fn decode(bytes: Vec<u8>) -> Result<String, String> {
+    // Without a byte order mark, ASCII text in UTF-16 has a zero in its first character.
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..] = bytes[..] {
+        return Err("the file is encoded as UTF-16".to_owned());
+    }
+    String::from_utf8(bytes).map_err(|error| {
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        let line = valid.split(|byte| *byte == b'\n').count();
+        format!("line {line} is not valid UTF-8")
+    })
+}

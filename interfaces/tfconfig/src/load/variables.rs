@@ -1,0 +1,74 @@
+//! Collects the sources of the root module's variables.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use anneal_hcl_config::InputSource;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+
+use super::read::Reader;
+
+const ENVIRONMENT_PREFIX: &str = "TF_VAR_";
+const DEFAULT_FILES: [&str; 2] = ["terraform.tfvars", "terraform.tfvars.json"];
+const AUTOMATIC_SUFFIXES: [&str; 2] = [".auto.tfvars", ".auto.tfvars.json"];
+
+/// A command-line option that sets variables.
+#[derive(Clone, Debug)]
+pub enum VariableOption {
+    /// The argument of `-var`: `NAME=VALUE`.
+    Assignment(String),
+    /// The argument of `-var-file`.
+    File(PathBuf),
+}
+
+/// Returns the sources in ascending precedence.
+pub(super) fn sources(
+    reader: &mut Reader<'_>,
+    options: &[VariableOption],
+    environment: &[(OsString, OsString)],
+) -> Result<Vec<InputSource>, Diagnostics> {
+    let mut results: Vec<_> = environment.iter().filter_map(from_environment).collect();
+    let names = reader.list(".")?;
+    let is_default = |name: &&String| DEFAULT_FILES.contains(&name.as_str());
+    let is_automatic = |name: &&String| AUTOMATIC_SUFFIXES.iter().any(|it| name.ends_with(it));
+    for name in (names.iter().filter(is_default)).chain(names.iter().filter(is_automatic)) {
+        results.push(reader.regular_file(name).map(InputSource::File));
+    }
+    results.extend(options.iter().map(|option| match option {
+        VariableOption::Assignment(assignment) => from_flag(assignment),
+        VariableOption::File(path) => reader.file(path).map(InputSource::File),
+    }));
+    let errors: Diagnostics = results
+        .iter()
+        .filter_map(|it| it.as_ref().err().cloned())
+        .collect();
+    if errors.is_empty() {
+        Ok(results.into_iter().flatten().collect())
+    } else {
+        Err(errors)
+    }
+}
+
+fn from_environment(
+    (key, value): &(OsString, OsString),
+) -> Option<Result<InputSource, Diagnostic>> {
+    let key = key.to_str()?;
+    let name = key.strip_prefix(ENVIRONMENT_PREFIX)?.to_owned();
+    let text = value.to_str().map(str::to_owned);
+    let source = text.map(|text| InputSource::Environment { name, text });
+    Some(source.ok_or_else(|| Diagnostic::error(format!("{key} is not valid UTF-8"))))
+}
+
+/// Errors do not quote the argument, which may be a secret without its name.
+fn from_flag(assignment: &str) -> Result<InputSource, Diagnostic> {
+    match assignment.split_once('=') {
+        Some((name, text)) if !name.is_empty() && name.trim() == name => Ok(InputSource::Flag {
+            name: name.to_owned(),
+            text: text.to_owned(),
+        }),
+        _ => Err(Diagnostic::error("-var requires NAME=VALUE").with_detail(
+            "Write the name, `=` and the value without spaces between them, as in `-var zone=a`. \
+             To read a file, use -var-file.",
+        )),
+    }
+}
