@@ -7,6 +7,7 @@ If the script is killed, run it again: finished machines are skipped. Each night
 
 import argparse
 import time
+from collections.abc import Generator
 from pathlib import Path
 
 import anneal
@@ -20,7 +21,7 @@ def set_service(machine: str, state: str) -> None:
 
 
 @anneal.step(concurrency=2, timeout=600, retry=(RuntimeError,))
-def maintain(ctx: anneal.Context, night: str, machine: str):  # noqa: ANN201 - a generator that yields progress messages
+def maintain(ctx: anneal.Context, night: str, machine: str) -> Generator[str, None, dict[str, str]]:
     set_service(machine, "out of service")
     try:
         yield f"updating for {night}"

@@ -504,7 +504,7 @@ def main(url):
             try:
                 step()
                 print(f"{name}: ok")
-            except Exception as error:  # Continue, because later steps may reveal more failures.
+            except Exception as error:  # noqa: BLE001 - later steps may reveal more failures
                 failed += 1
                 print(f"{name}: {type(error).__name__}: {error}")
         return 1 if failed else 0

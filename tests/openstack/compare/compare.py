@@ -13,7 +13,7 @@ import network
 import objects
 import others
 import routing
-from cloud import Response, Cloud
+from cloud import Cloud, Response
 from story import Call, resolve
 
 # Patterns for values that vary between runs, and their placeholders.
