@@ -1,1 +1,37 @@
-//! Expands a Terraform configuration and plans its changes.
+//! Expands a Terraform configuration and plans its changes, as OpenTofu 1.11 does.
+//!
+//! [`validate`] and [`plan`] first build a graph of the references between all variables, local
+//! values, outputs and resources. They then evaluate the nodes in dependency order, and send the
+//! provider requests of independent resources as batches.
+//!
+//! All effects go through the [`Providers`] and [`Host`](anneal_hcl_functions::Host) traits. This
+//! crate knows nothing about the plugin protocol, files or the presentation of a plan.
+
+mod body;
+mod builtin;
+mod catalog;
+mod changes;
+mod expansion;
+mod graph;
+mod moves;
+mod object;
+mod options;
+mod providers;
+mod report;
+mod run;
+mod scope;
+mod state;
+mod walk;
+
+pub use changes::{
+    Action, ActionReason, CheckKind, CheckResult, CheckStatus, InstanceCheck, OutputChange, Plan,
+    ResourceChange,
+};
+pub use options::{Context, Options};
+pub use providers::{
+    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderDiagnostic, ProviderInstance,
+    ProviderObject, Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest,
+    ValidateRequest,
+};
+pub use run::{Console, plan, resource_schema, validate};
+pub use state::{State, StateObject};

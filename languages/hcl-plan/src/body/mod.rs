@@ -1,0 +1,121 @@
+//! Decodes block bodies according to a schema.
+//!
+//! A body is matched against its schema once, which yields a [`Template`]. The template is then
+//! evaluated for each instance.
+
+mod compile;
+mod evaluate;
+
+use anneal_hcl_syntax::{Expr, Span, Traversal};
+use anneal_hcl_value::schema::Nesting;
+use anneal_hcl_value::{Constraint, Name, Path, Step, Type, Value};
+pub(crate) use evaluate::Storage;
+
+/// A body whose arguments and nested blocks are matched with a schema.
+pub(crate) struct Template {
+    /// The header of the block.
+    pub(crate) span: Span,
+    /// Whether the body matches the schema, so that a provider can validate its value.
+    pub(crate) is_valid: bool,
+    ty: Type,
+    /// Every attribute and block type of the schema, sorted by name.
+    members: Vec<(Name, Member)>,
+}
+
+enum Member {
+    /// The null or empty value of a member that the body does not set.
+    Absent(Value),
+    Argument(Argument),
+    Blocks(Blocks),
+}
+
+struct Argument {
+    expr: Expr,
+    constraint: Constraint,
+    read_only: bool,
+    /// Whether the attribute, or a nested attribute, is write-only.
+    write_only: bool,
+}
+
+/// The blocks of a single type in a body.
+struct Blocks {
+    nesting: Nesting,
+    item_type: Type,
+    min_items: u64,
+    /// 0 for no limit.
+    max_items: u64,
+    /// Whether the schema declares an attribute, which the body writes as blocks.
+    is_attribute: bool,
+    sources: Vec<BlockSource>,
+}
+
+/// A nested block, or a `dynamic` block that generates any number of them.
+struct BlockSource {
+    template: Template,
+    /// The key of a block in a map.
+    label: Option<Expr>,
+    dynamic: Option<Dynamic>,
+}
+
+struct Dynamic {
+    for_each: Expr,
+    iterator: Name,
+}
+
+impl Template {
+    /// Returns the references of all expressions, without the iterators of `dynamic` blocks.
+    pub(crate) fn traversals(&self) -> Vec<&Traversal> {
+        let mut found = Vec::new();
+        for (_, member) in &self.members {
+            match member {
+                Member::Absent(_) => {}
+                Member::Argument(argument) => found.extend(argument.expr.traversals()),
+                Member::Blocks(blocks) => {
+                    found.extend(blocks.sources.iter().flat_map(BlockSource::traversals));
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns the location of the innermost argument or block on `path`.
+    pub(crate) fn locate(&self, path: &Path) -> &Span {
+        self.locate_steps(&path.0)
+    }
+
+    fn locate_steps(&self, steps: &[Step]) -> &Span {
+        let [Step::Attribute(name) | Step::Key(name), rest @ ..] = steps else {
+            return &self.span;
+        };
+        match self.members.iter().find(|member| member.0 == *name) {
+            Some((_, Member::Argument(argument))) => argument.expr.span(),
+            Some((_, Member::Blocks(blocks))) => blocks.locate(rest).unwrap_or(&self.span),
+            _ => &self.span,
+        }
+    }
+}
+
+impl Blocks {
+    fn locate(&self, steps: &[Step]) -> Option<&Span> {
+        let is_static = self.sources.iter().all(|source| source.dynamic.is_none());
+        let (position, rest) = match (self.nesting, steps) {
+            (Nesting::Single | Nesting::Group, _) => (0, steps),
+            (_, [_, rest @ ..]) if self.sources.len() == 1 => (0, rest),
+            (Nesting::List, [Step::Index(index), rest @ ..]) if is_static => (*index, rest),
+            _ => (0, &[][..]),
+        };
+        Some(self.sources.get(position)?.template.locate_steps(rest))
+    }
+}
+
+impl BlockSource {
+    fn traversals(&self) -> Vec<&Traversal> {
+        let mut found = self.template.traversals();
+        found.extend(self.label.iter().flat_map(Expr::traversals));
+        if let Some(dynamic) = &self.dynamic {
+            found.retain(|traversal| traversal.root.name != dynamic.iterator);
+            found.extend(dynamic.for_each.traversals());
+        }
+        found
+    }
+}

@@ -1,0 +1,90 @@
+//! The resource type `terraform_data`.
+
+use std::sync::LazyLock;
+
+use anneal_hcl_value::{Name, Path, Step, Type, Value};
+
+use crate::providers::{
+    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderObject, Response,
+    UpgradeRequest,
+};
+
+const TRIGGERS: &str = "triggers_replace";
+const ATTRIBUTES: [&str; 4] = ["id", "input", "output", TRIGGERS];
+
+/// Builds an object from values in the order of [`ATTRIBUTES`].
+fn object(values: [Value; 4]) -> Value {
+    static NAMES: LazyLock<[Name; 4]> = LazyLock::new(|| ATTRIBUTES.map(Name::from));
+    Value::object(NAMES.iter().cloned().zip(values))
+}
+
+fn null() -> Value {
+    Value::null(Type::Dynamic)
+}
+
+fn attribute(object: &Value, name: &str) -> Value {
+    object.get(name).cloned().unwrap_or_else(null)
+}
+
+fn attributes(object: &Value) -> [Value; 4] {
+    ATTRIBUTES.map(|name| attribute(object, name))
+}
+
+fn respond(value: Value) -> Response<ProviderObject> {
+    let private = Vec::new();
+    Response::ok(ProviderObject { value, private })
+}
+
+pub(super) fn upgrade(request: &UpgradeRequest) -> Response<Value> {
+    Response::ok(object(attributes(&request.stored)))
+}
+
+pub(super) fn import(request: &ImportRequest) -> Response<ProviderObject> {
+    respond(object([Value::string(&request.id), null(), null(), null()]))
+}
+
+pub(super) fn move_state(request: &MoveRequest) -> Response<ProviderObject> {
+    if request.source_type != "null_resource" {
+        let summary = format!("cannot move `{}` to `terraform_data`", request.source_type);
+        return Response::error(summary, "Only `null_resource` can be converted.");
+    }
+    let source = |name| attribute(&request.source.value, name);
+    let triggers = source("triggers");
+    let triggers = match triggers.as_entries() {
+        Some(entries) => Value::object(entries.clone()),
+        None => null(),
+    };
+    respond(object([source("id"), null(), null(), triggers]))
+}
+
+pub(super) fn plan(request: &PlanRequest) -> Response<PlannedObject> {
+    let prior = &request.prior.value;
+    let input = attribute(&request.config, "input");
+    let triggers = attribute(&request.config, TRIGGERS);
+    let is_replaced = prior.get(TRIGGERS).is_some_and(|old| *old != triggers);
+    let unknown_output = || Value::unknown(input.ty().clone());
+    let value = if request.config.is_null() {
+        request.config.clone()
+    } else if prior.is_null() || is_replaced {
+        let output = match input.is_null() {
+            true => null(),
+            false => unknown_output(),
+        };
+        let id = Value::unknown_not_null(Type::String);
+        object([id, input, output, triggers])
+    } else {
+        let [id, old_input, output, _] = attributes(prior);
+        let output = match old_input == input {
+            true => output,
+            false => unknown_output(),
+        };
+        object([id, input, output, triggers])
+    };
+    let replace_path = is_replaced.then(|| Path(vec![Step::Attribute(TRIGGERS.into())]));
+    Response::ok(PlannedObject {
+        value,
+        private: Vec::new(),
+        requires_replace: replace_path.into_iter().collect(),
+        legacy_type_system: false,
+    })
+}

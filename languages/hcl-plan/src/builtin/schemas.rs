@@ -1,0 +1,130 @@
+//! The schemas of the built-in resource types and provisioners.
+
+use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_value::Type;
+use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, Schema};
+
+const CONNECTION_STRINGS: [&str; 25] = [
+    "agent_identity",
+    "bastion_certificate",
+    "bastion_host",
+    "bastion_host_key",
+    "bastion_password",
+    "bastion_private_key",
+    "bastion_user",
+    "cacert",
+    "certificate",
+    "host",
+    "host_key",
+    "password",
+    "private_key",
+    "proxy_host",
+    "proxy_scheme",
+    "proxy_user_name",
+    "proxy_user_password",
+    "script_path",
+    "target_platform",
+    "timeout",
+    "type",
+    "user",
+    "bastion_port",
+    "port",
+    "proxy_port",
+];
+
+pub(crate) fn optional(ty: Type) -> Attribute {
+    Attribute {
+        kind: AttributeKind::Value(ty),
+        description: String::new(),
+        required: false,
+        optional: true,
+        computed: false,
+        sensitive: false,
+        write_only: false,
+        deprecated: false,
+    }
+}
+
+fn required(ty: Type) -> Attribute {
+    Attribute {
+        required: true,
+        optional: false,
+        ..optional(ty)
+    }
+}
+
+fn computed(ty: Type) -> Attribute {
+    Attribute {
+        computed: true,
+        optional: false,
+        ..optional(ty)
+    }
+}
+
+fn block<'a>(attributes: impl IntoIterator<Item = (&'a str, Attribute)>) -> Block {
+    let attributes = attributes.into_iter();
+    Block {
+        attributes: (attributes.map(|(name, schema)| (name.to_owned(), schema))).collect(),
+        ..Block::default()
+    }
+}
+
+/// Returns the only built-in type of a mode.
+pub(super) fn resource_type(mode: ResourceMode) -> Option<&'static str> {
+    match mode {
+        ResourceMode::Managed => Some("terraform_data"),
+        ResourceMode::Data => Some("terraform_remote_state"),
+        ResourceMode::Ephemeral => None,
+    }
+}
+
+pub(super) fn resource_schema(mode: ResourceMode, type_name: &str) -> Option<Schema> {
+    let block = match mode {
+        _ if resource_type(mode) != Some(type_name) => return None,
+        ResourceMode::Managed => block([
+            ("id", computed(Type::String)),
+            ("input", optional(Type::Dynamic)),
+            ("output", computed(Type::Dynamic)),
+            ("triggers_replace", optional(Type::Dynamic)),
+        ]),
+        _ => block([
+            ("backend", required(Type::String)),
+            ("config", optional(Type::Dynamic)),
+            ("defaults", optional(Type::Dynamic)),
+            ("outputs", computed(Type::Dynamic)),
+            ("workspace", optional(Type::String)),
+        ]),
+    };
+    Some(Schema { version: 0, block })
+}
+
+pub(crate) fn provisioner_schema(type_name: &str) -> Option<Block> {
+    let strings = || optional(Type::list(Type::String));
+    Some(match type_name {
+        "file" => block([
+            ("content", optional(Type::String)),
+            ("destination", required(Type::String)),
+            ("source", optional(Type::String)),
+        ]),
+        "local-exec" => block([
+            ("command", required(Type::String)),
+            ("environment", optional(Type::map(Type::String))),
+            ("interpreter", strings()),
+            ("quiet", optional(Type::Bool)),
+            ("working_dir", optional(Type::String)),
+        ]),
+        "remote-exec" => block([
+            ("inline", strings()),
+            ("script", optional(Type::String)),
+            ("scripts", strings()),
+        ]),
+        _ => return None,
+    })
+}
+
+/// No argument is required, because a provisioner's block is merged with the resource's block.
+pub(crate) fn connection_schema() -> Block {
+    let strings = CONNECTION_STRINGS.map(|name| (name, optional(Type::String)));
+    let flags = ["agent", "https", "insecure", "use_ntlm"].map(|name| (name, optional(Type::Bool)));
+    block(strings.into_iter().chain(flags))
+}

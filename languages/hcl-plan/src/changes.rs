@@ -1,0 +1,209 @@
+//! The result of planning.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_hcl_config::address::{
+    AbsResource, ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, Name,
+};
+use anneal_hcl_value::schema::Schema;
+use anneal_hcl_value::{Path, Value};
+
+use crate::providers::ProviderInstance;
+use crate::state::State;
+
+/// The changes that make the actual objects match a configuration.
+///
+/// Values carry sensitive marks, both from expressions and from provider schemas.
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    /// The root module's variables after defaults and conversion. Ephemeral variables are omitted.
+    pub variables: BTreeMap<Name, Value>,
+    /// Every managed instance, including unchanged instances, every ephemeral instance, and every
+    /// data source that the apply reads. Sorted by address.
+    pub resources: Vec<ResourceChange>,
+    /// Updates and deletions that the refresh discovered. Sorted by address.
+    pub drift: Vec<ResourceChange>,
+    pub outputs: BTreeMap<Name, OutputChange>,
+    /// The results of conditions, validations and `check` blocks.
+    pub checks: Vec<CheckResult>,
+    /// The state after moves, imports and the refresh, with the data sources that were read.
+    pub prior_state: State,
+    /// The resources that each resource block depends on, directly or through variables, locals,
+    /// outputs, module calls and its provider. Dependencies of those resources are not repeated.
+    pub dependencies: BTreeMap<ConfigResource, Arc<BTreeSet<ConfigResource>>>,
+    /// The instance keys of each resource in each module instance.
+    pub resource_keys: BTreeMap<AbsResource, Vec<InstanceKey>>,
+    /// The instance keys of each module call, by the calling instance and the name of the call.
+    pub module_keys: BTreeMap<(ModuleInstance, Name), Vec<InstanceKey>>,
+}
+
+impl Plan {
+    /// Returns whether applying the plan would change an object, an address or an output.
+    pub fn has_changes(&self) -> bool {
+        let changes = |change: &ResourceChange| {
+            !matches!(change.action, Action::NoOp | Action::Open)
+                || change.previous_address.is_some()
+                || change.import_id.is_some()
+        };
+        self.resources.iter().any(changes)
+            || self.outputs.values().any(|it| it.action != Action::NoOp)
+    }
+}
+
+/// The planned change of a resource instance.
+#[derive(Clone, Debug)]
+pub struct ResourceChange {
+    pub address: InstanceAddress,
+    /// The address in the prior state, if the object moved.
+    pub previous_address: Option<InstanceAddress>,
+    pub provider: Arc<ProviderInstance>,
+    pub schema: Arc<Schema>,
+    pub action: Action,
+    pub reason: Option<ActionReason>,
+    /// Null for a creation or a deferred read.
+    pub before: Value,
+    /// Null for a deletion. May contain unknown values.
+    pub after: Value,
+    /// The changed attributes that force a replacement.
+    pub replace_paths: Vec<Path>,
+    /// The id from the `import` block, if the object is being imported.
+    pub import_id: Option<String>,
+    /// The provider's opaque data for the apply request.
+    pub private: Vec<u8>,
+}
+
+/// The operation that a change performs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    NoOp,
+    Create,
+    /// Reads a data source during the apply.
+    Read,
+    Update,
+    DeleteThenCreate,
+    CreateThenDelete,
+    Delete,
+    /// Removes an object from the state without deleting the object.
+    Forget,
+    /// Opens an ephemeral resource, whose value is not part of the plan.
+    Open,
+}
+
+impl Action {
+    pub fn is_replace(self) -> bool {
+        matches!(self, Self::DeleteThenCreate | Self::CreateThenDelete)
+    }
+
+    /// Returns the `actions` list of Terraform's JSON plan.
+    pub fn names(self) -> &'static [&'static str] {
+        match self {
+            Self::NoOp => &["no-op"],
+            Self::Create => &["create"],
+            Self::Read => &["read"],
+            Self::Update => &["update"],
+            Self::DeleteThenCreate => &["delete", "create"],
+            Self::CreateThenDelete => &["create", "delete"],
+            Self::Delete => &["delete"],
+            Self::Forget => &["forget"],
+            Self::Open => &["open"],
+        }
+    }
+}
+
+/// The cause of a replacement, a deletion or a deferred read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ActionReason {
+    ReplaceBecauseTainted,
+    ReplaceBecauseCannotUpdate,
+    ReplaceByRequest,
+    ReplaceByTriggers,
+    DeleteBecauseNoResourceConfig,
+    DeleteBecauseNoModule,
+    DeleteBecauseWrongRepetition,
+    DeleteBecauseCountIndex,
+    DeleteBecauseEachKey,
+    DeleteBecauseEnabledFalse,
+    DeleteBecauseNoMoveTarget,
+    ReadBecauseConfigUnknown,
+    ReadBecauseDependencyPending,
+    ReadBecauseCheckNested,
+}
+
+impl ActionReason {
+    /// Returns the `action_reason` of Terraform's JSON plan.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::ReplaceBecauseTainted => "replace_because_tainted",
+            Self::ReplaceBecauseCannotUpdate => "replace_because_cannot_update",
+            Self::ReplaceByRequest => "replace_by_request",
+            Self::ReplaceByTriggers => "replace_by_triggers",
+            Self::DeleteBecauseNoResourceConfig => "delete_because_no_resource_config",
+            Self::DeleteBecauseNoModule => "delete_because_no_module",
+            Self::DeleteBecauseWrongRepetition => "delete_because_wrong_repetition",
+            Self::DeleteBecauseCountIndex => "delete_because_count_index",
+            Self::DeleteBecauseEachKey => "delete_because_each_key",
+            Self::DeleteBecauseEnabledFalse => "delete_because_enabled_false",
+            Self::DeleteBecauseNoMoveTarget => "delete_because_no_move_target",
+            Self::ReadBecauseConfigUnknown => "read_because_config_unknown",
+            Self::ReadBecauseDependencyPending => "read_because_dependency_pending",
+            Self::ReadBecauseCheckNested => "read_because_check_nested",
+        }
+    }
+}
+
+/// The planned change of a root module output.
+#[derive(Clone, Debug)]
+pub struct OutputChange {
+    pub action: Action,
+    /// Marked as a whole if the output was sensitive.
+    pub before: Value,
+    /// Marked as a whole if the output is sensitive.
+    pub after: Value,
+}
+
+/// The results of the conditions of a block, for each of the block's instances.
+#[derive(Clone, Debug)]
+pub struct CheckResult {
+    pub kind: CheckKind,
+    /// The address without instance keys, such as `module.a.check.health`.
+    pub address: String,
+    pub instances: Vec<InstanceCheck>,
+}
+
+impl CheckResult {
+    /// Returns the worst status of any instance.
+    pub fn status(&self) -> CheckStatus {
+        let statuses = self.instances.iter().map(|instance| instance.status);
+        statuses.max().unwrap_or(CheckStatus::Pass)
+    }
+}
+
+/// The kind of block that declares conditions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CheckKind {
+    Resource,
+    Output,
+    Check,
+    Variable,
+}
+
+/// The result of the conditions of a single instance.
+#[derive(Clone, Debug)]
+pub struct InstanceCheck {
+    pub address: String,
+    pub status: CheckStatus,
+    /// The `error_message` of each failed condition.
+    pub messages: Vec<String>,
+}
+
+/// The result of a condition, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CheckStatus {
+    Pass,
+    /// The condition depends on values that are unknown until the apply.
+    Unknown,
+    Fail,
+    /// The condition could not be evaluated.
+    Error,
+}

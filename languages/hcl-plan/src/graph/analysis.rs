@@ -1,0 +1,135 @@
+//! Properties of nodes that follow from their transitive dependencies.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::budget;
+use anneal_hcl_config::address::{ConfigResource, Target};
+
+use super::{Graph, NodeId, NodeKind, ROOT};
+
+type Resources = Arc<BTreeSet<ConfigResource>>;
+
+impl Graph<'_> {
+    /// Returns for each node the resources that the node reaches without passing another resource.
+    pub(crate) fn nearest_resources(&self) -> Vec<Resources> {
+        let mut nearest = vec![Resources::default(); self.nodes.len()];
+        for id in self.order() {
+            let mut found = Resources::default();
+            for &dependency in &self.nodes[id].dependencies {
+                let inherited = &nearest[dependency];
+                if let Some(resource) = self.config_resource(dependency) {
+                    if !found.contains(&resource) {
+                        grow(&mut found).insert(resource);
+                    }
+                } else if found.is_empty() {
+                    found = inherited.clone();
+                } else if !Arc::ptr_eq(inherited, &found) && !inherited.is_subset(&found) {
+                    grow(&mut found).extend(inherited.iter().cloned());
+                }
+            }
+            nearest[id] = found;
+            if budget::exhausted().is_some() {
+                break;
+            }
+        }
+        nearest
+    }
+
+    /// Returns for each node whether `create_before_destroy` is set on the node or on a dependent.
+    pub(crate) fn create_before_destroy(&self) -> Vec<bool> {
+        let declared = |id: &NodeId| {
+            (self.nodes[*id].block()).is_some_and(|it| it.lifecycle.create_before_destroy)
+        };
+        self.with_dependencies(self.order().filter(declared))
+    }
+
+    /// Returns for each node whether the node is in `start` or is a transitive dependency.
+    fn with_dependencies(&self, start: impl IntoIterator<Item = NodeId>) -> Vec<bool> {
+        let mut included = vec![false; self.nodes.len()];
+        start.into_iter().for_each(|id| included[id] = true);
+        for id in self.order().rev() {
+            if included[id] {
+                let dependencies = self.nodes[id].dependencies.iter();
+                dependencies.for_each(|dependency| included[*dependency] = true);
+            }
+        }
+        included
+    }
+
+    pub(crate) fn is_targeted(&self, id: NodeId, targets: &[Target]) -> bool {
+        let resource = self.config_resource(id);
+        resource.is_some_and(|block| targets.iter().any(|target| target.may_contain(&block)))
+    }
+
+    /// Returns for each node whether a plan for `targets` evaluates the node. Such a plan includes
+    /// the root outputs that depend on selected resources only.
+    pub(crate) fn select(&self, targets: &[Target], providers: &[NodeId]) -> Vec<bool> {
+        if targets.is_empty() {
+            return vec![true; self.nodes.len()];
+        }
+        let targeted = self.order().filter(|id| self.is_targeted(*id, targets));
+        let inputs = self.modules[ROOT].variables.values().chain(providers);
+        let mut start: Vec<_> = targeted.chain(inputs.copied()).collect();
+        let selected = self.with_dependencies(start.iter().copied());
+        let mut uses_selected = vec![false; self.nodes.len()];
+        let mut uses_other = uses_selected.clone();
+        for id in self.order() {
+            let node = &self.nodes[id];
+            let any = |flags: &[bool]| node.dependencies.iter().any(|id| flags[*id]);
+            let is_resource = node.block().is_some();
+            uses_selected[id] = any(&uses_selected) || (is_resource && selected[id]);
+            uses_other[id] = any(&uses_other) || (is_resource && !selected[id]);
+        }
+        let outputs = self.modules[ROOT].outputs.values();
+        start.extend(outputs.filter(|id| uses_selected[**id] && !uses_other[**id]));
+        self.with_dependencies(start)
+    }
+
+    /// Returns the managed resources whose pending changes defer the read of a data source.
+    ///
+    /// A resource that the data source names counts by itself. Any other entry of `depends_on`, and
+    /// the `depends_on` of an enclosing module, count with all their dependencies. If the data
+    /// source has conditions, all its dependencies count.
+    pub(crate) fn awaited_resources(&self, id: NodeId) -> Vec<NodeId> {
+        let node = &self.nodes[id];
+        let is_resource = |id: &NodeId| self.nodes[*id].block().is_some();
+        let (mut found, mut stack): (Vec<_>, Vec<_>) =
+            node.awaited.iter().copied().partition(is_resource);
+        if let NodeKind::Resource(resource) = &node.kind
+            && let lifecycle = &resource.block.lifecycle
+            && !(lifecycle.preconditions.is_empty() && lifecycle.postconditions.is_empty())
+        {
+            stack.extend(&node.dependencies);
+        }
+        let mut module = &self.modules[node.module];
+        while let Some((parent, _)) = module.caller {
+            stack.extend(&self.nodes[module.expand].awaited);
+            module = &self.modules[parent];
+        }
+        let mut visited = BTreeSet::new();
+        while let Some(next) = stack.pop() {
+            if visited.insert(next) && budget::spend(1).is_ok() {
+                stack.extend(&self.nodes[next].dependencies);
+            }
+        }
+        found.extend(visited);
+        found.retain(|id| self.nodes[*id].is_managed());
+        found
+    }
+
+    /// Returns the dependencies of each resource, given the result of [`Self::nearest_resources`].
+    pub(crate) fn by_resource(&self, nearest: &[Resources]) -> BTreeMap<ConfigResource, Resources> {
+        let entry = |id: NodeId| Some((self.config_resource(id)?, nearest[id].clone()));
+        self.order().filter_map(entry).collect()
+    }
+}
+
+/// Returns a set for modification, and charges for the copy if the set is shared.
+fn grow(set: &mut Resources) -> &mut BTreeSet<ConfigResource> {
+    if Arc::strong_count(set) > 1 {
+        // The caller checks whether the budget is exhausted.
+        let _ = budget::retain(set.len() * size_of::<ConfigResource>());
+    }
+    Arc::make_mut(set)
+}

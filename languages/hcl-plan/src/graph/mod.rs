@@ -1,0 +1,196 @@
+//! The reference graph of a configuration, before any expansion.
+//!
+//! Each variable, local value, output and resource of each module is a node. A module as a whole is
+//! not a node, so two modules may use each other's outputs.
+
+mod analysis;
+mod declare;
+mod link;
+mod order;
+mod reference;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use anneal_hcl_config::address::{ConfigResource, ProviderConfigAddress, ResourceMode};
+use anneal_hcl_config::{
+    Check, Import, Local, ModuleCall, ModuleNode, Output, ProviderConfig, Resource, Variable,
+};
+use anneal_hcl_syntax::Expr;
+use anneal_hcl_value::Value;
+pub(crate) use reference::{Referent, unavailable_name};
+
+use crate::body::{Storage, Template};
+use crate::catalog::Catalog;
+use crate::object::ResourceType;
+use crate::options::Context;
+use crate::report::Report;
+
+/// A position in [`Graph::nodes`].
+pub(crate) type NodeId = usize;
+/// A position in [`Graph::modules`].
+pub(crate) type ModuleId = usize;
+
+pub(crate) const ROOT: ModuleId = 0;
+
+pub(crate) struct Graph<'a> {
+    pub(crate) context: Context<'a>,
+    pub(crate) catalog: Catalog<'a>,
+    pub(crate) modules: Vec<ModuleSymbols<'a>>,
+    pub(crate) nodes: Vec<Node<'a>>,
+    pub(crate) providers: BTreeMap<ProviderConfigAddress, NodeId>,
+    /// Every node, after its dependencies. Independent resources are adjacent.
+    pub(crate) stages: Vec<Stage>,
+}
+
+/// Nodes to evaluate in order, followed by resources that do not depend on each other.
+#[derive(Default)]
+pub(crate) struct Stage {
+    pub(crate) values: Vec<NodeId>,
+    pub(crate) resources: Vec<NodeId>,
+}
+
+/// The names that a module declares.
+pub(crate) struct ModuleSymbols<'a> {
+    pub(crate) config: &'a ModuleNode,
+    pub(crate) caller: Option<(ModuleId, &'a ModuleCall)>,
+    pub(crate) expand: NodeId,
+    pub(crate) close: NodeId,
+    pub(crate) outputs: BTreeMap<&'a str, NodeId>,
+    children: BTreeMap<&'a str, ModuleId>,
+    variables: BTreeMap<&'a str, NodeId>,
+    locals: BTreeMap<&'a str, NodeId>,
+    resources: BTreeMap<(ResourceMode, &'a str, &'a str), NodeId>,
+}
+
+pub(crate) struct Node<'a> {
+    pub(crate) module: ModuleId,
+    pub(crate) kind: NodeKind<'a>,
+    pub(crate) dependencies: Vec<NodeId>,
+    /// The dependencies from `depends_on`. For a data source, also the managed resources that its
+    /// arguments refer to.
+    awaited: Vec<NodeId>,
+}
+
+pub(crate) enum NodeKind<'a> {
+    /// Determines the instances of the module. Every other node of the module depends on this node.
+    Expand,
+    /// Depends on every node of the module, and yields the value of the whole module call.
+    Close,
+    Variable(&'a Variable),
+    Local(&'a Local),
+    Output(&'a Output),
+    Check(&'a Check),
+    Import(&'a Import),
+    Provider(Box<ProviderNode<'a>>),
+    Resource(Box<ResourceNode<'a>>),
+    /// A resource whose schema is not loaded, because of an error or for the console.
+    UntypedResource(&'a Resource),
+}
+
+pub(crate) struct ProviderNode<'a> {
+    pub(crate) address: ProviderConfigAddress,
+    pub(crate) block: Option<&'a ProviderConfig>,
+    pub(crate) body: ProviderBody,
+}
+
+pub(crate) enum ProviderBody {
+    Written(Template),
+    /// The value of a missing or empty block, and the required arguments that are missing.
+    Empty(Value, Vec<String>),
+}
+
+pub(crate) struct ResourceNode<'a> {
+    pub(crate) block: &'a Resource,
+    pub(crate) resource_type: Rc<ResourceType>,
+    pub(crate) body: Template,
+    /// The bodies of the `provisioner` and `connection` blocks.
+    pub(crate) provisioning: Vec<Template>,
+    pub(crate) provider: NodeId,
+    /// The instance key in a `providers` argument, and the module that the call creates.
+    pub(crate) passed_key: Option<(&'a Expr, ModuleId)>,
+    pub(crate) provider_meta: Option<Value>,
+}
+
+impl<'a> Graph<'a> {
+    /// Builds the graph and checks all references. `stored_providers` are needed to delete objects.
+    /// Returns `None` if the references form a cycle.
+    pub(crate) fn new(
+        context: Context<'a>,
+        stored_providers: &[ProviderConfigAddress],
+        report: &Report,
+    ) -> Option<Self> {
+        let mut graph = Self::declare(context);
+        graph.load_schemas(stored_providers, report);
+        graph.connect(report)
+    }
+
+    /// Builds a graph in which resources have neither schemas nor references.
+    pub(crate) fn without_schemas(context: Context<'a>, report: &Report) -> Option<Self> {
+        Self::declare(context).connect(report)
+    }
+
+    fn connect(mut self, report: &Report) -> Option<Self> {
+        self.link(report);
+        self.stages = self.schedule(report)?;
+        Some(self)
+    }
+
+    /// Iterates over all nodes, dependencies first.
+    pub(crate) fn order(&self) -> impl DoubleEndedIterator<Item = NodeId> {
+        let stages = self.stages.iter();
+        stages.flat_map(|stage| stage.values.iter().chain(&stage.resources).copied())
+    }
+
+    pub(crate) fn find_resource(&self, address: &ConfigResource) -> Option<NodeId> {
+        let module = &self.modules[self.find_module(address.module.names())?];
+        let resource = &address.resource;
+        let key = (resource.mode, &*resource.type_name, &*resource.name);
+        module.resources.get(&key).copied()
+    }
+
+    pub(crate) fn find_module(&self, names: &[impl AsRef<str>]) -> Option<ModuleId> {
+        names.iter().try_fold(ROOT, |module, name| {
+            self.modules[module].children.get(name.as_ref()).copied()
+        })
+    }
+
+    pub(crate) fn config_resource(&self, id: NodeId) -> Option<ConfigResource> {
+        let node = &self.nodes[id];
+        Some(ConfigResource {
+            module: self.modules[node.module].config.path.clone(),
+            resource: node.block()?.address.clone(),
+        })
+    }
+}
+
+impl ResourceNode<'_> {
+    pub(crate) fn storage(&self) -> Storage {
+        match self.block.address.mode {
+            ResourceMode::Ephemeral => Storage::Transient,
+            _ => Storage::Persistent,
+        }
+    }
+}
+
+impl<'a> Node<'a> {
+    /// Returns the block of a resource of any mode.
+    pub(crate) fn block(&self) -> Option<&'a Resource> {
+        match &self.kind {
+            NodeKind::Resource(resource) => Some(resource.block),
+            NodeKind::UntypedResource(block) => Some(block),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn resource(&self) -> Option<&ResourceNode<'a>> {
+        match &self.kind {
+            NodeKind::Resource(resource) => Some(resource),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_managed(&self) -> bool {
+        (self.block()).is_some_and(|block| block.address.mode == ResourceMode::Managed)
+    }
+}

@@ -1,0 +1,204 @@
+//! Determines the object that a reference names.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_config::Repetition;
+use anneal_hcl_config::address::{ResourceAddress, ResourceMode};
+use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
+use anneal_hcl_value::Type;
+
+use super::{Graph, ModuleId, NodeId};
+use crate::catalog::suggestion;
+
+/// The object at the start of a reference.
+#[derive(Clone, Copy)]
+pub(crate) enum Referent {
+    /// A variable, a local value or a resource.
+    Node(NodeId),
+    Module(ModuleId),
+    CountIndex,
+    EachKey,
+    EachValue,
+    SelfObject,
+    PathModule,
+    PathRoot,
+    PathCwd,
+    Workspace,
+    Applying,
+}
+
+/// A referent, and the number of steps after the root name that name the referent.
+type Lookup = Result<(Referent, usize), Diagnostic>;
+
+impl Graph<'_> {
+    pub(crate) fn lookup(&self, module: ModuleId, traversal: &Traversal) -> Lookup {
+        let symbols = &self.modules[module];
+        let named = |noun, names: &BTreeMap<&str, usize>| {
+            let name = attribute(traversal, 0)?;
+            let known = names.keys().copied();
+            (names.get(name).copied()).ok_or_else(|| undeclared(noun, name, known))
+        };
+        let fixed = |options: &[(&str, Referent)]| {
+            let name = attribute(traversal, 0)?;
+            let found = options.iter().find(|(option, _)| *option == name);
+            found.map(|(_, referent)| (*referent, 1)).ok_or_else(|| {
+                let names: Vec<_> = options.iter().map(|(option, _)| *option).collect();
+                Diagnostic::error(format!("`{}` has no attribute `{name}`", traversal.root))
+                    .with_detail(format!("The attributes are: {}.", names.join(", ")))
+            })
+        };
+        let result = match traversal.root.as_str() {
+            "var" => named("variable", &symbols.variables).map(|id| (Referent::Node(id), 1)),
+            "local" => named("local value", &symbols.locals).map(|id| (Referent::Node(id), 1)),
+            "module" => named("module", &symbols.children).map(|id| (Referent::Module(id), 1)),
+            "count" => fixed(&[("index", Referent::CountIndex)]),
+            "each" => fixed(&[("key", Referent::EachKey), ("value", Referent::EachValue)]),
+            "self" => Ok((Referent::SelfObject, 0)),
+            "path" => fixed(&[
+                ("cwd", Referent::PathCwd),
+                ("module", Referent::PathModule),
+                ("root", Referent::PathRoot),
+            ]),
+            "terraform" | "tofu" => fixed(&[
+                ("applying", Referent::Applying),
+                ("workspace", Referent::Workspace),
+            ]),
+            _ => self.lookup_resource(module, traversal),
+        };
+        result.map_err(|error| error.at(&traversal.span()))
+    }
+
+    fn lookup_resource(&self, module: ModuleId, traversal: &Traversal) -> Lookup {
+        let (mode, type_name, consumed) =
+            match traversal.root.as_str() {
+                "data" => (ResourceMode::Data, attribute(traversal, 0)?, 2),
+                "ephemeral" => (ResourceMode::Ephemeral, attribute(traversal, 0)?, 2),
+                "resource" => (ResourceMode::Managed, attribute(traversal, 0)?, 2),
+                root if traversal.attr(0).is_none() => {
+                    return Err(Diagnostic::error(format!("unknown name `{root}`")).with_detail(
+                    "A reference has a prefix, as in `var.NAME`, `local.NAME` or `TYPE.NAME`. \
+                     Put a string in double quotes.",
+                ));
+                }
+                root => (ResourceMode::Managed, root, 1),
+            };
+        let name = attribute(traversal, consumed - 1)?;
+        let symbols = &self.modules[module];
+        if let Some(id) = symbols.resources.get(&(mode, type_name, name)) {
+            return Ok((Referent::Node(*id), consumed));
+        }
+        let declared = symbols.config.module.resources.keys();
+        let address = ResourceAddress::new(mode, type_name, name).to_string();
+        let mut others = declared.clone();
+        if let Some(other) = others.find(|it| &*it.type_name == type_name && &*it.name == name) {
+            return Err(undeclared("resource", &address, [])
+                .with_detail(format!("Did you mean `{other}`?")));
+        }
+        let declared: Vec<_> = declared.map(ToString::to_string).collect();
+        Err(undeclared(
+            "resource",
+            &address,
+            declared.iter().map(String::as_str),
+        ))
+    }
+
+    /// Returns the output that a reference to a module call selects without a computed key.
+    pub(crate) fn selected_output(&self, child: ModuleId, traversal: &Traversal) -> Option<NodeId> {
+        let symbols = &self.modules[child];
+        let name = match symbols.caller?.1.repetition {
+            Repetition::Single | Repetition::Enabled(_) => traversal.attr(1)?,
+            _ if traversal.attr(1).is_some() => return None,
+            _ => traversal.attr(2)?,
+        };
+        symbols.outputs.get(name).copied()
+    }
+
+    /// Checks the instance key and the attributes that follow the name of a resource.
+    pub(super) fn check_resource_steps(
+        &self,
+        id: NodeId,
+        traversal: &Traversal,
+        consumed: usize,
+    ) -> Result<(), Diagnostic> {
+        let (Some(resource), Some(first)) =
+            (self.nodes[id].resource(), traversal.steps.get(consumed))
+        else {
+            return Ok(());
+        };
+        let address = &resource.block.address;
+        let error = |summary: String| Diagnostic::error(summary).at(&traversal.span());
+        let has_key = !matches!(first.kind, StepKind::Attr(_));
+        match (&resource.block.repetition, has_key) {
+            (Repetition::Count(_), false) => {
+                let hint = format!("Select an instance, as in `{address}[0]{}`.", first.kind);
+                return Err(
+                    error(format!("`{address}` has `count`, so an index is required"))
+                        .with_detail(hint),
+                );
+            }
+            (Repetition::ForEach(_), false) => return Ok(()),
+            (Repetition::Single | Repetition::Enabled(_), true) => {
+                let summary = format!("`{address}` has neither `count` nor `for_each`");
+                return Err(error(summary).with_detail("Remove the instance key."));
+            }
+            _ => {}
+        }
+        let steps = traversal.steps[consumed + usize::from(has_key)..].iter();
+        check_steps(resource.resource_type.ty(), steps.map(|step| &step.kind), 1)
+            .map_err(|(problem, hint)| error(format!("`{address}` {problem}")).with_detail(hint))
+    }
+}
+
+/// Checks that the first `depth` steps exist in a type. The error is a predicate and a hint.
+pub(super) fn check_steps<'s>(
+    mut ty: &Type,
+    steps: impl Iterator<Item = &'s StepKind>,
+    depth: usize,
+) -> Result<(), (String, String)> {
+    let mut parent = "";
+    for step in steps.take(depth) {
+        ty = match (ty, step) {
+            (Type::Object(attributes), StepKind::Attr(name) | StepKind::Key(name)) => {
+                parent = name;
+                attributes.get(name).ok_or_else(|| {
+                    let hint = suggestion(name, attributes.keys().map(|name| &**name));
+                    (format!("has no attribute `{name}`"), hint)
+                })?
+            }
+            (Type::Set(_), _) => {
+                let problem = format!("has a set in `{parent}`, whose elements have no index");
+                return Err((problem, String::new()));
+            }
+            (Type::List(_), StepKind::Attr(_)) => {
+                let hint = format!("Select an element, as in `{parent}[0]{step}`.");
+                return Err((format!("has a list in `{parent}`"), hint));
+            }
+            (Type::List(element) | Type::Map(element), _) => element,
+            _ => break,
+        };
+    }
+    Ok(())
+}
+
+/// Returns the error for `count`, `each` or `self` outside the blocks that define the name.
+pub(crate) fn unavailable_name(traversal: &Traversal) -> Diagnostic {
+    let detail = match traversal.root.as_str() {
+        "count" => "`count.index` is defined only in a block that has the `count` argument.",
+        "each" => "`each` is defined only in a block that has the `for_each` argument.",
+        _ => "`self` is defined only in postconditions, provisioners and connections.",
+    };
+    Diagnostic::error(format!("`{}` is not available here", traversal.root))
+        .with_detail(detail)
+        .at(&traversal.span())
+}
+
+fn attribute(traversal: &Traversal, position: usize) -> Result<&str, Diagnostic> {
+    traversal.attr(position).ok_or_else(|| {
+        Diagnostic::error(format!("incomplete reference `{traversal}`"))
+            .with_detail("Add the name of an object, after a dot.")
+    })
+}
+
+fn undeclared<'n>(noun: &str, name: &str, known: impl IntoIterator<Item = &'n str>) -> Diagnostic {
+    Diagnostic::error(format!("undeclared {noun} `{name}`")).with_detail(suggestion(name, known))
+}

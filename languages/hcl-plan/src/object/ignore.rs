@@ -1,0 +1,52 @@
+//! Implements the paths of `ignore_changes`.
+
+use anneal_hcl_syntax::{Span, StepKind};
+use anneal_hcl_value::{Data, Step, Type, Value};
+
+/// Returns `config` with the values of `prior` at the ignored paths. Both values are unmarked.
+pub(crate) fn ignore_paths(
+    config: &Value,
+    prior: &Value,
+    paths: &[(Vec<StepKind>, Span)],
+) -> Value {
+    let restore = |config: Value, (path, _): &(Vec<_>, _)| restore(&config, prior, path);
+    paths.iter().fold(config.clone(), restore)
+}
+
+fn restore(config: &Value, prior: &Value, path: &[StepKind]) -> Value {
+    let Some((first, rest)) = path.split_first() else {
+        return prior.clone();
+    };
+    let (StepKind::Attr(name) | StepKind::Key(name) | StepKind::Index(name)) = first;
+    if rest.is_empty()
+        && let Type::Map(element) = config.ty()
+        && config.is_known()
+        && (prior.ty() == config.ty() || prior.is_null())
+    {
+        // Ignoring a key of a map also ignores whether the key is present.
+        let mut entries = config.entries().clone();
+        match prior.get(name) {
+            Some(value) => entries.insert(name.clone(), value.clone()),
+            None => entries.remove(name),
+        };
+        return match entries.is_empty() && config.is_null() {
+            true => config.clone(),
+            false => Value::map((**element).clone(), entries),
+        };
+    }
+    let step = match (config.data(), name.parse()) {
+        (Data::List(_) | Data::Tuple(_), Ok(index)) => Step::Index(index),
+        (Data::Map(_), _) => Step::Key(name.clone()),
+        (Data::Object(_), _) => Step::Attribute(name.clone()),
+        _ => return config.clone(),
+    };
+    let Some(prior) = prior.child(&step) else {
+        return config.clone();
+    };
+    config.map_children(|position, child| {
+        let restored = (position == step).then(|| restore(child, prior, rest));
+        // The elements of a collection must keep a common type.
+        let fits = |value: &Value| !config.ty().is_collection() || value.ty() == child.ty();
+        restored.filter(fits).unwrap_or_else(|| child.clone())
+    })
+}

@@ -1,0 +1,139 @@
+//! Operations on the values of resource instances that depend on the schema.
+
+mod ignore;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
+use anneal_hcl_value::{Marks, Step, Type, Value};
+pub(crate) use ignore::ignore_paths;
+
+/// The schema of a resource type, with properties that are too costly to derive per instance.
+pub(crate) struct ResourceType {
+    pub(crate) schema: Arc<Schema>,
+    /// The null of the implied type.
+    pub(crate) null: Value,
+    has_secrets: bool,
+}
+
+impl ResourceType {
+    pub(crate) fn new(schema: Arc<Schema>) -> Self {
+        Self {
+            null: Value::null(schema.block.implied_type()),
+            has_secrets: schema.block.has_secrets(),
+            schema,
+        }
+    }
+
+    pub(crate) fn ty(&self) -> &Type {
+        self.null.ty()
+    }
+
+    /// Marks the attributes that the schema declares sensitive, and the parts that are sensitive in
+    /// `source`.
+    pub(crate) fn mark(&self, value: &Value, source: &Value) -> Value {
+        let mut paths = source.marked_paths();
+        paths.retain_mut(|(_, marks)| {
+            marks.ephemeral = false;
+            marks.sensitive
+        });
+        let value = value.mark_paths(&paths);
+        match self.has_secrets {
+            true => Members::from(&self.schema.block).mark(&value),
+            false => value,
+        }
+    }
+
+    /// Predicts the result of a deferred read: computed attributes that are not set are unknown.
+    pub(crate) fn deferred(&self, config: &Value) -> Value {
+        Members::from(&self.schema.block).deferred(config)
+    }
+
+    /// Returns the configuration that yields `object`, for `ignore_changes = all`.
+    pub(crate) fn as_config(&self, object: &Value) -> Value {
+        Members::from(&self.schema.block).without_computed(object)
+    }
+}
+
+/// The members of a block, or of the objects of a nested attribute.
+#[derive(Clone, Copy)]
+struct Members<'a> {
+    attributes: &'a BTreeMap<String, Attribute>,
+    blocks: &'a BTreeMap<String, NestedBlock>,
+}
+
+impl<'a> From<&'a Block> for Members<'a> {
+    fn from(block: &'a Block) -> Self {
+        Self {
+            attributes: &block.attributes,
+            blocks: &block.blocks,
+        }
+    }
+}
+
+impl Members<'_> {
+    /// Returns the structure of a nested attribute or block type.
+    fn nested(self, name: &str) -> Option<(Nesting, Self)> {
+        static NO_BLOCKS: BTreeMap<String, NestedBlock> = BTreeMap::new();
+        if let Some(nested) = self.blocks.get(name) {
+            return Some((nested.nesting, Self::from(&nested.block)));
+        }
+        match &self.attributes.get(name)?.kind {
+            AttributeKind::Value(_) => None,
+            AttributeKind::Nested {
+                nesting,
+                attributes,
+            } => {
+                let blocks = &NO_BLOCKS;
+                Some((*nesting, Self { attributes, blocks }))
+            }
+        }
+    }
+
+    /// Rebuilds an object. Where `replace` returns `None` for an attribute, and in nested blocks,
+    /// the same happens to the nested objects, unless their nesting is `skipped`.
+    fn rewrite(
+        self,
+        object: &Value,
+        skipped: Option<Nesting>,
+        replace: fn(&Attribute, &Value) -> Option<Value>,
+    ) -> Value {
+        object.map_children(|step, value| {
+            let (Step::Attribute(name) | Step::Key(name)) = step else {
+                return value.clone();
+            };
+            let attribute = self.attributes.get(&*name);
+            if let Some(replaced) = attribute.and_then(|schema| replace(schema, value)) {
+                return replaced;
+            }
+            match self.nested(&name) {
+                Some((Nesting::Single | Nesting::Group, inner)) => {
+                    inner.rewrite(value, skipped, replace)
+                }
+                Some((nesting, inner)) if Some(nesting) != skipped => {
+                    value.map_children(|_, item| inner.rewrite(item, skipped, replace))
+                }
+                _ => value.clone(),
+            }
+        })
+    }
+
+    fn mark(self, object: &Value) -> Value {
+        self.rewrite(object, None, |attribute, value| {
+            (attribute.sensitive).then(|| value.clone().with_marks(Marks::SENSITIVE))
+        })
+    }
+
+    fn deferred(self, config: &Value) -> Value {
+        self.rewrite(config, Some(Nesting::Set), |attribute, value| {
+            (attribute.computed && value.is_null()).then(|| Value::unknown(value.ty().clone()))
+        })
+    }
+
+    fn without_computed(self, object: &Value) -> Value {
+        self.rewrite(object, None, |attribute, _| {
+            (attribute.is_read_only()).then(|| Value::null(attribute.implied_type()))
+        })
+    }
+}

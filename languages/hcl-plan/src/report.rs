@@ -1,0 +1,80 @@
+//! Collects the diagnostics of a run.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+
+/// Maximum number of errors, and of warnings, in a run.
+const MAX_DIAGNOSTICS: usize = 100;
+/// Maximum number of instances for which the same error is reported.
+const MAX_REPEATS: usize = 5;
+
+/// The source location and the summary of a diagnostic.
+type Identity = (Option<(String, usize)>, String);
+
+/// The diagnostics of a run, without duplicates.
+#[derive(Default)]
+pub(crate) struct Report {
+    diagnostics: RefCell<Diagnostics>,
+    /// The positions in `diagnostics` of the entries with each identity.
+    positions: RefCell<BTreeMap<Identity, Vec<usize>>>,
+    errors: Cell<usize>,
+    listed_errors: Cell<usize>,
+    listed_warnings: Cell<usize>,
+}
+
+impl Report {
+    pub(crate) fn push(&self, diagnostic: Diagnostic) {
+        let (listed, repeats) = match diagnostic.is_error() {
+            true => (&self.listed_errors, MAX_REPEATS),
+            false => (&self.listed_warnings, 1),
+        };
+        self.errors
+            .update(|count| count + usize::from(diagnostic.is_error()));
+        if listed.get() == MAX_DIAGNOSTICS {
+            return;
+        }
+        let span = diagnostic.span.as_ref();
+        let location = span.map(|span| (span.source().name().to_owned(), span.range().start));
+        let mut diagnostics = self.diagnostics.borrow_mut();
+        let mut positions = self.positions.borrow_mut();
+        let similar = positions
+            .entry((location, diagnostic.summary.to_string()))
+            .or_default();
+        // An error without an address applies to every instance.
+        let covers = |position: &usize| {
+            let earlier = &diagnostics[*position];
+            earlier.address.is_none() && earlier.detail == diagnostic.detail
+                || *earlier == diagnostic
+        };
+        if similar.len() < repeats && !similar.iter().any(covers) {
+            similar.push(diagnostics.len());
+            diagnostics.push(diagnostic);
+            listed.update(|count| count + 1);
+        }
+    }
+
+    pub(crate) fn extend(&self, diagnostics: impl IntoIterator<Item = Diagnostic>) {
+        diagnostics.into_iter().for_each(|each| self.push(each));
+    }
+
+    /// Returns the number of errors so far, including those that are not listed.
+    pub(crate) fn error_count(&self) -> usize {
+        self.errors.get()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.listed_errors.get() == MAX_DIAGNOSTICS
+    }
+
+    pub(crate) fn finish(self) -> Diagnostics {
+        let is_full = self.is_full();
+        let mut diagnostics = self.diagnostics.into_inner();
+        if is_full {
+            let summary = format!("stopped after {MAX_DIAGNOSTICS} errors");
+            diagnostics.push(Diagnostic::warning(summary));
+        }
+        diagnostics
+    }
+}

@@ -1,0 +1,127 @@
+//! The entry points.
+
+use std::sync::Arc;
+
+use anneal_definition::budget;
+use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
+use anneal_hcl_eval::Scope;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::schema::Schema;
+
+use crate::builtin::WithBuiltin;
+use crate::changes::Plan;
+use crate::graph::Graph;
+use crate::moves::Refactorings;
+use crate::options::{Context, Options};
+use crate::providers::Providers;
+use crate::report::Report;
+use crate::scope::{InstanceScope, Site, Values};
+use crate::state::State;
+use crate::walk::{Mode, Walk};
+
+/// Checks a configuration for any values of its variables, without configuring a provider.
+pub fn validate(context: Context<'_>) -> Diagnostics {
+    let report = Report::default();
+    Refactorings::new(context.config, &report);
+    if let Some(graph) = Graph::new(context, &[], &report) {
+        validate_graph(&graph, &report);
+    }
+    finish(report)
+}
+
+fn validate_graph(graph: &Graph<'_>, report: &Report) {
+    let (options, state) = (Options::default(), State::default());
+    Walk::new(graph, report, Mode::Validate, &options, &state).evaluate();
+}
+
+/// Validates a configuration, then plans its changes. The plan is `None` if there are errors.
+///
+/// The work is charged to the current budget, which is credited for each instance.
+pub fn plan(context: Context<'_>, options: &Options, prior: &State) -> (Option<Plan>, Diagnostics) {
+    let report = Report::default();
+    let plan = try_plan(context, options, prior, &report);
+    let is_valid = report.error_count() == 0 && budget::exhausted().is_none();
+    (plan.filter(|_| is_valid), finish(report))
+}
+
+fn try_plan(
+    context: Context<'_>,
+    options: &Options,
+    prior: &State,
+    report: &Report,
+) -> Option<Plan> {
+    let refactorings = Refactorings::new(context.config, report);
+    let objects = refactorings.apply(prior, report);
+    let undeclared = (objects.iter()).filter(|(address, _)| {
+        context
+            .config
+            .resource(&address.config_resource())
+            .is_none()
+    });
+    let mut stored: Vec<_> = undeclared
+        .map(|it| it.1.object.provider.config.clone())
+        .collect();
+    stored.sort();
+    stored.dedup();
+    let graph = Graph::new(context, &stored, report)?;
+    validate_graph(&graph, report);
+    if report.error_count() > 0 {
+        return None;
+    }
+    let providers = stored
+        .iter()
+        .filter_map(|it| graph.providers.get(it).copied());
+    let providers: Vec<_> = providers.collect();
+    let mode = match options.destroy {
+        true => Mode::Destroy,
+        false => Mode::Plan,
+    };
+    let walk = Walk::new(&graph, report, mode, options, prior);
+    Some(walk.plan(&refactorings, objects, &providers))
+}
+
+fn finish(report: Report) -> Diagnostics {
+    if let Some(exhausted) = budget::exhausted().filter(|_| report.error_count() == 0) {
+        report.push(Diagnostic::error(exhausted.to_string()));
+    }
+    report.finish()
+}
+
+/// Like [`Providers::resource_schema`], but includes the built-in provider.
+pub fn resource_schema(
+    providers: &dyn Providers,
+    provider: &ProviderAddress,
+    mode: ResourceMode,
+    type_name: &str,
+) -> Result<Option<Arc<Schema>>, String> {
+    WithBuiltin(providers).resource_schema(provider, mode, type_name)
+}
+
+/// Evaluates expressions in the root module. Variables without a value and resources that are not
+/// in the state are unknown. No provider is configured.
+pub struct Console<'a> {
+    graph: Graph<'a>,
+    values: Values,
+}
+
+impl<'a> Console<'a> {
+    /// Evaluates the variables, locals and module outputs. The console is `None` if the references
+    /// form a cycle; after other errors, the failed values are unknown.
+    pub fn new(
+        context: Context<'a>,
+        options: &Options,
+        state: &State,
+    ) -> (Option<Self>, Diagnostics) {
+        let report = Report::default();
+        let console = Graph::without_schemas(context, &report).map(|graph| Self {
+            values: Walk::new(&graph, &report, Mode::Console, options, state).evaluate(),
+            graph,
+        });
+        (console, finish(report))
+    }
+
+    /// Returns the scope of the root module.
+    pub fn scope(&self) -> impl Scope + '_ {
+        InstanceScope::new(&self.graph, &self.values, Site::ROOT)
+    }
+}

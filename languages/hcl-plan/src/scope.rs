@@ -1,0 +1,264 @@
+//! The values computed so far, and the scope through which expressions read them.
+
+use std::ops::Range;
+
+use anneal_hcl_config::Repetition;
+use anneal_hcl_config::address::{InstanceKey, ModuleInstance};
+use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
+use anneal_hcl_functions::{Error, ErrorKind, Host};
+use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
+use anneal_hcl_value::schema::FunctionSchema;
+use anneal_hcl_value::{Marks, Type, Value, convert};
+
+use crate::catalog::unavailable;
+use crate::expansion::{Item, collect};
+use crate::graph::{Graph, ModuleId, NodeId, ROOT, Referent, unavailable_name};
+use crate::providers::Providers;
+
+/// A module instance.
+#[derive(Clone, Copy)]
+pub(crate) struct Site {
+    pub(crate) module: ModuleId,
+    /// A position in the module's entry of [`Values::instances`].
+    pub(crate) instance: usize,
+}
+
+impl Site {
+    pub(crate) const ROOT: Self = Self {
+        module: ROOT,
+        instance: 0,
+    };
+}
+
+pub(crate) struct ExpandedModule {
+    pub(crate) address: ModuleInstance,
+    /// The calling instance. The root module is its own parent.
+    pub(crate) parent: Site,
+    pub(crate) item: Item,
+}
+
+/// The results of the nodes that are already evaluated.
+pub(crate) struct Values {
+    /// The instances of each module, grouped by their parent and sorted by key.
+    pub(crate) instances: Vec<Vec<ExpandedModule>>,
+    /// For each module and each instance of its parent, the range of the instances that the call
+    /// creates, or `None` if the keys are unknown.
+    pub(crate) calls: Vec<Vec<Option<Range<usize>>>>,
+    /// The value of each node in each instance of its module. The value of a whole module call is
+    /// indexed by the calling instance.
+    pub(crate) nodes: Vec<Vec<Value>>,
+}
+
+impl Values {
+    pub(crate) fn new(graph: &Graph<'_>) -> Self {
+        let mut instances: Vec<_> = graph.modules.iter().map(|_| Vec::new()).collect();
+        instances[ROOT].push(ExpandedModule {
+            address: ModuleInstance::root(),
+            parent: Site::ROOT,
+            item: Item::default(),
+        });
+        Self {
+            instances,
+            calls: vec![Vec::new(); graph.modules.len()],
+            nodes: vec![Vec::new(); graph.nodes.len()],
+        }
+    }
+
+    pub(crate) fn module(&self, site: Site) -> &ExpandedModule {
+        &self.instances[site.module][site.instance]
+    }
+
+    pub(crate) fn sites(&self, module: ModuleId) -> impl Iterator<Item = Site> + use<> {
+        (0..self.instances[module].len()).map(move |instance| Site { module, instance })
+    }
+
+    /// Returns an unknown value if the node has failed or was not evaluated.
+    fn get(&self, node: NodeId, instance: usize) -> Value {
+        (self.nodes[node].get(instance).cloned()).unwrap_or_else(Value::dynamic)
+    }
+
+    /// Builds the value of a whole module call in the calling instance `parent`.
+    pub(crate) fn call_value(&self, graph: &Graph<'_>, child: ModuleId, parent: usize) -> Value {
+        let symbols = &graph.modules[child];
+        let Some((_, call)) = symbols.caller else {
+            return Value::dynamic();
+        };
+        let outputs = || symbols.config.module.outputs.keys().cloned();
+        let Some(Some(range)) = self.calls[child].get(parent) else {
+            let object = Type::object(outputs().map(|name| (name, Type::Dynamic)));
+            return Value::unknown(match call.repetition {
+                Repetition::Count(_) => Type::list(object),
+                Repetition::ForEach(_) => Type::map(object),
+                _ => object,
+            });
+        };
+        let mut ty = Type::Dynamic;
+        let objects = range.clone().map(|instance| {
+            let values = symbols.outputs.values().map(|id| self.get(*id, instance));
+            let object = Value::object_like(&ty, outputs().zip(values));
+            ty = object.ty().clone();
+            (&self.instances[child][instance].item.key, object)
+        });
+        collect(&call.repetition, objects)
+    }
+}
+
+/// The names that are visible in a module instance.
+#[derive(Clone, Copy)]
+pub(crate) struct InstanceScope<'a> {
+    pub(crate) graph: &'a Graph<'a>,
+    pub(crate) values: &'a Values,
+    pub(crate) site: Site,
+    /// Defines `count` and `each`. The graph has checked that the block has the right argument.
+    pub(crate) item: Option<&'a Item>,
+    /// The value of `self`.
+    pub(crate) own: Option<&'a Value>,
+}
+
+impl<'a> InstanceScope<'a> {
+    pub(crate) fn new(graph: &'a Graph<'a>, values: &'a Values, site: Site) -> Self {
+        Self {
+            graph,
+            values,
+            site,
+            item: None,
+            own: None,
+        }
+    }
+
+    pub(crate) fn with_item(self, item: &'a Item) -> Self {
+        let item = Some(item);
+        Self { item, ..self }
+    }
+
+    pub(crate) fn with_self(self, own: &'a Value) -> Self {
+        let own = Some(own);
+        Self { own, ..self }
+    }
+
+    /// Returns the scope of the arguments of the call that created this module instance.
+    pub(crate) fn caller(self) -> Self {
+        let module = self.values.module(self.site);
+        Self::new(self.graph, self.values, module.parent).with_item(&module.item)
+    }
+
+    pub(crate) fn module(&self) -> &'a ModuleInstance {
+        &self.values.module(self.site).address
+    }
+
+    /// Resolves a single output without the others, which may not be evaluated yet.
+    fn output(&self, child: ModuleId, traversal: &Traversal) -> Option<Resolved> {
+        let output = self.graph.selected_output(child, traversal)?;
+        let range = self.values.calls[child].get(self.site.instance)?.clone()?;
+        let (key, consumed) = match &traversal.steps.get(1)?.kind {
+            StepKind::Attr(_) => (InstanceKey::None, 2),
+            StepKind::Index(number) => (InstanceKey::Int(number.parse().ok()?), 3),
+            StepKind::Key(key) => (InstanceKey::String(key.clone()), 3),
+        };
+        let instances = &self.values.instances[child][range.clone()];
+        let position = instances
+            .binary_search_by(|it| it.item.key.cmp(&key))
+            .ok()?;
+        let value = self.values.get(output, range.start + position);
+        Some(Resolved { value, consumed })
+    }
+
+    fn whole_call(&self, child: ModuleId) -> Value {
+        let (close, parent) = (self.graph.modules[child].close, self.site.instance);
+        let cached = self.values.nodes[close].get(parent).cloned();
+        cached.unwrap_or_else(|| self.values.call_value(self.graph, child, parent))
+    }
+}
+
+impl Scope for InstanceScope<'_> {
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
+        let (referent, consumed) = self.graph.lookup(self.site.module, traversal)?;
+        let item = || self.item.ok_or_else(|| unavailable_name(traversal));
+        let directory = |module: ModuleId| &*self.graph.modules[module].config.directory;
+        let value = match referent {
+            Referent::Node(id) => self.values.get(id, self.site.instance),
+            Referent::Module(child) => match self.output(child, traversal) {
+                Some(output) => return Ok(output),
+                None => self.whole_call(child),
+            },
+            Referent::CountIndex => match item()?.key {
+                InstanceKey::Int(index) => Value::number(index),
+                _ => Value::unknown(Type::Number),
+            },
+            Referent::EachKey => match &item()?.key {
+                InstanceKey::String(key) => Value::string(&**key),
+                InstanceKey::Int(index) => Value::number(*index),
+                InstanceKey::None => Value::unknown(Type::String),
+            },
+            Referent::EachValue => item()?.value.clone().unwrap_or_else(Value::dynamic),
+            Referent::SelfObject => self.own.ok_or_else(|| unavailable_name(traversal))?.clone(),
+            Referent::PathModule => directory(self.site.module).into(),
+            Referent::PathRoot => directory(ROOT).into(),
+            Referent::PathCwd => self.graph.context.cwd.into(),
+            Referent::Workspace => self.graph.context.workspace.into(),
+            Referent::Applying => Value::bool(false).with_marks(Marks::EPHEMERAL),
+        };
+        Ok(Resolved { value, consumed })
+    }
+
+    fn host(&self) -> &dyn Host {
+        self.graph.context.host
+    }
+
+    fn call_provider(
+        &self,
+        function: ProviderFunction<'_>,
+        arguments: &[Value],
+    ) -> Result<Value, ProviderCallError> {
+        let ProviderFunction { provider, name, .. } = function;
+        let missing = |summary: String| ProviderCallError::Unavailable(Diagnostic::error(summary));
+        let module = &self.graph.modules[self.site.module].config.module;
+        let required = module.required_providers.get(provider).ok_or_else(|| {
+            missing(format!(
+                "provider `{provider}` is not listed in `required_providers`"
+            ))
+        })?;
+        let (providers, address) = (self.graph.catalog.providers, &required.address);
+        let schema = (providers.function_schema(address, name))
+            .map_err(|reason| ProviderCallError::Unavailable(unavailable(address, reason)))?
+            .ok_or_else(|| missing(format!("provider `{provider}` has no function `{name}`")))?;
+        let marks = (arguments.iter()).fold(Marks::NONE, |all, it| all | it.deep_marks());
+        let result = match prepare(&schema, arguments).map_err(ProviderCallError::Failed)? {
+            Some(arguments) => providers.call_function(address, name, &arguments),
+            None => Ok(Value::unknown(schema.returns.clone())),
+        };
+        result
+            .map(|value| value.with_marks(marks))
+            .map_err(|reason| {
+                ProviderCallError::Failed(match marks.is_empty() {
+                    true => Error::new(reason),
+                    false => Error::new("the reason is hidden because an argument is sensitive"),
+                })
+            })
+    }
+}
+
+/// Converts and unmarks the arguments of a provider function. Returns `None` if an unknown argument
+/// makes the result unknown.
+fn prepare(schema: &FunctionSchema, arguments: &[Value]) -> Result<Option<Vec<Value>>, Error> {
+    let wrong_count = || Error {
+        kind: ErrorKind::Arity,
+        message: format!("takes {} arguments", schema.parameters.len()).into(),
+    };
+    if arguments.len() < schema.parameters.len() {
+        return Err(wrong_count());
+    }
+    let mut prepared = Vec::new();
+    let mut is_known = true;
+    for (position, argument) in arguments.iter().enumerate() {
+        let parameter = schema.parameter(position).ok_or_else(wrong_count)?;
+        let value = convert(argument, &parameter.ty)
+            .map_err(|reason| Error::argument(position, reason.to_string()))?;
+        if value.is_null() && !parameter.allow_null {
+            return Err(Error::argument(position, "the value must not be null"));
+        }
+        is_known &= value.is_wholly_known() || parameter.allow_unknown;
+        prepared.push(value.unmark_deep().0);
+    }
+    Ok(is_known.then_some(prepared))
+}

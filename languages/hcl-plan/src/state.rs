@@ -1,0 +1,32 @@
+//! The objects that exist before a plan.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, Name};
+use anneal_hcl_value::Value;
+
+use crate::providers::ProviderInstance;
+
+/// The recorded objects and root outputs of a stack.
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    pub resources: BTreeMap<InstanceAddress, StateObject>,
+    /// The value of a sensitive output is marked.
+    pub outputs: BTreeMap<Name, Value>,
+}
+
+/// A managed object, or the result of a data source.
+#[derive(Clone, Debug)]
+pub struct StateObject {
+    pub provider: Arc<ProviderInstance>,
+    /// The attributes, with their sensitive parts marked.
+    pub value: Value,
+    pub schema_version: i64,
+    pub private: Vec<u8>,
+    /// Whether the creation failed partway, so that the object must be replaced.
+    pub tainted: bool,
+    pub create_before_destroy: bool,
+    /// The resources that the object depended on when it was last applied.
+    pub dependencies: Arc<BTreeSet<ConfigResource>>,
+}

@@ -1,0 +1,175 @@
+//! Validations, preconditions, postconditions and `check` blocks.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use anneal_hcl_config::{Check, Condition};
+use anneal_hcl_eval::evaluate;
+use anneal_hcl_syntax::{Diagnostic, Expr, Severity};
+use anneal_hcl_value::{Type, Value, convert};
+
+use super::{Mode, Walk};
+use crate::changes::{CheckKind, CheckResult, CheckStatus, InstanceCheck};
+use crate::graph::NodeId;
+use crate::scope::InstanceScope;
+
+/// The results so far, by the address of the block and then of the instance.
+#[derive(Default)]
+pub(super) struct Results(BTreeMap<(String, CheckKind), BTreeMap<String, InstanceCheck>>);
+
+impl Results {
+    pub(super) fn finish(self) -> Vec<CheckResult> {
+        let blocks = self.0.into_iter();
+        let results = blocks.map(|((address, kind), instances)| CheckResult {
+            kind,
+            address,
+            instances: instances.into_values().collect(),
+        });
+        results.collect()
+    }
+}
+
+/// The block whose conditions are checked.
+pub(super) struct Subject<'a> {
+    pub(super) kind: CheckKind,
+    /// The address within the module, such as `var.zone`.
+    pub(super) name: &'a dyn Display,
+    /// The summary of the diagnostic for a false condition.
+    pub(super) failure: &'a str,
+}
+
+impl Walk<'_> {
+    /// Evaluates conditions and records the result. Returns `false` if an error was reported.
+    pub(super) fn check(
+        &self,
+        conditions: &[Condition],
+        scope: &InstanceScope<'_>,
+        subject: &Subject<'_>,
+    ) -> bool {
+        if conditions.is_empty() {
+            return true;
+        }
+        let key = scope.item.map(|item| item.key.clone()).unwrap_or_default();
+        let name = subject.name;
+        let mut result = InstanceCheck {
+            address: qualified(scope.module(), format!("{name}{key}")),
+            status: CheckStatus::Pass,
+            messages: Vec::new(),
+        };
+        let errors = self.report.error_count();
+        for condition in conditions {
+            if let Some(diagnostic) = self.check_condition(condition, scope, subject, &mut result) {
+                (self.report).push(
+                    diagnostic
+                        .in_module(scope.module())
+                        .for_address(&result.address),
+                );
+            }
+        }
+        if self.mode == Mode::Plan {
+            self.record(qualified(scope.module().path(), name), subject.kind, result);
+        }
+        self.report.error_count() == errors
+    }
+
+    fn check_condition(
+        &self,
+        condition: &Condition,
+        scope: &InstanceScope<'_>,
+        subject: &Subject<'_>,
+        result: &mut InstanceCheck,
+    ) -> Option<Diagnostic> {
+        let is_assertion = subject.kind == CheckKind::Check;
+        let is_planning = self.mode == Mode::Plan;
+        let is_enforced = is_planning || subject.kind == CheckKind::Variable;
+        let operands =
+            operand(&condition.condition, "condition", &Type::Bool, scope).and_then(|holds| {
+                Ok((
+                    holds,
+                    operand(
+                        &condition.error_message,
+                        "error_message",
+                        &Type::String,
+                        scope,
+                    )?,
+                ))
+            });
+        let (status, diagnostic) = match operands.map(|(holds, text)| (holds.as_bool(), text)) {
+            Err(error) => (CheckStatus::Error, Some(error)),
+            Ok((Some(true), _)) => (CheckStatus::Pass, None),
+            Ok((None, _)) => {
+                let warning = || Diagnostic::warning("the assertion is not known until apply");
+                (
+                    CheckStatus::Unknown,
+                    (is_assertion && is_planning).then(warning),
+                )
+            }
+            Ok((Some(false), text)) => {
+                let message = message(&text);
+                result.messages.push(message.clone());
+                let error = Diagnostic::error(subject.failure.to_owned()).with_detail(message);
+                (CheckStatus::Fail, is_enforced.then_some(error))
+            }
+        };
+        result.status = result.status.max(status);
+        let mut diagnostic = diagnostic?.or_at(condition.condition.span());
+        if is_assertion && is_planning {
+            diagnostic.severity = Severity::Warning;
+        }
+        Some(diagnostic)
+    }
+
+    fn record(&self, block: String, kind: CheckKind, mut result: InstanceCheck) {
+        let mut results = self.checks.borrow_mut();
+        let instances = results.0.entry((block, kind)).or_default();
+        if let Some(earlier) = instances.remove(&result.address) {
+            result.status = result.status.max(earlier.status);
+            result.messages.splice(..0, earlier.messages);
+        }
+        instances.insert(result.address.clone(), result);
+    }
+
+    pub(super) fn check_block(&self, id: NodeId, check: &Check) {
+        if !matches!(self.mode, Mode::Validate | Mode::Plan) {
+            return;
+        }
+        let subject = Subject {
+            kind: CheckKind::Check,
+            name: &format!("check.{}", check.name),
+            failure: "assertion failed",
+        };
+        for site in self.values.sites(self.graph.nodes[id].module) {
+            self.check(&check.assertions, &self.scope(site), &subject);
+        }
+    }
+}
+
+fn qualified(module: impl Display, name: impl Display) -> String {
+    match module.to_string() {
+        module if module.is_empty() => name.to_string(),
+        module => format!("{module}.{name}"),
+    }
+}
+
+fn operand(
+    expr: &Expr,
+    name: &str,
+    ty: &Type,
+    scope: &InstanceScope<'_>,
+) -> Result<Value, Diagnostic> {
+    let value = convert(&evaluate(expr, scope)?, ty).ok();
+    value.filter(|value| !value.is_null()).ok_or_else(|| {
+        Diagnostic::error(format!("`{name}` must be a {ty} that is not null")).at(expr.span())
+    })
+}
+
+fn message(text: &Value) -> String {
+    let message = match text.as_str() {
+        _ if text.contains_marks() => {
+            "The message is hidden because it contains a sensitive value."
+        }
+        Some(text) => text.trim(),
+        None => "The message is not known until apply.",
+    };
+    message.to_owned()
+}

@@ -1,0 +1,93 @@
+//! Reads data sources and opens ephemeral resources, or defers them until the apply.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_value::{Marks, Value};
+
+use super::task::InstanceTask;
+use super::{Mode, Walk};
+use crate::changes::{Action, ActionReason};
+use crate::graph::NodeId;
+use crate::providers::{Providers, ReadRequest};
+
+impl<'a> Walk<'a> {
+    pub(super) fn read_data(&self, tasks: &mut [InstanceTask<'a>]) {
+        let mut pending = BTreeMap::new();
+        for task in tasks
+            .iter_mut()
+            .filter(|task| is_read(task) && !task.failed)
+        {
+            let id = task.detail.id;
+            let pending = pending
+                .entry(id)
+                .or_insert_with(|| self.pending_resources(id));
+            let reason = if !task.detail.config.is_wholly_known() {
+                ActionReason::ReadBecauseConfigUnknown
+            } else if pending.iter().any(|other| self.delays(*other, task)) {
+                ActionReason::ReadBecauseDependencyPending
+            } else {
+                continue;
+            };
+            let config = task.detail.config.unmark_deep().0;
+            set_value(task, &task.resource_type.deferred(&config));
+            self.plan_read(task, reason);
+        }
+        let request = |task: &InstanceTask<'a>| {
+            (is_read(task) && task.detail.value.is_unknown()).then(|| ReadRequest {
+                provider: task.provider.clone(),
+                address: task.address.clone(),
+                config: task.detail.config.unmark_deep().0,
+                provider_meta: task.provider_meta(),
+            })
+        };
+        self.call(tasks, request, Providers::read, |task, value| {
+            set_value(task, &value);
+            if task.detail.node.block.check.is_some() {
+                self.plan_read(task, ActionReason::ReadBecauseCheckNested);
+            }
+            if task.address.resource.mode == ResourceMode::Data {
+                task.prior = Some(task.state_object(task.detail.value.clone(), Vec::new()));
+            }
+        });
+        let is_ephemeral =
+            |it: &&mut InstanceTask<'a>| it.address.resource.mode == ResourceMode::Ephemeral;
+        for task in tasks.iter_mut().filter(is_ephemeral) {
+            let change = task.change(Action::Open, task.resource_type.null.clone());
+            task.detail.change = (self.mode == Mode::Plan).then(|| Box::new(change));
+        }
+    }
+
+    /// Returns the resources that the data source awaits and that have changes.
+    fn pending_resources(&self, id: NodeId) -> Vec<NodeId> {
+        let mut awaited = self.graph.awaited_resources(id);
+        awaited.retain(|other| !self.changed[*other].is_empty());
+        awaited
+    }
+
+    /// A resource in the same module delays a read only by changes in the same module instance.
+    fn delays(&self, other: NodeId, task: &InstanceTask<'a>) -> bool {
+        self.graph.nodes[other].module != task.detail.site.module
+            || self.changed[other].contains(&task.address.module)
+    }
+
+    fn plan_read(&self, task: &mut InstanceTask<'a>, reason: ActionReason) {
+        if self.mode == Mode::Plan && task.address.resource.mode == ResourceMode::Data {
+            let mut change = task.change(Action::Read, task.detail.value.clone());
+            change.reason = Some(reason);
+            task.detail.change = Some(Box::new(change));
+        }
+    }
+}
+
+fn is_read(task: &InstanceTask<'_>) -> bool {
+    task.address.resource.mode != ResourceMode::Managed
+}
+
+fn set_value(task: &mut InstanceTask<'_>, value: &Value) {
+    let value = task.resource_type.mark(value, &task.detail.config);
+    task.detail.value = match task.address.resource.mode {
+        ResourceMode::Ephemeral => value.with_marks(Marks::EPHEMERAL),
+        _ => value,
+    };
+}

@@ -1,0 +1,183 @@
+//! Plans the deletion of the objects that the configuration no longer declares, or of all objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::Arc;
+
+use anneal_hcl_config::Repetition;
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, InstanceKey};
+use anneal_hcl_syntax::Diagnostic;
+
+use super::managed::prevented_destroy;
+use super::task::Task;
+use super::{Mode, Walk};
+use crate::changes::{Action, ActionReason, ResourceChange};
+use crate::graph::{NodeId, ResourceNode};
+use crate::moves::{MovedObject, Refactorings};
+use crate::providers::{ProviderInstance, Providers};
+use crate::state::StateObject;
+
+type Deletion<'a> = Task<'a, ()>;
+
+impl<'a> Walk<'a> {
+    /// Counts the deletions of a resource as its changes, which defer dependent data sources.
+    pub(super) fn note_deletions(&mut self, id: NodeId) {
+        let block = self.graph.config_resource(id);
+        let stored = block.and_then(|block| self.stored.get(&block));
+        for address in stored.into_iter().flatten() {
+            if self.mode == Mode::Plan
+                && self.unclaimed.contains_key(address)
+                && self.is_selected(address)
+            {
+                self.changed[id].insert(address.module.clone());
+            }
+        }
+    }
+
+    fn is_selected(&self, address: &InstanceAddress) -> bool {
+        let targets = &self.options.targets;
+        targets.is_empty() || targets.iter().any(|target| target.contains(address))
+    }
+
+    pub(super) fn plan_deletions(&mut self, refactorings: &Refactorings<'_>) {
+        let dependents = self.dependents_of_targets();
+        let is_deleted = |walk: &Self, address: &InstanceAddress| {
+            walk.is_selected(address) || dependents.contains(&address.config_resource())
+        };
+        let unclaimed = mem::take(&mut self.unclaimed).into_iter();
+        let (orphans, others): (BTreeMap<_, _>, _) =
+            unclaimed.partition(|(address, _)| is_deleted(self, address));
+        self.unclaimed = others;
+        let orphans = orphans.into_iter();
+        let tasks = orphans.filter_map(|(address, moved)| self.deletion(address, moved));
+        let mut tasks: Vec<_> = tasks.collect();
+        self.load_prior(&mut tasks);
+        tasks.retain(|task| task.prior.is_some());
+        let refreshed =
+            (tasks.iter()).filter_map(|it| Some((it.address.clone(), it.prior.clone()?)));
+        self.plan.prior_state.resources.extend(refreshed);
+        let doomed = mem::take(&mut self.doomed).into_iter();
+        tasks.extend(doomed.filter(|task| is_deleted(self, &task.address)));
+        let (forgotten, mut tasks): (Vec<_>, Vec<_>) = (tasks.into_iter())
+            .partition(|task| refactorings.is_forgotten(&task.address.config_resource()));
+        let mut changes: Vec<_> = (forgotten.iter())
+            .map(|task| self.removal(task, Action::Forget))
+            .collect();
+        for task in &mut tasks {
+            if (task.resource).is_some_and(|it| it.block.lifecycle.prevent_destroy) {
+                self.report_for(task, [prevented_destroy("deletes")]);
+            }
+        }
+        let request = |task: &Deletion<'a>| {
+            Some(task.plan_request(task.prior.as_ref(), task.resource_type.null.clone()))
+        };
+        self.call(&mut tasks, request, Providers::plan, |task, planned| {
+            changes.push(ResourceChange {
+                private: planned.private,
+                ..self.removal(task, Action::Delete)
+            });
+        });
+        self.plan.resources.extend(changes);
+    }
+
+    /// In a destroy plan with targets, returns the resources that depend on a target, transitively.
+    fn dependents_of_targets(&self) -> BTreeSet<ConfigResource> {
+        let mut found = BTreeSet::new();
+        if self.mode != Mode::Destroy || self.options.targets.is_empty() {
+            return found;
+        }
+        let unclaimed = self
+            .unclaimed
+            .iter()
+            .map(|(address, it)| (address, &it.object));
+        let mut dependents = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut pending = Vec::new();
+        let mut edges: Vec<_> = self.plan.dependencies.clone().into_iter().collect();
+        for (address, object) in unclaimed.chain(&self.plan.prior_state.resources) {
+            edges.push((address.config_resource(), object.dependencies.clone()));
+            pending.extend(self.is_selected(address).then(|| address.config_resource()));
+        }
+        for (block, dependencies) in &edges {
+            for dependency in dependencies.iter() {
+                dependents.entry(dependency).or_default().insert(block);
+            }
+        }
+        while let Some(block) = pending.pop() {
+            let direct = dependents.remove(&block).unwrap_or_default();
+            pending.extend(direct.iter().copied().cloned());
+            found.extend(direct.into_iter().cloned());
+        }
+        found
+    }
+
+    fn deletion(&self, address: InstanceAddress, moved: MovedObject) -> Option<Deletion<'a>> {
+        let id = self.graph.find_resource(&address.config_resource());
+        let resource = id.and_then(|id| self.graph.nodes[id].resource());
+        let resolved = self
+            .stored_provider(&moved.object, resource)
+            .and_then(|provider| {
+                let catalog = &self.graph.catalog;
+                let resource_type =
+                    catalog.resource_type(&provider.config.provider, &address.resource);
+                Ok((resource_type?, provider))
+            });
+        let report = |error: Diagnostic| self.report.push(error.for_address(&address));
+        let (resource_type, provider) = resolved.map_err(report).ok()?;
+        Some(Task {
+            address,
+            previous_address: moved.previous_address,
+            provider,
+            resource_type,
+            resource,
+            prior: Some(moved.object),
+            failed: false,
+            detail: (),
+        })
+    }
+
+    /// Returns the provider of the resource block if the block still exists and needs no key, and
+    /// otherwise the provider that the state records.
+    fn stored_provider(
+        &self,
+        object: &StateObject,
+        resource: Option<&ResourceNode<'_>>,
+    ) -> Result<Arc<ProviderInstance>, Diagnostic> {
+        let stored = &object.provider;
+        let declared = resource.map(|resource| (resource.provider, InstanceKey::None));
+        let recorded =
+            (self.graph.providers.get(&stored.config)).map(|id| (*id, stored.key.clone()));
+        let mut candidates = declared.into_iter().chain(recorded);
+        let found = candidates.find_map(|key| self.providers.get(&key));
+        found.cloned().ok_or_else(|| {
+            Diagnostic::error(format!("`{stored}` is no longer configured")).with_detail(
+                "The provider is needed to delete the object. Restore its configuration, and \
+                 remove the configuration after the object is deleted.",
+            )
+        })
+    }
+
+    fn removal(&self, task: &Deletion<'a>, action: Action) -> ResourceChange {
+        ResourceChange {
+            reason: (self.mode == Mode::Plan).then(|| self.deletion_reason(task)),
+            ..task.change(action, task.resource_type.null.clone())
+        }
+    }
+
+    fn deletion_reason(&self, task: &Deletion<'a>) -> ActionReason {
+        let Some(resource) = task.resource else {
+            return match task.previous_address {
+                Some(_) => ActionReason::DeleteBecauseNoMoveTarget,
+                None => ActionReason::DeleteBecauseNoResourceConfig,
+            };
+        };
+        if !(self.plan.resource_keys).contains_key(&task.address.abs_resource()) {
+            return ActionReason::DeleteBecauseNoModule;
+        }
+        match (&resource.block.repetition, &task.address.key) {
+            (Repetition::Count(_), InstanceKey::Int(_)) => ActionReason::DeleteBecauseCountIndex,
+            (Repetition::ForEach(_), InstanceKey::String(_)) => ActionReason::DeleteBecauseEachKey,
+            (Repetition::Enabled(_), InstanceKey::None) => ActionReason::DeleteBecauseEnabledFalse,
+            _ => ActionReason::DeleteBecauseWrongRepetition,
+        }
+    }
+}

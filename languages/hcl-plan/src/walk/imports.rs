@@ -1,0 +1,140 @@
+//! `import` blocks.
+
+use anneal_definition::budget;
+use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleStep};
+use anneal_hcl_config::{Import, Repetition};
+use anneal_hcl_eval::evaluate;
+use anneal_hcl_syntax::{Diagnostic, Expr, Span};
+use anneal_hcl_value::{Type, Value, convert};
+
+use super::prior::{refresh_request, update};
+use super::task::InstanceTask;
+use super::{Mode, Walk};
+use crate::expansion::{Item, expand, instance_key, unknown_error};
+use crate::providers::{ImportRequest, Providers};
+use crate::scope::{InstanceScope, Site};
+
+/// An import that no resource instance has claimed yet.
+pub(super) struct PendingImport {
+    pub(super) id: String,
+    span: Span,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn import_block(&mut self, import: &Import) {
+        if self.mode != Mode::Plan {
+            return;
+        }
+        let scope = self.scope(Site::ROOT);
+        let items = self
+            .accept(&scope, items(import, &scope))
+            .unwrap_or_default();
+        let targets = items.iter().filter_map(|item| {
+            budget::credit_resource();
+            self.accept(&scope, target(import, &scope.with_item(item)))
+        });
+        for (address, id) in targets.collect::<Vec<_>>() {
+            let span = import.to.span.clone();
+            if (self
+                .imports
+                .insert(address.clone(), PendingImport { id, span }))
+            .is_some()
+            {
+                let summary = format!("`{address}` is imported more than once");
+                (self.report).push(Diagnostic::error(summary).at(&import.to.span));
+            }
+        }
+    }
+
+    /// Imports and refreshes the objects that are not yet in the state.
+    pub(super) fn import(&self, tasks: &mut [InstanceTask<'a>]) {
+        for task in tasks.iter_mut().filter(|task| task.prior.is_some()) {
+            task.detail.import_id = None;
+        }
+        let request = |task: &InstanceTask<'a>| {
+            Some(ImportRequest {
+                id: task.detail.import_id.clone()?,
+                provider: task.provider.clone(),
+                address: task.address.clone(),
+            })
+        };
+        self.call(tasks, request, Providers::import, |task, object| {
+            task.prior = Some(task.state_object(object.value, object.private));
+        });
+        let request = |task: &InstanceTask<'a>| {
+            task.detail.import_id.as_ref()?;
+            refresh_request(task)
+        };
+        self.call(tasks, request, Providers::refresh, |task, object| {
+            update(task, object);
+            if let (None, Some(id)) = (&task.prior, &task.detail.import_id) {
+                let error =
+                    Diagnostic::error(format!("cannot import {id:?}: no such object exists"))
+                        .with_detail("Check the id, and the provider's region or endpoint.");
+                self.report_for(task, [error]);
+            }
+        });
+    }
+
+    pub(super) fn check_imports(&self) {
+        if !self.options.targets.is_empty() {
+            return;
+        }
+        for (address, import) in &self.imports {
+            let summary = format!("cannot import to `{address}`: no such instance is declared");
+            (self.report).push(Diagnostic::error(summary).at(&import.span));
+        }
+    }
+}
+
+/// Unlike in other blocks, `for_each` may also be a list or a tuple.
+fn items(import: &Import, scope: &InstanceScope<'_>) -> Result<Vec<Item>, Diagnostic> {
+    let Some(expr) = &import.for_each else {
+        return Ok(vec![Item::default()]);
+    };
+    let value = evaluate(expr, scope)?;
+    let is_list = matches!(value.ty(), Type::List(_) | Type::Tuple(_));
+    if let Some(elements) = value
+        .as_slice()
+        .filter(|_| is_list && value.marks().is_empty())
+    {
+        let items = (0..).zip(elements).map(|(index, element)| Item {
+            key: InstanceKey::Int(index),
+            value: Some(element.clone()),
+        });
+        return Ok(items.collect());
+    }
+    let repetition = Repetition::ForEach(expr.clone());
+    let items = match is_list && value.is_unknown() {
+        true => None,
+        false => expand(&repetition, scope)?,
+    };
+    items.ok_or_else(|| unknown_error(&repetition))
+}
+
+fn target(
+    import: &Import,
+    scope: &InstanceScope<'_>,
+) -> Result<(InstanceAddress, String), Diagnostic> {
+    let key = |expr: &Option<Expr>| match expr {
+        Some(expr) => instance_key(expr, scope),
+        None => Ok(InstanceKey::None),
+    };
+    let steps = import.to.module.iter().map(|(name, expr)| {
+        let name = name.clone();
+        key(expr).map(|key| ModuleStep { name, key })
+    });
+    let module = steps.collect::<Result<_, _>>()?;
+    let address = import.to.resource.instance(&module, key(&import.to.key)?);
+    let id = convert(&evaluate(&import.id, scope)?, &Type::String).ok();
+    let id = id.as_ref().filter(|id| !id.contains_marks());
+    match id.and_then(Value::as_str).filter(|id| !id.is_empty()) {
+        Some(id) => Ok((address, id.to_owned())),
+        None => Err(Diagnostic::error("invalid import id")
+            .with_detail(
+                "The id is a non-empty string that is known during the plan, and is neither \
+                 sensitive nor ephemeral.",
+            )
+            .at(import.id.span())),
+    }
+}

@@ -1,0 +1,224 @@
+//! Plans the creation, update or replacement of managed instances.
+
+use anneal_hcl_config::IgnoreChanges;
+use anneal_hcl_config::address::{InstanceKey, ResourceMode};
+use anneal_hcl_eval::evaluate;
+use anneal_hcl_syntax::{AccessorKind, Diagnostic, Expr, StepKind};
+use anneal_hcl_value::{Path, Step, Value};
+
+use super::prior::is_equal;
+use super::task::InstanceTask;
+use super::{Mode, Walk};
+use crate::changes::{Action, ActionReason, ResourceChange};
+use crate::graph::Referent;
+use crate::object::ignore_paths;
+use crate::providers::{PlanRequest, PlannedObject, Providers};
+use crate::scope::InstanceScope;
+
+impl<'a> Walk<'a> {
+    pub(super) fn plan_managed(&self, tasks: &mut [InstanceTask<'a>]) {
+        if self.mode == Mode::Destroy {
+            for task in tasks.iter_mut().filter(|task| task.prior.is_some()) {
+                task.detail.value = task.prior_value().clone();
+            }
+            return;
+        }
+        self.call(
+            tasks,
+            first_request,
+            Providers::plan,
+            |task, planned| match self.decide(task, planned) {
+                Ok(change) => task.detail.change = Some(Box::new(change)),
+                Err(error) => self.report_for(task, [error]),
+            },
+        );
+        self.call(
+            tasks,
+            replacement_request,
+            Providers::plan,
+            |task, planned| {
+                if let Some(change) = &mut task.detail.change {
+                    change.after = task.resource_type.mark(&planned.value, &task.detail.config);
+                    change.private = planned.private;
+                }
+            },
+        );
+        for task in tasks {
+            if let Some(change) = &task.detail.change {
+                task.detail.value = change.after.clone();
+            }
+        }
+    }
+
+    fn decide(
+        &self,
+        task: &InstanceTask<'a>,
+        planned: PlannedObject,
+    ) -> Result<ResourceChange, Diagnostic> {
+        let block = task.detail.node.block;
+        let mut value = planned.value;
+        let mut replace_paths = Vec::new();
+        let mut reason = self.requested_replacement(task)?;
+        if let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) {
+            let prior = prior.value.unmark_deep().0;
+            // The legacy SDK may plan values that differ from the configuration that it received.
+            if planned.legacy_type_system {
+                value = match &block.lifecycle.ignore_changes {
+                    IgnoreChanges::All => prior.clone(),
+                    IgnoreChanges::Paths(paths) => ignore_paths(&value, &prior, paths),
+                };
+            }
+            replace_paths = planned.requires_replace;
+            replace_paths.retain(|path| differs(&prior, &value, path));
+            replace_paths.sort();
+            replace_paths.dedup();
+            let is_forced = !replace_paths.is_empty();
+            reason = reason.or(is_forced.then_some(ActionReason::ReplaceBecauseCannotUpdate));
+        }
+        let after = task.resource_type.mark(&value, &task.detail.config);
+        let action = match &task.prior {
+            None => Action::Create,
+            Some(_) if reason.is_some() && block.lifecycle.prevent_destroy => {
+                return Err(prevented_destroy("replaces"));
+            }
+            Some(_) if reason.is_some() => match self.create_before_destroy[task.detail.id] {
+                true => Action::CreateThenDelete,
+                false => Action::DeleteThenCreate,
+            },
+            Some(prior) if is_unchanged(&prior.value, &after) => Action::NoOp,
+            Some(_) => Action::Update,
+        };
+        Ok(ResourceChange {
+            reason,
+            replace_paths,
+            import_id: task.detail.import_id.clone(),
+            private: planned.private,
+            ..task.change(action, after)
+        })
+    }
+
+    /// Returns the reason to replace an object regardless of its attributes.
+    fn requested_replacement(
+        &self,
+        task: &InstanceTask<'a>,
+    ) -> Result<Option<ActionReason>, Diagnostic> {
+        let Some(prior) = &task.prior else {
+            return Ok(None);
+        };
+        let scope = self.task_scope(&task.detail);
+        for expr in &task.detail.node.block.lifecycle.replace_triggered_by {
+            if self.is_triggered(expr, &scope)? {
+                return Ok(Some(ActionReason::ReplaceByTriggers));
+            }
+        }
+        Ok(match prior.tainted {
+            true => Some(ActionReason::ReplaceBecauseTainted),
+            false => (self.options.replace.contains(&task.address))
+                .then_some(ActionReason::ReplaceByRequest),
+        })
+    }
+
+    /// Returns whether the plan updates or replaces the resource, instance or attribute at `expr`.
+    fn is_triggered(&self, expr: &Expr, scope: &InstanceScope<'_>) -> Result<bool, Diagnostic> {
+        let expr = expr.to_static()?;
+        let Some(reference) = expr.references().into_iter().next() else {
+            return Ok(false);
+        };
+        let (referent, consumed) = self.graph.lookup(scope.site.module, reference.traversal)?;
+        let Some(block) = (match referent {
+            Referent::Node(id) => self.graph.nodes[id].block(),
+            _ => None,
+        }) else {
+            return Ok(false);
+        };
+        let written = reference.traversal.steps[consumed..].iter();
+        let mut steps: Vec<_> = written.map(|step| literal_step(&step.kind)).collect();
+        for accessor in reference.accessors {
+            steps.push(computed_step(&accessor.kind, scope)?);
+        }
+        let (key, path) = match &steps[..] {
+            [Step::Index(index), rest @ ..] => (InstanceKey::Int(*index as u64), rest),
+            [Step::Key(key), rest @ ..] => (InstanceKey::String(key.clone()), rest),
+            all => (InstanceKey::None, all),
+        };
+        let address = block.address.instance(scope.module(), key);
+        Ok(match self.modified.range(&address..).next() {
+            None => false,
+            Some((first, _)) if steps.is_empty() => first.abs_resource() == address.abs_resource(),
+            Some((first, position)) => {
+                let ResourceChange { before, after, .. } = &self.plan.resources[*position];
+                *first == address && (path.is_empty() || differs(before, after, &Path(path.into())))
+            }
+        })
+    }
+}
+
+fn literal_step(step: &StepKind) -> Step {
+    match step {
+        StepKind::Attr(name) => Step::Attribute(name.clone()),
+        StepKind::Key(key) => Step::Key(key.clone()),
+        StepKind::Index(number) => Step::Index(number.parse().unwrap_or(usize::MAX)),
+    }
+}
+
+fn computed_step(accessor: &AccessorKind, scope: &InstanceScope<'_>) -> Result<Step, Diagnostic> {
+    let key = match accessor {
+        AccessorKind::Attr(name) => return Ok(Step::Attribute(name.clone())),
+        AccessorKind::Index(expr) => evaluate(expr, scope)?,
+        AccessorKind::Splat(_) => Value::dynamic(),
+    };
+    let index = || Some(Step::Index(key.as_number()?.to_usize()?));
+    (key.as_str().map(|key| Step::Key(key.into())).or_else(index))
+        .ok_or_else(|| Diagnostic::error("invalid key in `replace_triggered_by`"))
+}
+
+/// Requests a plan from the prior object. A tainted object is planned as a creation.
+fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
+    if task.address.resource.mode != ResourceMode::Managed {
+        return None;
+    }
+    let config = task.detail.config.unmark_deep().0;
+    let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) else {
+        return Some(task.plan_request(None, config));
+    };
+    let value = prior.value.unmark_deep().0;
+    let config = match &task.detail.node.block.lifecycle.ignore_changes {
+        IgnoreChanges::All => task.resource_type.as_config(&value),
+        IgnoreChanges::Paths(paths) => ignore_paths(&config, &value, paths),
+    };
+    Some(task.plan_request(Some(prior), config))
+}
+
+/// Requests a plan for the new object of a replacement, to which `ignore_changes` does not apply.
+fn replacement_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
+    let is_needed =
+        task.detail.change.as_ref()?.action.is_replace() && !task.prior.as_ref()?.tainted;
+    is_needed.then(|| task.plan_request(None, task.detail.config.unmark_deep().0))
+}
+
+/// Returns whether the part at `path` may change. A missing part counts as null.
+fn differs(before: &Value, after: &Value, path: &Path) -> bool {
+    fn part<'v>(value: &'v Value, path: &Path) -> Option<&'v Value> {
+        let descend = |value: &'v Value, step| match value.is_unknown() {
+            true => Some(value),
+            false => value.child(step),
+        };
+        (path.0.iter().try_fold(value, descend)).filter(|part| !part.is_null())
+    }
+    match (part(before, path), part(after, path)) {
+        (Some(before), Some(after)) => !is_equal(before, after),
+        (before, after) => before.is_some() != after.is_some(),
+    }
+}
+
+/// A change of sensitivity is an update, because the state records the marks.
+fn is_unchanged(before: &Value, after: &Value) -> bool {
+    is_equal(before, after) && before.marked_paths() == after.marked_paths()
+}
+
+pub(super) fn prevented_destroy(verb: &str) -> Diagnostic {
+    Diagnostic::error(format!(
+        "the plan {verb} an object that has `prevent_destroy`"
+    ))
+    .with_detail("Undo the change, or remove `prevent_destroy` from the `lifecycle` block.")
+}

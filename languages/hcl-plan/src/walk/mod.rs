@@ -1,0 +1,254 @@
+//! Evaluates the nodes of the graph in dependency order.
+//!
+//! Each node is evaluated for all instances of its module at once. The resources of a stage form a
+//! batch, so that their provider requests can run concurrently.
+
+mod conditions;
+mod data;
+mod deletions;
+mod imports;
+mod managed;
+mod modules;
+mod prior;
+mod providers;
+mod resources;
+mod task;
+mod variables;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::budget;
+use anneal_hcl_config::address::{
+    ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath,
+};
+use anneal_hcl_eval::evaluate;
+use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::Value;
+
+use crate::changes::Plan;
+use crate::graph::{Graph, NodeId, NodeKind};
+use crate::moves::{MovedObject, Refactorings};
+use crate::options::Options;
+use crate::providers::ProviderInstance;
+use crate::report::Report;
+use crate::scope::{InstanceScope, Site, Values};
+use crate::state::State;
+
+/// The purpose of a walk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Nothing is expanded, and variables, resources and module outputs are unknown.
+    Validate,
+    Plan,
+    /// Resources have the values of the refreshed state, which configure the providers.
+    Destroy,
+    /// Resources have the values of the stored state, and no provider is configured.
+    Console,
+}
+
+pub(crate) struct Walk<'a> {
+    graph: &'a Graph<'a>,
+    report: &'a Report,
+    mode: Mode,
+    options: &'a Options,
+    prior: &'a State,
+    values: Values,
+    /// Whether each node has failed, or depends on a node that has failed.
+    failed: Vec<bool>,
+    /// Number of resource and module instances so far.
+    instance_count: Cell<usize>,
+    providers: BTreeMap<(NodeId, InstanceKey), Arc<ProviderInstance>>,
+    /// The stored objects that no instance of the configuration has claimed.
+    unclaimed: BTreeMap<InstanceAddress, MovedObject>,
+    /// The addresses that `unclaimed` initially has for each resource block.
+    stored: BTreeMap<ConfigResource, Vec<InstanceAddress>>,
+    imports: BTreeMap<InstanceAddress, imports::PendingImport>,
+    /// For each node, the module instances in which the resource has changes.
+    changed: Vec<BTreeSet<ModuleInstance>>,
+    /// The positions of the updates and replacements in `plan.resources`.
+    modified: BTreeMap<InstanceAddress, usize>,
+    /// In a destroy plan, the objects that are already refreshed.
+    doomed: Vec<task::Task<'a, ()>>,
+    create_before_destroy: Vec<bool>,
+    checks: RefCell<conditions::Results>,
+    plan: Plan,
+}
+
+impl<'a> Walk<'a> {
+    pub(crate) fn new(
+        graph: &'a Graph<'a>,
+        report: &'a Report,
+        mode: Mode,
+        options: &'a Options,
+        prior: &'a State,
+    ) -> Self {
+        Self {
+            graph,
+            report,
+            mode,
+            options,
+            prior,
+            values: Values::new(graph),
+            failed: vec![false; graph.nodes.len()],
+            instance_count: Cell::new(0),
+            providers: BTreeMap::new(),
+            unclaimed: BTreeMap::new(),
+            stored: BTreeMap::new(),
+            imports: BTreeMap::new(),
+            changed: vec![BTreeSet::new(); graph.nodes.len()],
+            modified: BTreeMap::new(),
+            doomed: Vec::new(),
+            create_before_destroy: graph.create_before_destroy(),
+            checks: RefCell::default(),
+            plan: Plan::default(),
+        }
+    }
+
+    /// Evaluates every node without planning.
+    pub(crate) fn evaluate(mut self) -> Values {
+        self.run(&vec![true; self.graph.nodes.len()]);
+        self.values
+    }
+
+    /// Plans the changes to `objects`. `providers` are the nodes that deletions need.
+    pub(crate) fn plan(
+        mut self,
+        refactorings: &Refactorings<'_>,
+        objects: BTreeMap<InstanceAddress, MovedObject>,
+        providers: &[NodeId],
+    ) -> Plan {
+        for address in objects.keys() {
+            let block = self.stored.entry(address.config_resource());
+            block.or_default().push(address.clone());
+        }
+        self.unclaimed = objects;
+        self.plan.dependencies = self.graph.by_resource(&self.graph.nearest_resources());
+        self.run(&self.selection(providers));
+        if self.report.error_count() == 0 {
+            self.check_imports();
+            let instances = |path: &ModulePath| {
+                let module = self.graph.find_module(path.names());
+                let instances = module.map_or(&[][..], |id| &self.values.instances[id]);
+                instances.iter().map(|instance| &instance.address).collect()
+            };
+            refactorings.check_sources(&self.plan, instances, self.report);
+            self.plan_deletions(refactorings);
+            self.plan_output_deletions();
+            self.warn_about_options();
+        }
+        self.finish()
+    }
+
+    fn selection(&self, providers: &[NodeId]) -> Vec<bool> {
+        if self.mode != Mode::Destroy {
+            return self.graph.select(&self.options.targets, providers);
+        }
+        let is_input = |kind: &NodeKind<'_>| matches!(kind, NodeKind::Variable(_));
+        let nodes = self.graph.nodes.iter();
+        let needed = nodes.map(|node| !self.unclaimed.is_empty() || is_input(&node.kind));
+        needed.collect()
+    }
+
+    fn finish(mut self) -> Plan {
+        let untouched = self.unclaimed.into_iter();
+        let state = &mut self.plan.prior_state;
+        (state.resources).extend(untouched.map(|(address, moved)| (address, moved.object)));
+        state.outputs = self.prior.outputs.clone();
+        self.plan.checks = self.checks.into_inner().finish();
+        for changes in [&mut self.plan.resources, &mut self.plan.drift] {
+            changes.sort_by(|a, b| a.address.cmp(&b.address));
+        }
+        self.plan
+    }
+
+    fn run(&mut self, selected: &[bool]) {
+        for stage in &self.graph.stages {
+            for &id in &stage.values {
+                if selected[id] && self.is_ready(id) {
+                    let errors = self.report.error_count();
+                    self.evaluate_node(id);
+                    self.failed[id] = self.report.error_count() > errors;
+                }
+            }
+            let mut batch = stage.resources.clone();
+            batch.retain(|id| selected[*id] && self.is_ready(*id));
+            match self.mode {
+                Mode::Validate => self.validate_resources(&batch),
+                _ => self.plan_resources(&batch),
+            }
+        }
+    }
+
+    /// A plan skips the dependents of a failed node. Otherwise, the failed value is unknown.
+    fn is_ready(&mut self, id: NodeId) -> bool {
+        let mut dependencies = self.graph.nodes[id].dependencies.iter();
+        let is_planning = matches!(self.mode, Mode::Plan | Mode::Destroy);
+        self.failed[id] = self.should_stop()
+            || (is_planning && dependencies.any(|dependency| self.failed[*dependency]));
+        !self.failed[id]
+    }
+
+    fn should_stop(&self) -> bool {
+        self.report.is_full() || budget::exhausted().is_some()
+    }
+
+    fn evaluate_node(&mut self, id: NodeId) {
+        let node = &self.graph.nodes[id];
+        match &node.kind {
+            NodeKind::Expand => self.expand_module(node.module),
+            NodeKind::Close => self.close_module(id, node.module),
+            NodeKind::Variable(variable) => self.variable(id, variable),
+            NodeKind::Local(local) => {
+                self.store(id, |walk, scope| {
+                    walk.accept(scope, evaluate(&local.expr, scope))
+                });
+            }
+            NodeKind::Output(output) => self.output(id, output),
+            NodeKind::Check(check) => self.check_block(id, check),
+            NodeKind::Import(import) => self.import_block(import),
+            NodeKind::Provider(provider) => self.provider(id, provider),
+            NodeKind::UntypedResource(block) => self.stored_resource(id, block),
+            NodeKind::Resource(_) => {}
+        }
+    }
+
+    /// Computes the value of a node in each module instance. A failed value is unknown.
+    fn store(&mut self, id: NodeId, compute: impl Fn(&Self, &InstanceScope<'_>) -> Option<Value>) {
+        let sites = self.values.sites(self.graph.nodes[id].module);
+        let values = sites.map(|site| {
+            budget::credit_resource();
+            compute(self, &self.scope(site)).unwrap_or_else(Value::dynamic)
+        });
+        self.values.nodes[id] = values.collect();
+    }
+
+    fn scope(&self, site: Site) -> InstanceScope<'_> {
+        InstanceScope::new(self.graph, &self.values, site)
+    }
+
+    /// Reports an error in the module instance of `scope`.
+    fn accept<T>(&self, scope: &InstanceScope<'_>, result: Result<T, Diagnostic>) -> Option<T> {
+        let report = |error: Diagnostic| self.report.push(error.in_module(scope.module()));
+        result.map_err(report).ok()
+    }
+
+    fn warn_about_options(&self) {
+        if !self.options.targets.is_empty() {
+            self.report.push(
+                Diagnostic::warning("the plan is limited by -target")
+                    .with_detail("Changes to other resources and outputs may be missing."),
+            );
+        }
+        for address in &self.options.replace {
+            let keys = self.plan.resource_keys.get(&address.abs_resource());
+            if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {
+                let summary = format!("-replace={address} matches no instance");
+                self.report.push(Diagnostic::warning(summary).with_detail(
+                    "Give the full address, with the key if the resource has `count` or `for_each`.",
+                ));
+            }
+        }
+    }
+}

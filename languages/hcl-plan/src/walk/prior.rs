@@ -1,0 +1,94 @@
+//! Brings stored objects up to date before they are compared with the configuration.
+
+use anneal_hcl_value::Value;
+
+use super::Walk;
+use super::task::{Task, provider_object};
+use crate::changes::Action;
+use crate::providers::{MoveRequest, ProviderObject, Providers, RefreshRequest, UpgradeRequest};
+
+impl<'a> Walk<'a> {
+    /// Converts the prior objects to the current schemas, refreshes them, and records drift.
+    pub(super) fn load_prior<D>(&mut self, tasks: &mut [Task<'a, D>]) {
+        let move_all = |providers: &_, requests: &[MoveRequest]| {
+            let requests = requests.iter();
+            requests
+                .map(|it| Providers::move_state(providers, it))
+                .collect()
+        };
+        self.call(tasks, move_request, move_all, update);
+        self.call(tasks, upgrade_request, Providers::upgrade, |task, value| {
+            let private = task.prior.as_ref().map(|prior| prior.private.clone());
+            let private = private.unwrap_or_default();
+            update(task, ProviderObject { value, private });
+        });
+        if self.options.skip_refresh {
+            return;
+        }
+        let mut drift = Vec::new();
+        self.call(
+            tasks,
+            refresh_request,
+            Providers::refresh,
+            |task, object| {
+                let mut change = task.change(Action::Update, task.resource_type.null.clone());
+                update(task, object);
+                change.after = task.prior_value().clone();
+                if change.after.is_null() {
+                    change.action = Action::Delete;
+                }
+                if !is_equal(&change.before, &change.after) {
+                    drift.push(change);
+                }
+            },
+        );
+        self.plan.drift.extend(drift);
+    }
+}
+
+/// Returns whether two values are known to be equal, regardless of their marks.
+pub(super) fn is_equal(a: &Value, b: &Value) -> bool {
+    a.known_equals(b) == Some(true)
+}
+
+fn move_request<D>(task: &Task<'_, D>) -> Option<MoveRequest> {
+    let (prior, previous) = (task.prior.as_ref()?, task.previous_address.as_ref()?);
+    (previous.resource.type_name != task.address.resource.type_name).then(|| MoveRequest {
+        provider: task.provider.clone(),
+        address: task.address.clone(),
+        source_provider: prior.provider.config.provider.clone(),
+        source_type: previous.resource.type_name.to_string(),
+        source_schema_version: prior.schema_version,
+        source: provider_object(prior),
+    })
+}
+
+fn upgrade_request<D>(task: &Task<'_, D>) -> Option<UpgradeRequest> {
+    let prior = task.prior.as_ref()?;
+    Some(UpgradeRequest {
+        provider: task.provider.clone(),
+        address: task.address.clone(),
+        schema_version: prior.schema_version,
+        stored: prior.value.unmark_deep().0,
+    })
+}
+
+pub(super) fn refresh_request<D>(task: &Task<'_, D>) -> Option<RefreshRequest> {
+    Some(RefreshRequest {
+        object: provider_object(task.prior.as_ref()?),
+        provider: task.provider.clone(),
+        address: task.address.clone(),
+        provider_meta: task.provider_meta(),
+    })
+}
+
+/// Replaces the prior object with a provider's version, and keeps the sensitive marks.
+pub(super) fn update<D>(task: &mut Task<'_, D>, object: ProviderObject) {
+    task.prior.take_if(|_| object.value.is_null());
+    if let Some(prior) = &mut task.prior {
+        prior.value = task.resource_type.mark(&object.value, &prior.value);
+        prior.private = object.private;
+        prior.schema_version = task.resource_type.schema.version;
+        prior.provider = task.provider.clone();
+    }
+}

@@ -1,0 +1,126 @@
+//! Configures providers, and selects the provider instance of a resource instance.
+
+use std::sync::Arc;
+
+use anneal_hcl_config::Repetition;
+use anneal_hcl_config::address::InstanceKey;
+use anneal_hcl_eval::evaluate;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span};
+use anneal_hcl_value::{Type, Value, convert};
+
+use super::task::translate;
+use super::{Mode, Walk};
+use crate::body::Storage;
+use crate::expansion::{Item, expand, unknown_error};
+use crate::graph::{NodeId, NodeKind, ProviderBody, ProviderNode, ResourceNode};
+use crate::providers::{ProviderInstance, Providers, Response};
+use crate::scope::InstanceScope;
+
+impl Walk<'_> {
+    pub(super) fn provider(&mut self, id: NodeId, node: &ProviderNode<'_>) {
+        // A module that configures providers cannot be repeated.
+        let Some(site) = self.values.sites(self.graph.nodes[id].module).next() else {
+            return;
+        };
+        let scope = self.scope(site);
+        let items = self.accept(&scope, self.provider_items(node, &scope));
+        let mut configured = Vec::new();
+        for item in items.unwrap_or_default() {
+            let instance = ProviderInstance {
+                config: node.address.clone(),
+                key: item.key.clone(),
+            };
+            let diagnostics = self.configure(node, &instance, &scope.with_item(&item));
+            let describe = |it: Diagnostic| it.in_module(scope.module()).for_address(&instance);
+            self.report.extend(diagnostics.into_iter().map(describe));
+            configured.push(((id, item.key), Arc::new(instance)));
+        }
+        self.providers.extend(configured);
+    }
+
+    fn provider_items(
+        &self,
+        node: &ProviderNode<'_>,
+        scope: &InstanceScope<'_>,
+    ) -> Result<Vec<Item>, Diagnostic> {
+        let for_each = node.block.and_then(|block| block.for_each.clone());
+        let repetition = for_each.map_or(Repetition::Single, Repetition::ForEach);
+        match expand(&repetition, scope)? {
+            _ if self.mode == Mode::Validate => Ok(vec![Item::default()]),
+            items => items.ok_or_else(|| unknown_error(&repetition)),
+        }
+    }
+
+    fn configure(
+        &self,
+        node: &ProviderNode<'_>,
+        instance: &ProviderInstance,
+        scope: &InstanceScope<'_>,
+    ) -> Diagnostics {
+        let (config, template) = match &node.body {
+            ProviderBody::Written(template) => match template.evaluate(scope, Storage::Transient) {
+                Ok(config) => (config.unmark_deep().0, Some(template)),
+                Err(errors) => return errors,
+            },
+            ProviderBody::Empty(..) if self.mode == Mode::Validate => return Vec::new(),
+            ProviderBody::Empty(config, missing) if missing.is_empty() => (config.clone(), None),
+            ProviderBody::Empty(_, missing) => {
+                let provider = node.address.provider.short();
+                let hint = format!("Add a `provider` block that sets: {}.", missing.join(", "));
+                let summary = format!("provider {provider} requires a configuration");
+                return vec![Diagnostic::error(summary).with_detail(hint)];
+            }
+        };
+        let providers = self.graph.catalog.providers;
+        let located = |response: Response<()>| {
+            translate(response.value.is_none(), response.diagnostics, template)
+        };
+        let mut diagnostics = located(providers.validate_provider(&node.address.provider, &config));
+        if self.mode != Mode::Validate && !diagnostics.iter().any(Diagnostic::is_error) {
+            diagnostics.extend(located(providers.configure(instance, &config)));
+        }
+        diagnostics
+    }
+
+    /// Returns the provider instance that manages the resource instance of `scope`.
+    pub(super) fn select_provider(
+        &self,
+        resource: &ResourceNode<'_>,
+        scope: &InstanceScope<'_>,
+    ) -> Result<Arc<ProviderInstance>, Diagnostic> {
+        let own_key = (resource.block.provider.as_ref()).and_then(|it| it.key.as_ref());
+        let (key, span) = match (own_key, resource.passed_key) {
+            _ if self.mode == Mode::Validate => (InstanceKey::None, &resource.block.span),
+            (Some(expr), _) => (
+                provider_key(evaluate(expr, scope)?, expr.span())?,
+                expr.span(),
+            ),
+            (None, Some((expr, module))) => {
+                let mut scope = *scope;
+                while scope.site.module != module {
+                    scope = scope.caller();
+                }
+                let value = evaluate(expr, &scope.caller())?;
+                (provider_key(value, expr.span())?, expr.span())
+            }
+            (None, None) => (InstanceKey::None, &resource.block.span),
+        };
+        let found = self.providers.get(&(resource.provider, key.clone()));
+        found.cloned().ok_or_else(|| {
+            let name = match &self.graph.nodes[resource.provider].kind {
+                NodeKind::Provider(provider) => provider.address.to_string(),
+                _ => resource.block.local_provider().to_string(),
+            };
+            Diagnostic::error(format!("`{name}{key}` is not configured")).at(span)
+        })
+    }
+}
+
+fn provider_key(value: Value, span: &Span) -> Result<InstanceKey, Diagnostic> {
+    let key = convert(&value, &Type::String).ok();
+    let key = key.as_ref().filter(|key| !key.contains_marks());
+    let text = key.and_then(Value::as_str).ok_or_else(|| {
+        Diagnostic::error("a provider's key must be a known string that is not sensitive").at(span)
+    })?;
+    Ok(InstanceKey::String(text.into()))
+}

@@ -1,0 +1,269 @@
+//! The steps that resources of all modes go through.
+
+use std::mem;
+
+use anneal_definition::budget;
+use anneal_hcl_config::Resource;
+use anneal_hcl_config::address::{AbsResource, InstanceAddress, InstanceKey};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::Value;
+
+use super::conditions::Subject;
+use super::task::{Declared, InstanceTask, Task};
+use super::{Mode, Walk};
+use crate::body::Storage;
+use crate::changes::{Action, CheckKind};
+use crate::expansion::{Expansion, Item, MAX_INSTANCES, collect};
+use crate::graph::{NodeId, ResourceNode};
+use crate::providers::{Providers, ValidateRequest};
+use crate::scope::{InstanceScope, Site};
+
+/// The instances of a resource in a module instance.
+struct Group {
+    id: NodeId,
+    site: Site,
+    /// `None` if the instances are unknown.
+    keys: Option<Vec<InstanceKey>>,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn validate_resources(&mut self, batch: &[NodeId]) {
+        let mut tasks = Vec::new();
+        for (id, node, site) in self.sites(batch) {
+            self.resource_instances(node.block, site);
+            if !self.failed[node.provider] {
+                tasks.extend(self.task(id, node, site, Item::default()));
+            }
+        }
+        self.evaluate_configs(&mut tasks);
+        for task in &mut tasks {
+            task.detail.value = Value::unknown(task.resource_type.ty().clone());
+            self.check_postconditions(task);
+            let Declared { node, value, .. } = &task.detail;
+            let scope = self.task_scope(&task.detail).with_self(value);
+            let templates = node.provisioning.iter();
+            let errors = templates.filter_map(|it| it.evaluate(&scope, Storage::Transient).err());
+            let errors: Vec<_> = errors.flatten().collect();
+            self.report_for(task, errors);
+        }
+    }
+
+    pub(super) fn plan_resources(&mut self, batch: &[NodeId]) {
+        let (groups, mut tasks) = self.expand_resources(batch);
+        self.load_prior(&mut tasks);
+        self.import(&mut tasks);
+        self.evaluate_configs(&mut tasks);
+        self.plan_managed(&mut tasks);
+        self.read_data(&mut tasks);
+        for task in &mut tasks {
+            self.check_postconditions(task);
+            let is_fatal = task.detail.node.block.check.is_none();
+            self.failed[task.detail.id] |= task.failed && is_fatal;
+        }
+        self.publish(groups, &tasks);
+        tasks.into_iter().for_each(|task| self.record_task(task));
+        batch.iter().for_each(|id| self.note_deletions(*id));
+    }
+
+    fn sites(&self, batch: &[NodeId]) -> Vec<(NodeId, &'a ResourceNode<'a>, Site)> {
+        let mut all = Vec::new();
+        for &id in batch {
+            let node = &self.graph.nodes[id];
+            let sites = self.values.sites(node.module);
+            all.extend(sites.filter_map(|site| Some((id, node.resource()?, site))));
+        }
+        all
+    }
+
+    fn resource_instances(&self, block: &Resource, site: Site) -> Expansion {
+        let scope = self.scope(site);
+        let expansion = self.instances(&block.repetition, &block.span, &scope);
+        let named = |error: Diagnostic| error.for_address(&block.address);
+        self.accept(&scope, expansion.map_err(named)).flatten()
+    }
+
+    fn expand_resources(&mut self, batch: &[NodeId]) -> (Vec<Group>, Vec<InstanceTask<'a>>) {
+        let (mut groups, mut tasks) = (Vec::new(), Vec::new());
+        for (id, node, site) in self.sites(batch) {
+            let errors = self.report.error_count();
+            let items = self.resource_instances(node.block, site);
+            let keys = (items.as_ref()).map(|all| all.iter().map(|it| it.key.clone()).collect());
+            groups.push(Group { id, site, keys });
+            let targets = &self.options.targets;
+            let is_limited = self.mode == Mode::Plan
+                && !targets.is_empty()
+                && self.graph.is_targeted(id, targets);
+            for item in items.into_iter().flatten() {
+                let address = self.address(node, site, &item.key);
+                if !is_limited || targets.iter().any(|target| target.contains(&address)) {
+                    tasks.extend(self.task(id, node, site, item));
+                }
+            }
+            self.failed[id] |= self.report.error_count() > errors;
+            if self.instance_count.get() > MAX_INSTANCES {
+                batch.iter().for_each(|id| self.failed[*id] = true);
+                return Default::default();
+            }
+        }
+        (groups, tasks)
+    }
+
+    fn address(&self, node: &ResourceNode<'_>, site: Site, key: &InstanceKey) -> InstanceAddress {
+        (node.block.address).instance(&self.values.module(site).address, key.clone())
+    }
+
+    fn task(
+        &mut self,
+        id: NodeId,
+        node: &'a ResourceNode<'a>,
+        site: Site,
+        item: Item,
+    ) -> Option<InstanceTask<'a>> {
+        budget::credit_resource();
+        let address = self.address(node, site, &item.key);
+        let scope = self.scope(site).with_item(&item);
+        let provider = self.select_provider(node, &scope);
+        let provider = self.accept(&scope, provider.map_err(|it| it.for_address(&address)))?;
+        let (prior, previous_address) = match self.unclaimed.remove(&address) {
+            Some(moved) => (Some(moved.object), moved.previous_address),
+            None => (None, None),
+        };
+        let unknown = Value::dynamic();
+        let detail = Declared {
+            id,
+            node,
+            site,
+            item,
+            config: unknown.clone(),
+            import_id: self.imports.remove(&address).map(|import| import.id),
+            change: None,
+            value: unknown,
+        };
+        Some(Task {
+            address,
+            previous_address,
+            provider,
+            resource_type: node.resource_type.clone(),
+            resource: Some(node),
+            prior,
+            failed: false,
+            detail,
+        })
+    }
+
+    pub(super) fn task_scope<'s>(&'s self, detail: &'s Declared<'_>) -> InstanceScope<'s> {
+        self.scope(detail.site).with_item(&detail.item)
+    }
+
+    /// Checks the preconditions, evaluates the bodies, and has the providers validate the results.
+    fn evaluate_configs(&self, tasks: &mut [InstanceTask<'a>]) {
+        for task in tasks.iter_mut().filter(|task| !task.failed) {
+            let (node, scope) = (task.detail.node, self.task_scope(&task.detail));
+            if self.mode == Mode::Destroy && self.graph.nodes[task.detail.id].is_managed() {
+                continue;
+            }
+            let subject = subject(node.block, "precondition failed");
+            if !self.check(&node.block.lifecycle.preconditions, &scope, &subject) {
+                task.failed = true;
+                continue;
+            }
+            match node.body.evaluate(&scope, node.storage()) {
+                Ok(config) => task.detail.config = config,
+                Err(errors) => self.report_for(task, errors),
+            }
+        }
+        let request = |task: &InstanceTask<'a>| {
+            let is_complete = task.detail.config.is_known() && task.detail.node.body.is_valid;
+            is_complete.then(|| ValidateRequest {
+                provider: task.provider.clone(),
+                address: task.address.clone(),
+                config: task.detail.config.unmark_deep().0,
+            })
+        };
+        self.call(tasks, request, Providers::validate, |_, ()| {});
+    }
+
+    fn check_postconditions(&self, task: &mut InstanceTask<'a>) {
+        let block = task.detail.node.block;
+        if !task.failed && self.mode != Mode::Destroy {
+            let scope = self.task_scope(&task.detail).with_self(&task.detail.value);
+            let subject = subject(block, "postcondition failed");
+            task.failed = !self.check(&block.lifecycle.postconditions, &scope, &subject);
+        }
+    }
+
+    /// Builds the value of each resource once, for all references to share.
+    fn publish(&mut self, groups: Vec<Group>, tasks: &[InstanceTask<'a>]) {
+        let mut tasks = tasks.iter().map(|task| &task.detail).peekable();
+        for Group { id, site, keys } in groups {
+            let (Some(keys), Some(node)) = (keys, self.graph.nodes[id].resource()) else {
+                self.values.nodes[id].push(Value::dynamic());
+                continue;
+            };
+            let values = keys.iter().map(|key| {
+                let task = tasks.next_if(|task| {
+                    task.id == id && task.site.instance == site.instance && task.item.key == *key
+                });
+                let untargeted = || {
+                    let stored = self.unclaimed.get(&self.address(node, site, key));
+                    stored.map_or_else(Value::dynamic, |stored| stored.object.value.clone())
+                };
+                (key, task.map_or_else(untargeted, |task| task.value.clone()))
+            });
+            let value = collect(&node.block.repetition, values);
+            self.values.nodes[id].push(value);
+            let resource = AbsResource {
+                module: self.values.module(site).address.clone(),
+                resource: node.block.address.clone(),
+            };
+            self.plan.resource_keys.insert(resource, keys);
+        }
+    }
+
+    fn record_task(&mut self, mut task: InstanceTask<'a>) {
+        let id = task.detail.id;
+        if let Some(change) = mem::take(&mut task.detail.change) {
+            if change.action != Action::NoOp && !self.changed[id].contains(&change.address.module) {
+                self.changed[id].insert(change.address.module.clone());
+            }
+            if change.action == Action::Update || change.action.is_replace() {
+                (self.modified).insert(change.address.clone(), self.plan.resources.len());
+            }
+            self.plan.resources.push(*change);
+        }
+        let Some(prior) = &mut task.prior else {
+            return;
+        };
+        let is_managed = self.graph.nodes[id].is_managed();
+        if !is_managed || task.detail.import_id.is_some() {
+            let dependencies = self.plan.dependencies.get(&task.address.config_resource());
+            prior.dependencies = dependencies.cloned().unwrap_or_default();
+        }
+        (self.plan.prior_state.resources).insert(task.address.clone(), prior.clone());
+        if self.mode == Mode::Destroy && is_managed {
+            self.doomed.push(task.into_stored());
+        }
+    }
+
+    /// Gives a resource the values of the stored state, for the console.
+    pub(super) fn stored_resource(&mut self, id: NodeId, block: &Resource) {
+        self.store(id, |walk, scope| {
+            let first = block.address.instance(scope.module(), InstanceKey::None);
+            let stored = walk.prior.resources.range(&first..);
+            let stored = stored.take_while(|(it, _)| it.abs_resource() == first.abs_resource());
+            let mut instances = stored
+                .map(|(it, object)| (&it.key, object.value.clone()))
+                .peekable();
+            instances.peek()?;
+            Some(collect(&block.repetition, instances))
+        });
+    }
+}
+
+fn subject<'s>(block: &'s Resource, failure: &'s str) -> Subject<'s> {
+    Subject {
+        kind: CheckKind::Resource,
+        name: &block.address,
+        failure,
+    }
+}

@@ -1,0 +1,198 @@
+//! A resource instance on its way through the steps of a batch.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use anneal_hcl_config::address::InstanceAddress;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity, has_errors};
+use anneal_hcl_value::Value;
+
+use super::{Mode, Walk};
+use crate::body::Template;
+use crate::builtin::WithBuiltin;
+use crate::changes::{Action, ResourceChange};
+use crate::expansion::Item;
+use crate::graph::{NodeId, ResourceNode};
+use crate::object::ResourceType;
+use crate::providers::{
+    PlanRequest, ProviderDiagnostic, ProviderInstance, ProviderObject, Response,
+};
+use crate::scope::Site;
+use crate::state::StateObject;
+
+/// Maximum number of requests in a call of the providers. Bounds the memory for requests, and the
+/// work that is done after too many errors.
+const REQUESTS_PER_CALL: usize = 1024;
+
+/// An instance with its provider. `D` holds the data of an instance that is declared.
+pub(super) struct Task<'a, D> {
+    pub(super) address: InstanceAddress,
+    pub(super) previous_address: Option<InstanceAddress>,
+    pub(super) provider: Arc<ProviderInstance>,
+    pub(super) resource_type: Rc<ResourceType>,
+    /// `None` if the resource block no longer exists.
+    pub(super) resource: Option<&'a ResourceNode<'a>>,
+    pub(super) prior: Option<StateObject>,
+    /// Whether an error excludes the instance from the remaining steps.
+    pub(super) failed: bool,
+    pub(super) detail: D,
+}
+
+/// An instance that the configuration declares.
+pub(super) struct Declared<'a> {
+    pub(super) id: NodeId,
+    pub(super) node: &'a ResourceNode<'a>,
+    pub(super) site: Site,
+    pub(super) item: Item,
+    /// The evaluated body, with marks.
+    pub(super) config: Value,
+    pub(super) import_id: Option<String>,
+    /// The planned change of a managed instance, or the deferred read of a data source.
+    pub(super) change: Option<Box<ResourceChange>>,
+    /// The value for references. Unknown until the instance is planned or read.
+    pub(super) value: Value,
+}
+
+pub(super) type InstanceTask<'a> = Task<'a, Declared<'a>>;
+
+impl<'a, D> Task<'a, D> {
+    /// Returns the prior value with its marks, or null if no object exists.
+    pub(super) fn prior_value(&self) -> &Value {
+        (self.prior.as_ref()).map_or(&self.resource_type.null, |object| &object.value)
+    }
+
+    pub(super) fn provider_meta(&self) -> Option<Value> {
+        self.resource?.provider_meta.clone()
+    }
+
+    /// Returns the record for an object that a provider has returned.
+    pub(super) fn state_object(&self, value: Value, private: Vec<u8>) -> StateObject {
+        StateObject {
+            provider: self.provider.clone(),
+            value,
+            schema_version: self.resource_type.schema.version,
+            private,
+            tainted: false,
+            create_before_destroy: false,
+            dependencies: Arc::default(),
+        }
+    }
+
+    /// Returns a change from the prior value to `after`.
+    pub(super) fn change(&self, action: Action, after: Value) -> ResourceChange {
+        ResourceChange {
+            address: self.address.clone(),
+            previous_address: self.previous_address.clone(),
+            provider: self.provider.clone(),
+            schema: self.resource_type.schema.clone(),
+            action,
+            reason: None,
+            before: self.prior_value().clone(),
+            after,
+            replace_paths: Vec::new(),
+            import_id: None,
+            private: Vec::new(),
+        }
+    }
+
+    pub(super) fn plan_request(&self, prior: Option<&StateObject>, config: Value) -> PlanRequest {
+        let creation = || ProviderObject {
+            value: self.resource_type.null.clone(),
+            private: Vec::new(),
+        };
+        PlanRequest {
+            provider: self.provider.clone(),
+            address: self.address.clone(),
+            prior: prior.map_or_else(creation, provider_object),
+            config,
+            provider_meta: self.provider_meta(),
+        }
+    }
+
+    pub(super) fn into_stored(self) -> Task<'a, ()> {
+        Task {
+            address: self.address,
+            previous_address: self.previous_address,
+            provider: self.provider,
+            resource_type: self.resource_type,
+            resource: self.resource,
+            prior: self.prior,
+            failed: self.failed,
+            detail: (),
+        }
+    }
+}
+
+pub(super) fn provider_object(object: &StateObject) -> ProviderObject {
+    ProviderObject {
+        value: object.value.unmark_deep().0,
+        private: object.private.clone(),
+    }
+}
+
+impl<'a> Walk<'a> {
+    /// Sends a request for each task that needs one, and passes on the successful responses.
+    pub(super) fn call<D, R, T>(
+        &self,
+        tasks: &mut [Task<'a, D>],
+        request: impl Fn(&Task<'a, D>) -> Option<R>,
+        send: impl Fn(&WithBuiltin<'a>, &[R]) -> Vec<Response<T>>,
+        mut accept: impl FnMut(&mut Task<'a, D>, T),
+    ) {
+        let mut remaining = tasks.iter_mut().filter(|task| !task.failed);
+        while !self.should_stop() {
+            let requests = remaining.by_ref();
+            let requests = requests.filter_map(|task| Some((request(task)?, task)));
+            let (requests, tasks): (Vec<_>, Vec<_>) = requests.take(REQUESTS_PER_CALL).unzip();
+            if requests.is_empty() {
+                return;
+            }
+            let responses = send(&self.graph.catalog.providers, &requests);
+            for (task, Response { value, diagnostics }) in tasks.into_iter().zip(responses) {
+                let template = task.resource.map(|resource| &resource.body);
+                self.report_for(task, translate(value.is_none(), diagnostics, template));
+                if let Some(value) = value.filter(|_| !task.failed) {
+                    accept(task, value);
+                }
+            }
+        }
+        remaining.for_each(|task| task.failed = true);
+    }
+
+    /// Reports diagnostics for an instance. Errors in a `check` block's data source become warnings.
+    pub(super) fn report_for<D>(
+        &self,
+        task: &mut Task<'_, D>,
+        diagnostics: impl IntoIterator<Item = Diagnostic>,
+    ) {
+        for mut diagnostic in diagnostics {
+            task.failed |= diagnostic.is_error();
+            if let Some(resource) = task.resource {
+                diagnostic = diagnostic.or_at(&resource.block.span);
+                if resource.block.check.is_some() && self.mode != Mode::Validate {
+                    diagnostic.severity = Severity::Warning;
+                }
+            }
+            let address = &task.address;
+            (self.report).push(diagnostic.in_module(&address.module).for_address(address));
+        }
+    }
+}
+
+/// Converts the diagnostics of a response, and locates them in the body that the request came from.
+pub(super) fn translate(
+    failed: bool,
+    diagnostics: Vec<ProviderDiagnostic>,
+    template: Option<&Template>,
+) -> Diagnostics {
+    let convert = |diagnostic: ProviderDiagnostic| Diagnostic {
+        severity: diagnostic.severity,
+        span: template.map(|template| template.locate(&diagnostic.path).clone()),
+        ..Diagnostic::error(diagnostic.summary).with_detail(diagnostic.detail)
+    };
+    let mut diagnostics: Diagnostics = diagnostics.into_iter().map(convert).collect();
+    if failed && !has_errors(&diagnostics) {
+        diagnostics.push(Diagnostic::error("the provider failed without a reason"));
+    }
+    diagnostics
+}

@@ -1,0 +1,200 @@
+//! Input variables and outputs.
+
+use anneal_hcl_config::{Output, Variable};
+use anneal_hcl_eval::evaluate;
+use anneal_hcl_syntax::{Diagnostic, Span};
+use anneal_hcl_value::{Marks, Type, Value};
+
+use super::conditions::Subject;
+use super::{Mode, Walk};
+use crate::changes::{Action, CheckKind, OutputChange};
+use crate::graph::{NodeId, ROOT};
+use crate::scope::InstanceScope;
+
+/// A value that a caller gives to a variable.
+struct Given<'a> {
+    value: Value,
+    span: &'a Span,
+    /// The source of a root variable's value.
+    origin: Option<&'a str>,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn variable(&mut self, id: NodeId, variable: &'a Variable) {
+        self.store(id, |walk, scope| {
+            walk.accept(scope, walk.variable_value(variable, scope))
+        });
+        let module = self.graph.nodes[id].module;
+        let subject = Subject {
+            kind: CheckKind::Variable,
+            name: &format!("var.{}", variable.name),
+            failure: &format!("invalid value for variable `{}`", variable.name),
+        };
+        for site in self.values.sites(module) {
+            self.check(&variable.validations, &self.scope(site), &subject);
+        }
+        if self.mode == Mode::Validate {
+            self.values.nodes[id].fill(unknown(variable));
+        } else if module == ROOT && !variable.ephemeral {
+            let value = self.values.nodes[id][0].clone();
+            self.plan.variables.insert(variable.name.clone(), value);
+        }
+    }
+
+    fn variable_value(
+        &self,
+        variable: &'a Variable,
+        scope: &InstanceScope<'_>,
+    ) -> Result<Value, Diagnostic> {
+        let name = &variable.name;
+        let is_root = scope.site.module == ROOT;
+        if is_root && self.mode == Mode::Validate {
+            return Ok(unknown(variable));
+        }
+        let value = match (self.given(variable, scope)?, &variable.default) {
+            (Some(given), _) => convert(variable, &given)?,
+            (None, Some(default)) => default.clone(),
+            (None, None) if self.mode == Mode::Console => unknown(variable),
+            (None, None) => {
+                let hint = format!("Set it with -var {name}=VALUE, -var-file or TF_VAR_{name}.");
+                return Err(Diagnostic::error(format!("variable `{name}` has no value"))
+                    .with_detail(hint)
+                    .at(&variable.span));
+            }
+        };
+        Ok(value.with_marks(variable.marks()))
+    }
+
+    fn given(
+        &self,
+        variable: &'a Variable,
+        scope: &InstanceScope<'_>,
+    ) -> Result<Option<Given<'a>>, Diagnostic> {
+        let name = &variable.name;
+        let given = match self.graph.modules[scope.site.module].caller {
+            Some((_, call)) => match call.arguments.get(name) {
+                Some(argument) => Some(Given {
+                    value: evaluate(&argument.expr, &scope.caller())?,
+                    span: argument.expr.span(),
+                    origin: None,
+                }),
+                None => None,
+            },
+            None => self.options.variables.get(name).map(|input| Given {
+                value: input.value.clone(),
+                span: input.span.as_ref().unwrap_or(&variable.span),
+                origin: Some(&input.origin),
+            }),
+        };
+        if let (Some(given), Some(message)) = (&given, &variable.deprecated)
+            && !given.value.is_null()
+        {
+            let warning = Diagnostic::warning(format!("variable `{name}` is deprecated"));
+            (self.report).push(warning.with_detail(message.clone()).at(given.span));
+        }
+        Ok(given)
+    }
+
+    pub(super) fn output(&mut self, id: NodeId, output: &Output) {
+        let is_root = self.graph.nodes[id].module == ROOT;
+        if is_root && matches!(self.mode, Mode::Destroy | Mode::Console) {
+            return;
+        }
+        let subject = Subject {
+            kind: CheckKind::Output,
+            name: &format!("output.{}", output.name),
+            failure: "precondition failed",
+        };
+        self.store(id, |walk, scope| {
+            (walk.check(&output.preconditions, scope, &subject))
+                .then(|| walk.accept(scope, output_value(output, scope)))?
+        });
+        if is_root && self.mode == Mode::Plan {
+            let after = self.values.nodes[id][0].clone();
+            let before = self.prior.outputs.get(&output.name).cloned();
+            (self.plan.outputs).insert(output.name.clone(), output_change(before, after));
+        }
+    }
+
+    pub(super) fn plan_output_deletions(&mut self) {
+        let declared = &self.graph.modules[ROOT].outputs;
+        for (name, before) in &self.prior.outputs {
+            let is_deleted = self.mode == Mode::Destroy || !declared.contains_key(&**name);
+            if is_deleted && self.options.targets.is_empty() {
+                let change = OutputChange {
+                    action: Action::Delete,
+                    before: before.clone(),
+                    after: Value::null(Type::Dynamic),
+                };
+                self.plan.outputs.insert(name.clone(), change);
+            }
+        }
+    }
+}
+
+fn unknown(variable: &Variable) -> Value {
+    let ty = (variable.constraint.as_ref()).map_or(Type::Dynamic, |it| it.ty().clone());
+    Value::unknown(ty).with_marks(variable.marks())
+}
+
+fn convert(variable: &Variable, given: &Given<'_>) -> Result<Value, Diagnostic> {
+    let error = |problem: &str| {
+        let origin = given.origin.map(|origin| format!(" from {origin}"));
+        let (name, origin) = (&variable.name, origin.unwrap_or_default());
+        Diagnostic::error(format!(
+            "invalid value for variable `{name}`{origin}: {problem}"
+        ))
+        .at(given.span)
+    };
+    if given.value.deep_marks().ephemeral && !variable.ephemeral {
+        return Err(error("the value is ephemeral")
+            .with_detail("Add `ephemeral = true` to the `variable` block."));
+    }
+    // The mark keeps the keys and contents of the value out of the reason.
+    let marked = given.value.clone().with_marks(variable.marks());
+    let value = variable
+        .convert(&marked)
+        .map_err(|reason| match marked.marks().is_empty() {
+            true => error(&reason.to_string()),
+            false => error(&reason.message),
+        })?;
+    match value.is_null() && !variable.nullable {
+        true => (variable.default.clone()).ok_or_else(|| error("the variable is not nullable")),
+        false => Ok(value),
+    }
+}
+
+fn output_value(output: &Output, scope: &InstanceScope<'_>) -> Result<Value, Diagnostic> {
+    let value = evaluate(&output.value, scope)?;
+    let (name, marks) = (&output.name, value.deep_marks());
+    let error = |mark: &str| {
+        Diagnostic::error(format!("output `{name}` contains a value that is {mark}"))
+            .at(output.value.span())
+    };
+    if marks.ephemeral && !output.ephemeral {
+        return Err(error("ephemeral")
+            .with_detail("Only a child module's output with `ephemeral = true` may do so."));
+    }
+    if marks.sensitive && !output.sensitive && scope.site.module == ROOT {
+        return Err(error("sensitive").with_detail("Add `sensitive = true` to the `output` block."));
+    }
+    Ok(value.with_marks(Marks {
+        sensitive: output.sensitive,
+        ephemeral: output.ephemeral,
+    }))
+}
+
+fn output_change(before: Option<Value>, after: Value) -> OutputChange {
+    let action = match &before {
+        None if after.is_null() => Action::NoOp,
+        None => Action::Create,
+        Some(before) if before.marks() != after.marks() => Action::Update,
+        Some(before) if before.known_equals(&after) == Some(true) => Action::NoOp,
+        Some(_) => Action::Update,
+    };
+    OutputChange {
+        action,
+        before: before.unwrap_or_else(|| Value::null(Type::Dynamic)),
+        after,
+    }
+}
