@@ -23,13 +23,11 @@ const QUERY_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
 pub(crate) fn functions() -> Vec<Function> {
     vec![
         string_function("base64encode", "str", |text| Ok(to_base64(text.as_bytes()))),
-        string_function("base64decode", "str", |text| to_utf8(from_base64(text)?)),
+        decoder("base64decode", Ok),
         string_function("base64gzip", "str", |text| {
             Ok(to_base64(&gzip::compress(text.as_bytes())?))
         }),
-        string_function("base64gunzip", "str", |text| {
-            to_utf8(gzip::decompress(&from_base64(text)?)?)
-        }),
+        decoder("base64gunzip", |bytes| gzip::decompress(&bytes)),
         string_function("urlencode", "str", |text| {
             Ok(utf8_percent_encode(text, QUERY_ESCAPES)
                 .to_string()
@@ -47,6 +45,13 @@ pub(crate) fn functions() -> Vec<Function> {
             text.ok_or_else(|| Error::new("the bytes are not valid in this encoding"))
         }),
     ]
+}
+
+fn decoder(name: &'static str, unpack: fn(Vec<u8>) -> Result<Vec<u8>>) -> Function {
+    string_function(name, "str", move |text| {
+        to_utf8(unpack(from_base64(text)?)?)
+    })
+    .unmarked_if_unknown()
 }
 
 fn transcoder(

@@ -29,12 +29,15 @@ pub(crate) fn functions() -> Vec<Function> {
         }),
         on_path("abspath", absolute),
         on_path("pathexpand", expand_home),
-        on_path("file", read_text),
+        on_path("file", read_text).unmarked_if_unknown(),
         on_path("filebase64", |host, path| {
             Ok(to_base64(&read_bytes(host, path)?))
-        }),
-        Function::new("fileexists", [Param::string("path")], Type::Bool, exists),
-        Function::new("fileset", set_params, Type::set(Type::String), file_set),
+        })
+        .unmarked_if_unknown(),
+        Function::new("fileexists", [Param::string("path")], Type::Bool, exists)
+            .unmarked_if_unknown(),
+        Function::new("fileset", set_params, Type::set(Type::String), file_set)
+            .unmarked_if_unknown(),
     ]
 }
 

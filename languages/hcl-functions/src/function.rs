@@ -100,6 +100,7 @@ pub struct Function {
     variadic: Option<Param>,
     return_type: ReturnType,
     nullable: bool,
+    unmarked_if_unknown: bool,
     body: Body,
 }
 
@@ -117,6 +118,7 @@ impl Function {
             variadic: None,
             return_type: ReturnType::Fixed(return_type),
             nullable: false,
+            unmarked_if_unknown: false,
             body: Box::new(body),
         }
     }
@@ -146,6 +148,14 @@ impl Function {
     #[must_use]
     pub fn nullable(mut self) -> Self {
         self.nullable = true;
+        self
+    }
+
+    /// Leaves an unknown result without marks. OpenTofu does so for a few functions, which affects
+    /// `after_sensitive` in a plan. The result is marked once the arguments are known.
+    #[must_use]
+    pub(crate) fn unmarked_if_unknown(mut self) -> Self {
+        self.unmarked_if_unknown = true;
         self
     }
 
@@ -258,6 +268,9 @@ impl Function {
             })?,
         };
         result.check_limits()?;
+        if unknown && self.unmarked_if_unknown {
+            marks = Marks::NONE;
+        }
         if !self.nullable {
             result = result.refine_not_null();
         }

@@ -1,6 +1,6 @@
 //! Decides the type of a YAML scalar. The rules mix YAML 1.1 (`yes`, dates) and 1.2 (`0o17`).
 
-use anneal_hcl_value::{Number, Type, Value};
+use anneal_hcl_value::{Number, Type, Value, convert};
 use libyaml_safer::ScalarStyle;
 
 use crate::bytes::from_base64;
@@ -29,8 +29,12 @@ pub(super) fn resolve(text: &str, style: ScalarStyle, tag: Option<&str>) -> Resu
         Some("str") => Ok(text.into()),
         _ if quoted => Ok(text.into()),
         Some("null") => Ok(Value::null(Type::Dynamic)),
-        None if style != ScalarStyle::Plain => Ok(text.into()),
-        None => Ok(implied(text, true)?.unwrap_or_else(|| text.into())),
+        None => match implied(text, true)? {
+            Some(value) if style == ScalarStyle::Plain => Ok(value),
+            // OpenTofu also interprets a block scalar, and converts the result back to a string.
+            Some(value) => Ok(convert(&value, &Type::String)?),
+            None => Ok(text.into()),
+        },
         Some(tag) => {
             let text = match tag {
                 "int" | "float" => text.replace('_', ""),
