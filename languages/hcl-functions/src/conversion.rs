@@ -29,8 +29,7 @@ pub(crate) fn functions() -> Vec<Function> {
                 true => Value::bool(value.marks().sensitive),
                 false => call.unknown(),
             })
-        })
-        .nullable(),
+        }),
     ]
 }
 
@@ -44,7 +43,15 @@ fn anything(name: &'static str) -> Param {
 
 fn to(name: &'static str, target: Type) -> Function {
     Function::new(name, [anything("v")], target, |call| {
-        convert(&call.args[0], call.return_type).map_err(|error| Error::from(error).at(0))
+        let value = &call.args[0];
+        let converted =
+            convert(value, call.return_type).map_err(|error| Error::from(error).at(0))?;
+        // As in OpenTofu, an unknown value loses its marks and refinements until it is known.
+        Ok(if value.is_known() {
+            converted
+        } else {
+            call.unknown()
+        })
     })
     .nullable()
 }
@@ -59,13 +66,18 @@ fn remark(name: &'static str, change: fn(&Value) -> Value) -> Function {
     .nullable()
 }
 
+/// Replaces ephemeral parts with null. Unknown parts stay unknown, without their refinements.
 fn ephemeral_as_null(value: &Value) -> Value {
     let mut marks = value.marks();
-    if std::mem::take(&mut marks.ephemeral) {
-        return Value::null(value.ty().clone()).with_marks(marks);
-    }
-    match value.deep_marks().ephemeral && budget::spend(1).is_ok() {
-        true => value.map_children(|_, child| ephemeral_as_null(child)),
-        false => value.clone(),
+    let is_ephemeral = std::mem::take(&mut marks.ephemeral);
+    let is_affected = value.deep_marks().ephemeral || !value.is_wholly_known();
+    if value.is_unknown() {
+        Value::unknown(value.ty().clone()).with_marks(marks)
+    } else if is_ephemeral {
+        Value::null(value.ty().clone()).with_marks(marks)
+    } else if is_affected && budget::spend(1).is_ok() {
+        value.map_children(|_, child| ephemeral_as_null(child))
+    } else {
+        value.clone()
     }
 }

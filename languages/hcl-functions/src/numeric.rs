@@ -78,27 +78,51 @@ fn from_float(result: f64) -> Result<Value> {
 /// Raises `base` to the whole part of `exponent` by repeated squaring, which rounds as OpenTofu does.
 fn power(base: f64, exponent: f64) -> f64 {
     let accurate = libm::pow(base, exponent);
-    if !accurate.is_normal() || exponent.abs() > f64::from(u32::MAX) || !base.is_normal() {
+    if [accurate, base, exponent]
+        .iter()
+        .any(|x| *x == 0.0 || !x.is_finite())
+        || base.abs() == 1.0
+    {
         return accurate;
     }
     let whole = (exponent.abs() - 0.5).ceil();
     let mut result = match exponent.abs() - whole {
         0.0 => 1.0,
         0.5 if whole == 0.0 => base.sqrt(),
-        fraction => libm::exp(fraction * libm::log(base)),
+        fraction => exp(fraction * libm::log(base)),
     };
-    let (mut square, mut bits) = (base, whole as u64);
+    // Powers of two are tracked separately, so that intermediate results cannot overflow.
+    let (mut square, mut square_scale) = libm::frexp(base);
+    let (mut scale, mut bits) = (0, whole as u64);
     while bits > 0 {
         if bits % 2 == 1 {
-            result *= square;
+            (result, scale) = (result * square, scale + square_scale);
         }
-        (square, bits) = (square * square, bits / 2);
+        let (next, carry) = libm::frexp(square * square);
+        (square, square_scale, bits) = (next, 2 * square_scale + carry, bits / 2);
     }
-    if exponent < 0.0 {
-        result.recip()
-    } else {
-        result
+    match exponent < 0.0 {
+        true => libm::ldexp(result.recip(), -scale),
+        false => libm::ldexp(result, scale),
     }
+}
+
+/// Computes `e^x` by Shibata's method, whose last bit agrees with OpenTofu on x86-64: a Taylor series
+/// for a sixteenth of the reduced argument, squared four times.
+fn exp(x: f64) -> f64 {
+    /// The natural logarithm of two, split so that multiples of the first part are exact.
+    const LN_2: [f64; 2] = [0.693_147_180_559_663, 2.823_529_056_303_157_7e-13];
+    let twos = (x * std::f64::consts::LOG2_E).round_ties_even();
+    let reduced = LN_2
+        .iter()
+        .fold(x, |rest, part| libm::fma(-twos, *part, rest))
+        / 16.0;
+    let factorials = [40320.0, 5040.0, 720.0, 120.0, 24.0, 6.0, 2.0, 1.0];
+    let series = factorials
+        .iter()
+        .fold(0.0, |sum, n| libm::fma(sum, reduced, 1.0 / n));
+    let excess = (0..3).fold(reduced * series, |excess, _| excess * (excess + 2.0));
+    libm::ldexp(libm::fma(excess, excess + 2.0, 1.0), twos as i32)
 }
 
 fn parseint(call: &Call<'_>) -> Result<Value> {

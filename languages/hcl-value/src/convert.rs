@@ -62,7 +62,8 @@ fn apply(value: &Value, target: &Type) -> Result<Value, Error> {
             Value::tuple(elements.collect::<Result<Vec<_>, _>>()?)
         }
         (Data::Set(_), Type::List(_)) if value.known_length().is_none() => {
-            Value::unknown(resolve(value.ty(), &target.without_optional()))
+            // OpenTofu keeps the element type of a set whose length is unknown.
+            Value::unknown(Type::list(value.ty().element().unwrap_or(target).clone()))
         }
         _ => to_collection(value, target)?,
     };
@@ -71,6 +72,15 @@ fn apply(value: &Value, target: &Type) -> Result<Value, Error> {
 
 fn apply_at(step: Step, value: &Value, target: &Type) -> Result<Value, Error> {
     apply(value, target).map_err(|error| error.within(step))
+}
+
+/// Removes the marks of a null, as OpenTofu does when it converts objects, lists and sets.
+fn unmark_null(value: Value) -> Value {
+    if value.is_null() {
+        value.unmark().0
+    } else {
+        value
+    }
 }
 
 fn to_object(
@@ -86,7 +96,7 @@ fn to_object(
             Some(present) if value.ty().is_collection() => {
                 convert(present, ty).map_err(|error| error.within(Step::Key(name.clone())))?
             }
-            Some(present) => apply_at(Step::Attribute(name.clone()), present, ty)?,
+            Some(present) => unmark_null(apply_at(Step::Attribute(name.clone()), present, ty)?),
             None if attributes.optional.contains(name) => Value::null(ty.without_optional()),
             None => return Err(check::missing_attribute(name)),
         };
@@ -101,6 +111,9 @@ fn to_collection(value: &Value, target: &Type) -> Result<Value, Error> {
     let elements = elements.map(|(step, element)| apply_at(step, element, &wanted));
     let mut elements = elements.collect::<Result<Vec<_>, _>>()?;
     budget::spend(elements.len())?;
+    if matches!(target, Type::Set(_)) || (value.ty().is_collection() && value.ty().is_sequence()) {
+        elements = elements.into_iter().map(unmark_null).collect();
+    }
     let element = if elements.is_empty() {
         match value.ty().element() {
             Some(source) if wanted.is_dynamic() => source.clone(),

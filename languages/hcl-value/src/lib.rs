@@ -15,6 +15,7 @@ mod path;
 pub mod schema;
 mod types;
 mod value;
+pub mod version;
 
 pub use constraint::{AttributeConstraint, Constraint};
 pub use convert::{can_convert, convert, unify};

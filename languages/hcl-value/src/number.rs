@@ -11,6 +11,7 @@ mod parse;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use anneal_definition::budget;
 use num_bigint::{BigInt, BigUint, Sign};
 use num_traits::float::FloatCore;
 use num_traits::{Signed, ToPrimitive, Zero};
@@ -20,6 +21,8 @@ const INTEGER_PRECISION: u32 = 64;
 /// Maximum magnitude of the binary exponent, about 4,900 decimal digits. Numbers are printed
 /// without an exponent, and printing takes quadratic time.
 const MAX_EXPONENT: i64 = 1 << 14;
+/// Conversion between binary and decimal takes a step for this much of the squared digit count.
+const SQUARED_DIGITS_PER_STEP: u64 = 16 << 10;
 
 /// A binary floating-point number or an infinity, but never NaN.
 ///
@@ -64,9 +67,12 @@ impl Exact {
         self.mantissa.bits() as i64 + self.exponent
     }
 
-    /// Returns the mantissa for an `exponent` that is at most `self.exponent`.
+    /// Returns the mantissa for `exponent`. A larger exponent must only drop zero bits.
     fn scaled_to(&self, exponent: i64) -> BigInt {
-        &self.mantissa << (self.exponent - exponent)
+        match self.exponent - exponent {
+            shift @ 0.. => &self.mantissa << shift,
+            shift => &self.mantissa >> -shift,
+        }
     }
 
     /// Divides by a nonzero number, with enough bits to round correctly to `precision`.
@@ -241,11 +247,10 @@ impl Number {
     /// The language's `==`. Fractions are equal if they print the same, so the literal `0.1` equals
     /// the less precise `0.1` that a provider returns.
     pub fn is_equivalent(&self, other: &Self) -> bool {
-        if self.is_integer() || other.is_integer() {
-            return self == other;
+        match self.precision == other.precision || self.is_integer() || other.is_integer() {
+            true => self == other,
+            false => self.to_string() == other.to_string(),
         }
-        (self.precision == other.precision && self == other)
-            || self.to_string() == other.to_string()
     }
 }
 
@@ -303,7 +308,10 @@ macro_rules! from_integer {
 
 from_integer!(i32, i64, u32, u64, usize);
 
+/// Computes the factor between binary and decimal scaling, and charges the conversion that follows.
 fn power_of_five(exponent: u64) -> BigUint {
+    // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+    let _ = budget::spend((exponent * exponent / SQUARED_DIGITS_PER_STEP) as usize);
     BigUint::from(5u8).pow(exponent as u32)
 }
 

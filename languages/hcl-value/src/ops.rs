@@ -1,6 +1,7 @@
 //! The language's operators, except `==`, which is [`Value::equals`].
 //!
 //! Operators convert their operands, reject nulls, and give their result the marks of the operands.
+//! As in OpenTofu, a few unknown results get their marks only when they become known.
 
 use crate::convert::convert;
 use crate::error::Error;
@@ -97,7 +98,7 @@ fn is_less(left: &Value, right: &Value) -> Option<bool> {
 pub fn negate(value: &Value) -> Result<Value, Error> {
     let result = match operand(value, &Type::Number)?.as_number() {
         Some(number) => Value::number(number.negate()),
-        None => Value::unknown_not_null(Type::Number),
+        None => return Ok(Value::unknown_not_null(Type::Number)),
     };
     Ok(result.with_marks(value.marks()))
 }
@@ -106,7 +107,7 @@ pub fn negate(value: &Value) -> Result<Value, Error> {
 pub fn not(value: &Value) -> Result<Value, Error> {
     let result = match operand(value, &Type::Bool)?.as_bool() {
         Some(flag) => Value::bool(!flag),
-        None => Value::unknown_not_null(Type::Bool),
+        None => return Ok(Value::unknown_not_null(Type::Bool)),
     };
     Ok(result.with_marks(value.marks()))
 }
@@ -126,10 +127,11 @@ pub fn index(collection: &Value, key: &Value) -> Result<Value, Error> {
             by_position(collection, &convert_key(key, &Type::Number)?)?
         }
         Type::Map(_) | Type::Object(_) => match convert_key(key, &Type::String)?.as_str() {
-            // OpenTofu does not mark an attribute that is selected by a marked name.
-            Some(name) if collection.is_known() && ty.is_collection() => {
+            _ if collection.is_unknown() => unknown_element(ty),
+            Some(name) if ty.is_collection() => {
                 by_name(collection, name, key.contains_marks())?.with_marks(key.marks())
             }
+            // OpenTofu does not mark an attribute that is selected by a marked name.
             Some(name) => by_name(collection, name, key.contains_marks())?,
             None => unknown_element(ty),
         },

@@ -137,9 +137,12 @@ fn coalesce_type(args: &[Value]) -> Result<Type> {
 }
 
 fn coalesce(call: &Call<'_>) -> Result<Value> {
-    for (position, arg) in call.args.iter().enumerate() {
-        let value =
-            convert(arg, call.return_type).map_err(|error| Error::from(error).at(position))?;
+    // OpenTofu skips an argument that does not convert.
+    for value in call
+        .args
+        .iter()
+        .filter_map(|arg| convert(arg, call.return_type).ok())
+    {
         if value.is_unknown() {
             return Ok(call.unknown());
         }

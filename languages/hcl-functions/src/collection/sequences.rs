@@ -117,11 +117,11 @@ fn concat(call: &Call<'_>) -> Result<Value> {
 }
 
 fn flatten_type(args: &[Value]) -> Result<Type> {
-    // The type of the result is not computed, because only an unknown argument would need it.
-    match args[0].is_unknown() {
-        true => Ok(Type::Dynamic),
-        false => require_sequence(args, 0).map(|()| Type::Dynamic),
+    // OpenTofu checks the type of the argument only when the argument is wholly known.
+    if args[0].is_wholly_known() {
+        require_sequence(args, 0)?;
     }
+    Ok(Type::Dynamic)
 }
 
 fn flatten(call: &Call<'_>) -> Result<Value> {
@@ -141,7 +141,7 @@ fn collect_leaves(list: &Value, leaves: &mut Vec<Value>, marks: &mut Marks) -> R
     }
     budget::spend(list.items().len())?;
     let mut decided = true;
-    for element in list.items() {
+    for element in list.children() {
         if element.ty().is_sequence() && !element.is_null() {
             decided &= collect_leaves(element, leaves, marks)?;
         } else if element.is_unknown() && element.ty().is_dynamic() {

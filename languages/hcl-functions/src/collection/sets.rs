@@ -181,10 +181,8 @@ fn product(call: &Call<'_>) -> Result<Value> {
 
 fn unknown_product(call: &Call<'_>) -> Value {
     let limit = call.args.iter().try_fold(1, |product, arg| {
-        let factor = arg
-            .length_bounds()
-            .1
-            .filter(|max| *max <= MAX_BOUNDED_FACTOR)?;
+        let factor = arg.known_length().or(arg.range().max_length);
+        let factor = factor.filter(|max| *max <= MAX_BOUNDED_FACTOR)?;
         Some(product * factor).filter(|product| *product <= MAX_BOUNDED_PRODUCT)
     });
     call.unknown().refine(|range| {

@@ -54,7 +54,7 @@ pub(super) fn check(source: &Type, target: &Type) -> Result<(), Error> {
             budget::spend(sources.len())?;
             let element = element_target(source, target)?;
             sources.iter().try_for_each(|(name, source)| {
-                check(source, &element).map_err(|error| error.within(Step::Key(name.clone())))
+                check(source, &element).map_err(|error| error.within(Step::Attribute(name.clone())))
             })
         }
         _ => Err(Error::new(format!("expected {target}, found {source}"))),

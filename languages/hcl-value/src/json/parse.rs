@@ -113,6 +113,7 @@ impl Parser<'_> {
     }
 
     fn number(&mut self) -> Result<Number, Error> {
+        budget::spend(0)?;
         let start = self.rest;
         self.eat("-");
         if !self.eat("0") && !self.digits() {

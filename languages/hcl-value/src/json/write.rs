@@ -36,7 +36,10 @@ fn write(out: &mut String, value: &Value, ty: &Type) -> Result<(), Error> {
         Data::Number(number) if number.is_infinite() => {
             return Err(Error::new("infinity cannot be written as JSON"));
         }
-        Data::Number(number) => out.push_str(&number.to_string()),
+        Data::Number(number) => {
+            budget::spend(0)?;
+            out.push_str(&number.to_string());
+        }
         Data::String(text) => write_string(out, text),
         _ => write_children(out, value, ty)?,
     }

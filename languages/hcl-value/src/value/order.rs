@@ -19,13 +19,19 @@ pub(super) fn canonical(mut items: Vec<Value>) -> Vec<Value> {
     }
     if items.iter().all(|item| item.ty().is_primitive()) {
         items.sort_by(compare_primitives);
-        items.dedup_by(|a, b| a.is_known() && a == b);
+        items.dedup_by(|a, b| a.is_known() && a == b && is_negative_zero(a) == is_negative_zero(b));
         return items;
     }
+    let order = |item: &Value| (rank(item), encoding(item, Some(ORDER_DIGITS)));
     let mut seen = BTreeSet::new();
-    items.retain(|item| !item.is_wholly_known() || seen.insert(encoding(item, None)));
-    items.sort_by_cached_key(|item| (rank(item), encoding(item, Some(ORDER_DIGITS))));
+    items.retain(|item| !item.is_wholly_known() || seen.insert((order(item), item.equality_key())));
+    items.sort_by_cached_key(order);
     items
+}
+
+/// Sets distinguish `-0` from `0`, although the two are equal.
+fn is_negative_zero(value: &Value) -> bool {
+    (value.as_number()).is_some_and(|number| number.is_zero() && number.to_f64().is_sign_negative())
 }
 
 fn rank(value: &Value) -> (bool, bool) {
@@ -35,7 +41,9 @@ fn rank(value: &Value) -> (bool, bool) {
 fn compare_primitives(a: &Value, b: &Value) -> Ordering {
     match (a.data(), b.data()) {
         (Data::String(a), Data::String(b)) => a.cmp(b),
-        (Data::Number(a), Data::Number(b)) => a.cmp(b),
+        (Data::Number(x), Data::Number(y)) => x
+            .cmp(y)
+            .then_with(|| is_negative_zero(b).cmp(&is_negative_zero(a))),
         (Data::Bool(a), Data::Bool(b)) => a.cmp(b),
         _ => rank(a).cmp(&rank(b)),
     }
@@ -66,7 +74,8 @@ fn encode(out: &mut String, value: &Value, digits: Option<usize>) {
                 .to_i64()
                 .filter(|small| small.unsigned_abs() < 1 << 32);
             return out.push_str(&match (short, digits) {
-                (Some(small), _) => small.to_string(),
+                (Some(_), Some(_)) => number.to_string(),
+                (Some(small), None) => small.to_string(),
                 (None, Some(_)) => number.format('g', digits),
                 (None, None) if number.is_integer() => number.format('f', Some(0)),
                 (None, None) => number.to_string(),

@@ -161,6 +161,7 @@ impl Value {
                 range.max.clone_from(&range.min);
             }
             Data::Null | Data::Bool(_) => {}
+            Data::Set(_) if self.known_length().is_none() => {}
             _ => (range.min_length, range.max_length) = self.length_bounds(),
         }
         range

@@ -1,0 +1,19 @@
+//! Tests of the value API. The tests of `anneal-hcl-eval` replay thousands of answers recorded from
+//! OpenTofu through these operations.
+
+mod conversion;
+mod encoding;
+mod limits;
+mod marks;
+mod numbers;
+mod unknowns;
+
+use anneal_hcl_value::{Type, Value, json};
+
+fn value(text: &str) -> Value {
+    json::decode(text).unwrap()
+}
+
+fn ty(text: &str) -> Type {
+    json::decode_type(&serde_json::from_str(text).unwrap()).unwrap()
+}
