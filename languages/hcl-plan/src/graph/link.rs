@@ -180,7 +180,7 @@ impl Linker<'_, '_> {
         }
         if let IgnoreChanges::Paths(paths) = &block.lifecycle.ignore_changes {
             for (steps, span) in paths {
-                let checked = check_steps(resource.resource_type.ty(), steps.iter(), steps.len());
+                let checked = check_steps(resource.resource_type.ty(), steps.iter());
                 if let Err((problem, hint)) = checked {
                     let summary = format!("cannot ignore changes: `{}` {problem}", block.address);
                     self.push(Diagnostic::error(summary).with_detail(hint).at(span), names);

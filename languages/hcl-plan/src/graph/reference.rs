@@ -144,19 +144,18 @@ impl Graph<'_> {
             _ => {}
         }
         let steps = traversal.steps[consumed + usize::from(has_key)..].iter();
-        check_steps(resource.resource_type.ty(), steps.map(|step| &step.kind), 1)
+        check_steps(resource.resource_type.ty(), steps.map(|step| &step.kind))
             .map_err(|(problem, hint)| error(format!("`{address}` {problem}")).with_detail(hint))
     }
 }
 
-/// Checks that the first `depth` steps exist in a type. The error is a predicate and a hint.
+/// Checks that the steps exist in a type. The error is a predicate and a hint.
 pub(super) fn check_steps<'s>(
     mut ty: &Type,
     steps: impl Iterator<Item = &'s StepKind>,
-    depth: usize,
 ) -> Result<(), (String, String)> {
     let mut parent = "";
-    for step in steps.take(depth) {
+    for step in steps {
         ty = match (ty, step) {
             (Type::Object(attributes), StepKind::Attr(name) | StepKind::Key(name)) => {
                 parent = name;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use anneal_hcl_config::address::ModuleInstance;
 use anneal_hcl_config::{Check, Condition};
 use anneal_hcl_eval::evaluate;
 use anneal_hcl_syntax::{Diagnostic, Expr, Severity};
@@ -127,6 +128,17 @@ impl Walk<'_> {
             result.messages.splice(..0, earlier.messages);
         }
         instances.insert(result.address.clone(), result);
+    }
+
+    /// Records the failure of a `check` block's data source.
+    pub(super) fn fail_check(&self, check: &str, module: &ModuleInstance) {
+        let name = format!("check.{check}");
+        let result = InstanceCheck {
+            address: qualified(module, &name),
+            status: CheckStatus::Fail,
+            messages: Vec::new(),
+        };
+        self.record(qualified(module.path(), name), CheckKind::Check, result);
     }
 
     pub(super) fn check_block(&self, id: NodeId, check: &Check) {

@@ -29,9 +29,7 @@ impl<'a> Walk<'a> {
             } else {
                 continue;
             };
-            let config = task.detail.config.unmark_deep().0;
-            set_value(task, &task.resource_type.deferred(&config));
-            self.plan_read(task, reason);
+            self.defer(task, reason);
         }
         let request = |task: &InstanceTask<'a>| {
             (is_read(task) && task.detail.value.is_unknown()).then(|| ReadRequest {
@@ -50,11 +48,17 @@ impl<'a> Walk<'a> {
                 task.prior = Some(task.state_object(task.detail.value.clone(), Vec::new()));
             }
         });
-        let is_ephemeral =
-            |it: &&mut InstanceTask<'a>| it.address.resource.mode == ResourceMode::Ephemeral;
-        for task in tasks.iter_mut().filter(is_ephemeral) {
-            let change = task.change(Action::Open, task.resource_type.null.clone());
-            task.detail.change = (self.mode == Mode::Plan).then(|| Box::new(change));
+        for task in tasks {
+            let block = task.detail.node.block;
+            if block.address.mode == ResourceMode::Ephemeral && self.mode == Mode::Plan {
+                let change = task.change(Action::Open, task.resource_type.null.clone());
+                task.detail.change = Some(Box::new(change));
+            } else if let Some(check) = block.check.as_ref().filter(|_| task.failed) {
+                self.fail_check(check, &task.address.module);
+                if task.detail.config.is_known() {
+                    self.defer(task, ActionReason::ReadBecauseCheckNested);
+                }
+            }
         }
     }
 
@@ -69,6 +73,12 @@ impl<'a> Walk<'a> {
     fn delays(&self, other: NodeId, task: &InstanceTask<'a>) -> bool {
         self.graph.nodes[other].module != task.detail.site.module
             || self.changed[other].contains(&task.address.module)
+    }
+
+    fn defer(&self, task: &mut InstanceTask<'a>, reason: ActionReason) {
+        let config = task.detail.config.unmark_deep().0;
+        set_value(task, &task.resource_type.deferred(&config));
+        self.plan_read(task, reason);
     }
 
     fn plan_read(&self, task: &mut InstanceTask<'a>, reason: ActionReason) {

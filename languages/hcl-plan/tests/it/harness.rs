@@ -1,0 +1,137 @@
+//! Loads, plans and applies configurations in memory.
+
+use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_config::{Config, InputSource, MemoryLoader, load};
+use anneal_hcl_functions::NoHost;
+use anneal_hcl_plan::{Action, Context, Options, Plan, State, StateObject, plan};
+use anneal_hcl_syntax::Diagnostics;
+use anneal_hcl_value::{Data, Value};
+
+use crate::fake::{Fake, set};
+
+/// Maximum number of plans until every value is known, which limits the depth of a test's graph.
+const MAX_ROUNDS: usize = 8;
+
+pub(crate) struct Setup {
+    pub(crate) config: Config,
+    pub(crate) options: Options,
+    pub(crate) fake: Fake,
+}
+
+impl Setup {
+    pub(crate) fn new(main: &str) -> Self {
+        Self::load(&[("main.tf", main)], &[])
+    }
+
+    pub(crate) fn load(files: &[(&str, &str)], inputs: &[InputSource]) -> Self {
+        let mut loader = MemoryLoader::new(files.iter().copied());
+        let mut diagnostics = Vec::new();
+        let loaded = load(&mut loader, inputs, &NoHost, "default", &mut diagnostics);
+        let loaded = loaded.unwrap_or_else(|| panic!("{}", messages(&diagnostics)));
+        let options = Options {
+            variables: loaded.inputs,
+            ..Options::default()
+        };
+        Self {
+            config: loaded.config,
+            options,
+            fake: Fake::default(),
+        }
+    }
+
+    pub(crate) fn context(&self) -> Context<'_> {
+        Context {
+            config: &self.config,
+            providers: &self.fake,
+            host: &NoHost,
+            workspace: "default",
+            cwd: "/cwd",
+        }
+    }
+
+    /// Returns the plan, or the text of the diagnostics.
+    pub(crate) fn try_plan(&self, state: &State) -> Result<Plan, String> {
+        let (plan, diagnostics) = plan(self.context(), &self.options, state);
+        plan.ok_or_else(|| messages(&diagnostics))
+    }
+
+    pub(crate) fn plan(&self, state: &State) -> Plan {
+        self.try_plan(state)
+            .unwrap_or_else(|errors| panic!("{errors}"))
+    }
+
+    pub(crate) fn errors(&self) -> String {
+        self.try_plan(&State::default())
+            .err()
+            .expect("the plan must fail")
+    }
+
+    /// Returns the state after creating every object. Each round makes more values known.
+    pub(crate) fn apply(&self) -> State {
+        let mut state = State::default();
+        for _ in 0..MAX_ROUNDS {
+            let plan = self.plan(&state);
+            if !plan.has_changes() {
+                return state;
+            }
+            let changes = plan.resources.iter();
+            for change in changes.filter(|it| it.address.resource.mode == ResourceMode::Managed) {
+                let value = set(&change.after, "id", change.address.to_string().into());
+                let input = value.get("input").cloned().unwrap_or_else(Value::dynamic);
+                let object = StateObject {
+                    provider: change.provider.clone(),
+                    value: set(&value, "output", input).unknown_as_null(),
+                    schema_version: change.schema.version,
+                    private: Vec::new(),
+                    tainted: false,
+                    create_before_destroy: change.action == Action::CreateThenDelete,
+                    dependencies: plan.dependencies[&change.address.config_resource()].clone(),
+                };
+                state.resources.insert(change.address.clone(), object);
+            }
+            let outputs = plan.outputs.into_iter();
+            state.outputs = outputs
+                .map(|(name, it)| (name, it.after.unknown_as_null()))
+                .collect();
+        }
+        panic!("the configuration does not converge");
+    }
+}
+
+pub(crate) fn messages(diagnostics: &Diagnostics) -> String {
+    diagnostics.iter().map(|it| format!("{it}\n")).collect()
+}
+
+/// Writes a value with `?` for unknown parts and `!` before sensitive parts.
+pub(crate) fn render(value: &Value) -> String {
+    let text = match value.data() {
+        Data::Null => "null".to_owned(),
+        Data::Unknown(_) => "?".to_owned(),
+        Data::Bool(flag) => flag.to_string(),
+        Data::Number(number) => number.to_string(),
+        Data::String(text) => format!("{text:?}"),
+        Data::List(items) | Data::Set(items) | Data::Tuple(items) => {
+            format!("[{}]", Vec::from_iter(items.iter().map(render)).join(","))
+        }
+        Data::Map(entries) | Data::Object(entries) => {
+            let pairs = entries
+                .iter()
+                .map(|(key, value)| format!("{key}={}", render(value)));
+            format!("{{{}}}", Vec::from_iter(pairs).join(","))
+        }
+    };
+    format!("{}{text}", if value.marks().sensitive { "!" } else { "" })
+}
+
+/// Returns the address and the action of each change.
+pub(crate) fn actions(plan: &Plan) -> Vec<String> {
+    let changes = plan.resources.iter();
+    (changes.map(|it| format!("{} {}", it.address, it.action.names().join(",")))).collect()
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, fragments: &[&str]) {
+    for fragment in fragments {
+        assert!(text.contains(fragment), "{fragment:?} is not in:\n{text}");
+    }
+}

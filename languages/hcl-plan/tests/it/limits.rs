@@ -1,0 +1,78 @@
+//! Large and deep configurations.
+
+use anneal_definition::Limits;
+use anneal_definition::budget::Budget;
+use anneal_hcl_plan::State;
+
+use crate::harness::{Setup, assert_contains, render};
+
+const DEPTH: usize = 10_000;
+
+fn chain(first: &str) -> Setup {
+    let links: String = (1..=DEPTH)
+        .map(|n| format!("l{n} = local.l{}\n", n - 1))
+        .collect();
+    Setup::new(&format!(
+        "locals {{\nl0 = {first}\n{links}}}\noutput \"o\" {{ value = local.l{DEPTH} }}"
+    ))
+}
+
+#[test]
+fn a_long_chain_of_references_needs_no_deep_stack() {
+    assert_eq!(
+        render(&chain("1").plan(&State::default()).outputs["o"].after),
+        "1"
+    );
+}
+
+#[test]
+fn a_long_cycle_has_a_short_error() {
+    let errors = chain(&format!("local.l{DEPTH}")).errors();
+    assert_contains(&errors, &["dependency cycle", "(9981 more)"]);
+}
+
+#[test]
+fn each_instance_pays_for_indexing_another_instance() {
+    let main = r#"
+        resource "terraform_data" "a" {
+          count = 3000
+          input = count.index
+        }
+        module "m" {
+          source = "./m"
+          count  = 3000
+          n      = terraform_data.a[count.index].input
+        }
+        resource "terraform_data" "b" {
+          count = 3000
+          input = module.m[count.index].o
+        }
+    "#;
+    let module = "variable \"n\" {}\noutput \"o\" { value = var.n }";
+    let setup = Setup::load(&[("main.tf", main), ("m/main.tf", module)], &[]);
+    // Only the constant credit of each instance is available, which quadratic work would exceed.
+    let limits = Limits {
+        steps: 10_000,
+        ..Limits::default()
+    };
+    let plan = Budget::new(&limits).run(|| setup.plan(&State::default()));
+    assert_eq!(
+        render(plan.resources[5999].after.get("input").unwrap()),
+        "2999"
+    );
+    assert_eq!(plan.module_keys.values().next().unwrap().len(), 3000);
+    assert!(plan.resource_keys.values().all(|keys| keys.len() == 3000));
+}
+
+#[test]
+fn a_huge_count_is_rejected() {
+    let setup = Setup::new(r#"resource "terraform_data" "a" { count = 1e12 }"#);
+    assert_contains(&setup.errors(), &["more than 1000000 instances"]);
+}
+
+#[test]
+fn an_error_in_every_instance_is_listed_a_few_times() {
+    let setup =
+        Setup::new("resource \"terraform_data\" \"a\" {\ncount = 500\ninput = [][count.index]\n}");
+    assert!((1..=6).contains(&setup.errors().matches("error:").count()));
+}

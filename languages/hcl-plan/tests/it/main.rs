@@ -1,0 +1,7 @@
+mod bodies;
+mod console;
+mod fake;
+mod harness;
+mod limits;
+mod providers;
+mod recorded;

@@ -1,0 +1,217 @@
+//! Provider configurations, and the requests that providers receive.
+
+use anneal_hcl_plan::{ActionReason, State, plan, validate};
+
+use crate::harness::{Setup, actions, assert_contains, messages, render};
+
+const SERVER: &str = r#"resource "fake_server" "a" { name = "declared" }"#;
+
+#[test]
+fn independent_resources_share_a_batch() {
+    let setup = Setup::new(
+        r#"
+        resource "fake_server" "a" { count = 2 }
+        resource "fake_server" "b" { name = fake_server.a[0].id }
+        resource "fake_server" "c" {}
+        "#,
+    );
+    setup.plan(&State::default());
+    assert_eq!(
+        *setup.fake.log.borrow(),
+        [
+            "configure default {region=null}",
+            "plan fake_server.a[0] fake_server.a[1] fake_server.c",
+            "plan fake_server.b",
+        ]
+    );
+}
+
+#[test]
+fn modules_inherit_and_receive_provider_instances() {
+    let main = r#"
+        provider "fake" { region = terraform_data.region.input }
+        provider "fake" {
+          alias    = "each"
+          for_each = { a = 1, b = 2 }
+          region   = each.value
+        }
+        provider "fake" { alias = "unused" }
+        resource "terraform_data" "region" { input = "x" }
+        resource "fake_server" "own" { provider = fake.each["b"] }
+        module "inherits" { source = "./m" }
+        module "receives" {
+          source    = "./m"
+          for_each  = toset(["a"])
+          providers = { fake = fake.each[each.key] }
+        }
+    "#;
+    let setup = Setup::load(&[("main.tf", main), ("m/main.tf", SERVER)], &[]);
+    let plan = setup.plan(&State::default());
+    let keys = plan.resources.iter().map(|it| it.provider.key.to_string());
+    assert_eq!(Vec::from_iter(keys), [r#"["b"]"#, "", "", r#"["a"]"#]);
+    let mut log = setup.fake.log.take();
+    log.retain(|entry| entry.starts_with("configure"));
+    assert_eq!(
+        log,
+        [
+            r#"configure each["a"] {region="1"}"#,
+            r#"configure each["b"] {region="2"}"#,
+            r#"configure default {region="x"}"#,
+        ]
+    );
+    let dependencies = &plan.dependencies[&plan.resources[2].address.config_resource()];
+    let dependencies = Vec::from_iter(dependencies.iter().map(ToString::to_string));
+    assert_eq!(dependencies, ["terraform_data.region"]);
+}
+
+#[test]
+fn a_deletion_needs_its_provider_configuration() {
+    let before = r#"
+        provider "fake" { alias = "old" }
+        resource "fake_server" "a" { provider = fake.old }
+    "#;
+    let state = Setup::new(before).apply();
+    let kept = Setup::new(r#"provider "fake" { alias = "old" }"#);
+    assert_eq!(actions(&kept.plan(&state)), ["fake_server.a delete"]);
+    let errors = Setup::new("locals {}").try_plan(&state).unwrap_err();
+    assert_contains(&errors, &[".old` is no longer configured", "fake_server.a"]);
+}
+
+#[test]
+fn the_refresh_reports_drift_unless_skipped() {
+    let mut setup = Setup::new(&format!("{SERVER}\nresource \"fake_server\" \"b\" {{}}"));
+    let state = setup.apply();
+    setup.fake.drift = [("fake_server.a", Some("actual")), ("fake_server.b", None)].into();
+    let plan = setup.plan(&state);
+    assert_eq!(
+        actions(&plan),
+        ["fake_server.a update", "fake_server.b create"]
+    );
+    let drift = plan.drift.iter().map(|change| change.action.names()[0]);
+    assert_eq!(Vec::from_iter(drift), ["update", "delete"]);
+    assert_eq!(
+        render(plan.resources[0].before.get("name").unwrap()),
+        r#""actual""#
+    );
+    setup.options.skip_refresh = true;
+    assert!(!setup.plan(&state).has_changes());
+}
+
+#[test]
+fn only_changed_attributes_force_a_replacement() {
+    let state = Setup::new(SERVER).apply();
+    let plan = Setup::new(r#"resource "fake_server" "a" { zone = "z" }"#).plan(&state);
+    assert_eq!(actions(&plan), ["fake_server.a delete,create"]);
+    assert_eq!(plan.resources[0].replace_paths[0].to_string(), ".zone");
+    assert!(plan.resources[0].after.get("id").unwrap().is_unknown());
+}
+
+#[test]
+fn a_tainted_object_is_replaced() {
+    let setup = Setup::new(SERVER);
+    let mut state = setup.apply();
+    (state.resources.values_mut()).for_each(|object| object.tainted = true);
+    let plan = setup.plan(&state);
+    assert_eq!(actions(&plan), ["fake_server.a delete,create"]);
+    assert_eq!(
+        plan.resources[0].reason,
+        Some(ActionReason::ReplaceBecauseTainted)
+    );
+}
+
+#[test]
+fn importing_a_missing_object_fails() {
+    let mut setup = Setup::new(&format!(
+        "{SERVER}\nimport {{\nto = fake_server.a\nid = 7\n}}"
+    ));
+    assert_eq!(
+        actions(&setup.plan(&State::default())),
+        ["fake_server.a update"]
+    );
+    setup.fake.drift = [("fake_server.a", None)].into();
+    assert_contains(&setup.errors(), &[r#"cannot import "7""#]);
+}
+
+#[test]
+fn provider_errors_name_the_argument_and_the_instance() {
+    let main = "module \"m\" {\nsource = \"./m\"\ncount = 1\n}";
+    let module =
+        "resource \"fake_server\" \"a\" {\ncount = 2\nzone = [\"x\", \"bad\"][count.index]\n}";
+    let errors = Setup::load(&[("main.tf", main), ("m/main.tf", module)], &[]).errors();
+    assert_contains(&errors, &["m/main.tf:3:8", "module.m[0].fake_server.a[1]"]);
+}
+
+#[test]
+fn a_warning_appears_once_for_all_instances() {
+    let setup = Setup::new("resource \"fake_server\" \"a\" {\ncount = 3\nzone = \"old\"\n}");
+    let (plan, diagnostics) = plan(setup.context(), &setup.options, &State::default());
+    assert!(plan.is_some());
+    assert_eq!(diagnostics.len(), 1, "{}", messages(&diagnostics));
+}
+
+#[test]
+fn validate_needs_no_variables_and_configures_no_provider() {
+    let setup = Setup::new(
+        r#"
+        variable "n" {}
+        resource "fake_server" "a" { count = var.n }
+        resource "fake_sever" "b" {}
+        resource "missing_a" "c" {}
+        resource "missing_a" "d" {}
+        "#,
+    );
+    let diagnostics = validate(setup.context());
+    let text = messages(&diagnostics);
+    assert_contains(&text, &["Did you mean `fake_server`?", "not installed"]);
+    assert_eq!(diagnostics.len(), 2, "{text}");
+    assert!(setup.fake.log.borrow().is_empty());
+}
+
+#[test]
+fn ephemeral_values_reach_only_write_only_arguments() {
+    let config = |argument: &str| {
+        Setup::new(&format!(
+            "ephemeral \"fake_file\" \"e\" {{ filename = \"f\" }}\n\
+             resource \"fake_server\" \"a\" {{ {argument} = ephemeral.fake_file.e.content }}"
+        ))
+    };
+    let plan = config("token").plan(&State::default());
+    assert_eq!(
+        actions(&plan),
+        ["ephemeral.fake_file.e open", "fake_server.a create"]
+    );
+    assert!(!format!("{plan:?}").contains("\"text\""));
+    assert_contains(
+        &config("name").errors(),
+        &["cannot take an ephemeral value"],
+    );
+}
+
+#[test]
+fn provider_functions_and_metadata_use_the_local_name() {
+    let setup = Setup::new(
+        r#"
+        terraform {
+          required_providers {
+            fake = { source = "hashicorp/fake" }
+          }
+          provider_meta "fake" { agent = "test" }
+        }
+        resource "fake_server" "a" {
+          name = provider::fake::twice(sensitive(1))
+          zone = try(provider::fake::twice(null), "failed")
+        }
+        "#,
+    );
+    let after = &setup.plan(&State::default()).resources[0].after;
+    assert_contains(&render(after), &[r#"name=!"11""#, r#"zone="failed""#]);
+    assert_eq!(
+        setup.fake.log.borrow()[1],
+        r#"plan fake_server.a{agent="test"}"#
+    );
+    let undeclared = Setup::new(r#"output "o" { value = try(provider::fake::twice(1), 1) }"#);
+    assert_contains(
+        &undeclared.errors(),
+        &["not listed in `required_providers`"],
+    );
+}
