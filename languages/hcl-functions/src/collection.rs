@@ -92,15 +92,21 @@ fn require_any(args: &[Value]) -> Result<()> {
 fn list_or_tuple(ty: &Type, elements: Vec<Value>) -> Result<Value> {
     anneal_definition::budget::spend(elements.len())?;
     Ok(match ty {
-        Type::List(element) => Value::list(settled(element, &elements), elements),
+        Type::List(element) => Value::list(settled(element, &elements)?, elements),
         _ => Value::tuple(elements),
     })
 }
 
 /// Returns the actual type of converted `elements` where the `declared` type has dynamic parts.
-fn settled<'a>(declared: &Type, elements: impl IntoIterator<Item = &'a Value>) -> Type {
-    let typed = elements
-        .into_iter()
-        .find(|element| !element.ty().is_dynamic());
-    typed.map_or(declared, |element| element.ty()).clone()
+fn settled(declared: &Type, elements: &[Value]) -> Result<Type> {
+    let mut types = elements.iter().map(Value::ty).filter(|ty| !ty.is_dynamic());
+    let first = types.next().unwrap_or(declared);
+    match types.all(|ty| ty == first) {
+        true => Ok(first.clone()),
+        false => Err(mixed_types()),
+    }
+}
+
+fn mixed_types() -> Error {
+    Error::new("the elements of all arguments must convert to the same type")
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::convert::{common_type, convert, unify_values};
+use crate::convert::{convert, unify_values};
 use crate::error::Error;
 use crate::path::Step;
 use crate::types::{Name, Type};
@@ -201,7 +201,8 @@ fn rebuild(original: &Value, names: Vec<Name>, children: Vec<Value>) -> Value {
     let unified = (original.ty().is_collection())
         .then(|| unify_values(&children))
         .flatten()
-        .and_then(|unified| Some((common_type(&unified)?, unified)));
+        .filter(|unified| unified.iter().all(|child| child.ty() == unified[0].ty()))
+        .map(|unified| (unified[0].ty().clone(), unified));
     let names = names.into_iter();
     match (original.data(), unified) {
         (Data::List(_), Some((element, children))) => Value::list(element, children),

@@ -96,11 +96,11 @@ fn to_object(
             Some(present) if value.ty().is_collection() => {
                 convert(present, ty).map_err(|error| error.within(Step::Key(name.clone())))?
             }
-            Some(present) => unmark_null(apply_at(Step::Attribute(name.clone()), present, ty)?),
+            Some(present) => apply_at(Step::Attribute(name.clone()), present, ty)?,
             None if attributes.optional.contains(name) => Value::null(ty.without_optional()),
             None => return Err(check::missing_attribute(name)),
         };
-        converted.insert(name.clone(), attribute);
+        converted.insert(name.clone(), unmark_null(attribute));
     }
     Ok(Value::object_like(target, converted))
 }
@@ -130,6 +130,19 @@ fn to_collection(value: &Value, target: &Type) -> Result<Value, Error> {
         Type::Set(_) => Value::set(element, elements),
         _ => Value::map(element, value.entries().keys().cloned().zip(elements)),
     })
+}
+
+/// Converts the chosen arm of a conditional to `unified`, the result of [`unify`] for both arms.
+///
+/// If the `other` arm is a list or map without an element type, such as `tomap({})`, OpenTofu does
+/// not convert the members of a chosen tuple or object, so they must already have the same type.
+pub fn convert_arm(chosen: &Value, other: &Type, unified: &Type) -> Result<Value, Error> {
+    let is_untyped = |ty: &Type| ty.element().is_some_and(Type::is_dynamic);
+    if is_untyped(other) && is_untyped(unified) && !matches!(other, Type::Set(_)) {
+        let members: Vec<_> = chosen.children().cloned().collect();
+        common_type(&members).ok_or_else(check::mixed_elements)?;
+    }
+    convert(chosen, unified)
 }
 
 /// Converts `values` to their unified type.

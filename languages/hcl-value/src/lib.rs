@@ -18,7 +18,7 @@ mod value;
 pub mod version;
 
 pub use constraint::{AttributeConstraint, Constraint};
-pub use convert::{can_convert, convert, unify};
+pub use convert::{can_convert, convert, convert_arm, unify};
 pub use error::Error;
 pub use number::Number;
 pub use path::{Path, Step};

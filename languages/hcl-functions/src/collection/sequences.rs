@@ -144,8 +144,8 @@ fn collect_leaves(list: &Value, leaves: &mut Vec<Value>, marks: &mut Marks) -> R
     for element in list.children() {
         if element.ty().is_sequence() && !element.is_null() {
             decided &= collect_leaves(element, leaves, marks)?;
-        } else if element.is_unknown() && element.ty().is_dynamic() {
-            *marks |= element.marks();
+        } else if element.is_unknown() && element.ty().is_dynamic() && !element.contains_marks() {
+            // OpenTofu counts a marked value of unknown type as a leaf.
             decided = false;
         } else {
             leaves.push(element.clone());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anneal_definition::budget;
 use anneal_hcl_value::{MAX_SIZE, Marks, Type, Value, convert};
 
-use super::{element_of, list_or_tuple, require_sequence, settled, unify_all};
+use super::{element_of, list_or_tuple, mixed_types, require_sequence, settled, unify_all};
 use crate::call::Call;
 use crate::error::{Error, Result};
 use crate::function::{Function, Param};
@@ -52,8 +52,7 @@ fn common_set_type(args: &[Value]) -> Result<Type> {
         true => Some(Type::Dynamic),
         false => unify_all(elements),
     };
-    (element.map(Type::set))
-        .ok_or_else(|| Error::new("the elements of all sets must convert to the same type"))
+    element.map(Type::set).ok_or_else(mixed_types)
 }
 
 fn converted_sets(call: &Call<'_>) -> Result<Vec<Value>> {
@@ -64,19 +63,21 @@ fn converted_sets(call: &Call<'_>) -> Result<Vec<Value>> {
     sets.collect()
 }
 
-fn build_set(ty: &Type, elements: Vec<Value>) -> Result<Value> {
-    let element = settled(&element_of(ty), &elements);
-    let fits = |value: &Value| value.ty().is_dynamic() || *value.ty() == element;
-    match elements.iter().all(fits) {
-        true => Ok(Value::set(element, elements)),
-        false => Err(Error::new(
-            "the elements of all sets must have the same type",
-        )),
+/// Fails if conversion has left the sets with different types, because an element type is dynamic.
+fn require_same_type(sets: &[Value]) -> Result<()> {
+    match sets.iter().all(|set| set.ty() == sets[0].ty()) {
+        true => Ok(()),
+        false => Err(mixed_types()),
     }
+}
+
+fn build_set(ty: &Type, elements: Vec<Value>) -> Result<Value> {
+    Ok(Value::set(settled(&element_of(ty), &elements)?, elements))
 }
 
 fn union(call: &Call<'_>) -> Result<Value> {
     let sets = converted_sets(call)?;
+    require_same_type(&sets)?;
     build_set(
         call.return_type,
         sets.iter().flat_map(Value::items).cloned().collect(),
@@ -89,6 +90,7 @@ fn filter(call: &Call<'_>, is_member: bool) -> Result<Value> {
     if !sets.iter().all(Value::is_wholly_known) {
         return Ok(call.unknown());
     }
+    require_same_type(&sets)?;
     let mut kept = sets[0].items().to_vec();
     for other in &sets[1..] {
         let members: BTreeSet<_> = other.items().iter().map(Value::equality_key).collect();
@@ -167,11 +169,6 @@ fn product(call: &Call<'_>) -> Result<Value> {
         }))
     };
     let tuples: Vec<_> = (0..count).map(combination).collect();
-    if tuples.iter().any(|tuple| tuple.ty() != tuples[0].ty()) {
-        return Err(Error::new(
-            "the elements of each argument must have the same type",
-        ));
-    }
     let result = match call.return_type {
         Type::Set(_) => build_set(call.return_type, tuples),
         list => list_or_tuple(list, tuples),

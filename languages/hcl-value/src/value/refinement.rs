@@ -54,12 +54,18 @@ impl Refinement {
     /// follow.
     pub fn stable_prefix(text: &str) -> String {
         let text = to_nfc(text);
-        match text.grapheme_indices(true).next_back() {
-            Some((start, last)) if last.len() > 1 || !DELIMITERS.contains(last) => {
-                text[..start].to_owned()
-            }
-            _ => text.into_owned(),
-        }
+        let mut graphemes = text.grapheme_indices(true);
+        let Some((start, last)) = graphemes.next_back() else {
+            return String::new();
+        };
+        let line_break = graphemes.find(|(_, grapheme)| matches!(*grapheme, "\n" | "\r"));
+        let end = match line_break {
+            // OpenTofu keeps only the first line, unless the text ends in a combinable character.
+            Some((position, _)) if !is_combinable(last) => position,
+            _ if last.len() == 1 && DELIMITERS.contains(last) => text.len(),
+            _ => start,
+        };
+        text[..end].to_owned()
     }
 
     /// Removes the facts that do not apply to `ty`.
@@ -101,6 +107,12 @@ impl Refinement {
             _ => None,
         }
     }
+}
+
+/// Returns `true` if normalization changes `grapheme` when a combining accent follows.
+fn is_combinable(grapheme: &str) -> bool {
+    let mut accented = ('\u{300}'..='\u{338}').map(|accent| format!("{grapheme}{accent}"));
+    accented.any(|text| to_nfc(&text) != text)
 }
 
 impl Value {
