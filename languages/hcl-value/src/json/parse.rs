@@ -15,7 +15,8 @@ pub fn decode(text: &str) -> Result<Value, Error> {
     let mut parser = Parser { text, rest: text };
     let value = parser.value(0)?;
     parser.skip_space();
-    match parser.rest.is_empty() {
+    // OpenTofu ignores everything from a surplus closing bracket onwards.
+    match parser.rest.is_empty() || parser.rest.starts_with([']', '}']) {
         true => Ok(value),
         false => Err(parser.expected("the end of the text")),
     }
