@@ -1,0 +1,179 @@
+//! Prints a plan as text.
+//!
+//! The layout and the summary sentences follow Terraform's, because readers know that layout and
+//! tools such as Atlantis match those sentences. Resources are written one at a time, so memory
+//! does not grow with the size of the plan.
+
+mod align;
+mod blocks;
+mod diff;
+mod printer;
+mod resource;
+mod strings;
+#[cfg(test)]
+mod tests;
+mod values;
+
+use std::io::{self, Write};
+
+use anneal_hcl_plan::{Action, CheckKind, CheckStatus, Plan, ResourceChange};
+
+use diff::Diff;
+use printer::{Printer, Symbol};
+use values::Label;
+
+/// Settings for the text of a plan.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Options {
+    /// Emits ANSI colors.
+    pub(crate) color: bool,
+    /// The plan was made with `-destroy`.
+    pub(crate) destroy: bool,
+}
+
+/// Writes the drift, the resource changes, their summary, the output changes and the checks.
+pub(crate) fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Result<()> {
+    let mut printer = Printer::new(options.color);
+    let drift = plan
+        .drift
+        .iter()
+        .filter(|change| resource::is_notable_drift(change));
+    for (index, change) in drift.enumerate() {
+        if index == 0 {
+            printer.heading("These objects were changed outside of Anneal:");
+            printer.blank();
+        }
+        resource::drift(&mut printer, change);
+        printer.flush(out)?;
+    }
+    let changes: Vec<_> = plan
+        .resources
+        .iter()
+        .filter(|change| is_listed(change))
+        .collect();
+    if !changes.is_empty() {
+        legend(&mut printer, &changes);
+        for change in &changes {
+            resource::change(&mut printer, change);
+            printer.flush(out)?;
+        }
+        printer.heading(&summary(&changes));
+    } else if plan.has_changes() {
+        printer.heading("No resources will change.");
+    } else if options.destroy {
+        printer.heading("No changes. No objects need to be destroyed.");
+    } else {
+        printer.heading("No changes. Your infrastructure matches the configuration.");
+    }
+    outputs(&mut printer, plan);
+    checks(&mut printer, plan);
+    printer.flush(out)
+}
+
+fn is_listed(change: &ResourceChange) -> bool {
+    !matches!(change.action, Action::NoOp | Action::Open)
+        || change.previous_address.is_some()
+        || change.import_id.is_some()
+}
+
+fn legend(printer: &mut Printer, changes: &[&ResourceChange]) {
+    let meanings = [
+        (Action::Create, "create"),
+        (Action::Update, "update in-place"),
+        (Action::Delete, "destroy"),
+        (
+            Action::DeleteThenCreate,
+            "destroy, then create the replacement",
+        ),
+        (
+            Action::CreateThenDelete,
+            "create the replacement, then destroy",
+        ),
+        (Action::Read, "read during apply"),
+        (Action::Forget, "stop managing, but keep the object"),
+    ];
+    printer.heading("Anneal will perform the following actions:");
+    for (action, meaning) in meanings {
+        if changes.iter().any(|change| change.action == action) {
+            printer.line(Symbol::of(action), meaning);
+        }
+    }
+    printer.blank();
+}
+
+fn summary(changes: &[&ResourceChange]) -> String {
+    let count = |action: Action| {
+        changes
+            .iter()
+            .filter(|change| change.action == action)
+            .count()
+    };
+    let replaced = count(Action::DeleteThenCreate) + count(Action::CreateThenDelete);
+    let imported = match changes
+        .iter()
+        .filter(|change| change.import_id.is_some())
+        .count()
+    {
+        0 => String::new(),
+        imported => format!("{imported} to import, "),
+    };
+    let forgotten = match count(Action::Forget) {
+        0 => String::new(),
+        forgotten => format!(", {forgotten} to forget"),
+    };
+    format!(
+        "Plan: {imported}{} to add, {} to change, {} to destroy{forgotten}.",
+        count(Action::Create) + replaced,
+        count(Action::Update),
+        count(Action::Delete) + replaced,
+    )
+}
+
+fn outputs(printer: &mut Printer, plan: &Plan) {
+    let changed = plan
+        .outputs
+        .iter()
+        .filter(|(_, output)| output.action != Action::NoOp);
+    let Some(width) = Label::width(changed.clone().map(|(name, _)| &**name)) else {
+        return;
+    };
+    printer.blank();
+    printer.heading("Changes to Outputs:");
+    for (name, output) in changed {
+        let before = (output.action != Action::Create).then_some(&output.before);
+        let after = (output.action != Action::Delete).then_some(&output.after);
+        values::entry(
+            printer,
+            &Label::named(name, width),
+            &Diff::new(before, after),
+        );
+    }
+}
+
+/// Summarizes the `check` blocks, and the other conditions that have not passed.
+fn checks(printer: &mut Printer, plan: &Plan) {
+    let shown = (plan.checks.iter())
+        .filter(|check| check.kind == CheckKind::Check || check.status() != CheckStatus::Pass);
+    for (index, check) in shown.enumerate() {
+        if index == 0 {
+            printer.blank();
+            printer.heading("Checks:");
+        }
+        let status = match check.status() {
+            CheckStatus::Pass => "passed",
+            CheckStatus::Unknown => "will be checked during apply",
+            CheckStatus::Fail => "failed",
+            CheckStatus::Error => "could not be evaluated",
+        };
+        printer.line(Symbol::UNCHANGED, &format!("{}: {status}", check.address));
+        for instance in &check.instances {
+            let prefix = match instance.address == check.address {
+                true => String::new(),
+                false => format!("{}: ", instance.address),
+            };
+            for line in instance.messages.iter().flat_map(|message| message.lines()) {
+                printer.line(Symbol::UNCHANGED, &format!("  {prefix}{line}"));
+            }
+        }
+    }
+}

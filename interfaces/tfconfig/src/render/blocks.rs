@@ -1,0 +1,115 @@
+//! Prints the attributes and nested blocks of a resource, following its schema.
+
+use anneal_hcl_syntax::quote;
+use anneal_hcl_value::Value;
+use anneal_hcl_value::schema::{Block, NestedBlock, Nesting};
+
+use super::diff::Diff;
+use super::printer::{Printer, Symbol};
+use super::values::{self, Label, UNKNOWN};
+
+/// Prints the content of a block. Unchanged parts are only counted if `abridged` is set.
+pub(super) fn body(printer: &mut Printer, schema: &Block, diff: &Diff<'_>, abridged: bool) {
+    let mut attributes = Vec::new();
+    let mut hidden = 0;
+    for (name, attribute) in &schema.attributes {
+        let mut part = diff.get(name).without_nulls();
+        part.secret = attribute.sensitive || attribute.write_only;
+        if part.is_absent() {
+            continue;
+        }
+        match abridged && part.is_unremarkable() && !values::is_identifying(name, &part) {
+            true => hidden += 1,
+            false => attributes.push((name.as_str(), part)),
+        }
+    }
+    let width = Label::width(attributes.iter().map(|(name, _)| *name)).unwrap_or(0);
+    for (name, part) in &attributes {
+        values::entry(printer, &Label::named(name, width), part);
+    }
+    printer.hidden(hidden, "attribute");
+
+    let mut needs_gap = hidden + attributes.len() > 0;
+    let mut hidden = 0;
+    for (name, nested) in &schema.blocks {
+        for instance in instances(name, nested, diff.get(name).without_nulls()) {
+            if abridged && instance.diff.is_unremarkable() {
+                hidden += 1;
+                continue;
+            }
+            if std::mem::replace(&mut needs_gap, true) {
+                printer.blank();
+            }
+            block(printer, &nested.block, &instance);
+        }
+    }
+    printer.hidden(hidden, "block");
+}
+
+struct Instance<'a> {
+    header: String,
+    diff: Diff<'a>,
+    /// Comments about the collection of blocks, which has no line of its own.
+    inherited_notes: Vec<&'static str>,
+}
+
+/// Lists the blocks of a block type. A masked or unknown collection counts as a single block.
+fn instances<'a>(name: &str, schema: &NestedBlock, diff: Diff<'a>) -> Vec<Instance<'a>> {
+    let whole = |diff| Instance {
+        header: name.into(),
+        diff,
+        inherited_notes: Vec::new(),
+    };
+    if diff.is_absent() {
+        return Vec::new();
+    }
+    if diff.is_masked() {
+        return vec![whole(diff)];
+    }
+    if diff.before.is_some() && diff.after.is_some_and(Value::is_unknown) {
+        let mut removed = instances(name, schema, Diff::new(diff.before, None));
+        removed.push(whole(diff.only_after()));
+        return removed;
+    }
+    let parts: Vec<_> = match schema.nesting {
+        Nesting::List | Nesting::Set if diff.is_sequence() => diff
+            .elements()
+            .into_iter()
+            .map(|part| (name.into(), part))
+            .collect(),
+        Nesting::Map if diff.is_mapping() => {
+            let labelled = |(key, part)| (format!("{name} {}", quote(key)), part);
+            diff.entries().into_iter().map(labelled).collect()
+        }
+        _ => return vec![whole(diff)],
+    };
+    let notes = diff.notes(true);
+    let instance = |(header, diff)| Instance {
+        header,
+        diff,
+        inherited_notes: notes.clone(),
+    };
+    parts.into_iter().map(instance).collect()
+}
+
+fn block(printer: &mut Printer, schema: &Block, instance: &Instance<'_>) {
+    let Instance {
+        header,
+        diff,
+        inherited_notes,
+    } = instance;
+    let is_open = !diff.is_masked() && diff.is_mapping();
+    let mut notes = [inherited_notes.clone(), diff.notes(is_open)].concat();
+    notes.dedup();
+    let symbol = diff.symbol();
+    if is_open {
+        printer.annotated(symbol, &format!("{header} {{"), &notes);
+        printer.nested("}", |printer| {
+            body(printer, schema, diff, symbol == Symbol::UPDATED)
+        });
+    } else if diff.is_masked() {
+        printer.annotated(symbol, &format!("{header} (sensitive value)"), &notes);
+    } else {
+        printer.annotated(symbol, &format!("{header} {UNKNOWN}"), &notes);
+    }
+}

@@ -1,0 +1,203 @@
+//! The two versions of a value, and the pairing of their parts.
+
+use std::collections::BTreeSet;
+
+use anneal_hcl_value::{Data, Path, Step, Type, Value};
+
+use super::align::{align, fingerprint};
+use super::printer::Symbol;
+
+/// A value before and after a change. An absent side means that the value is added or removed.
+#[derive(Clone, Default)]
+pub(super) struct Diff<'a> {
+    pub(super) before: Option<&'a Value>,
+    pub(super) after: Option<&'a Value>,
+    /// The paths, relative to this value, of the parts that force a replacement.
+    replace_paths: Vec<&'a [Step]>,
+    /// The schema declares the value sensitive or write-only.
+    pub(super) secret: bool,
+    /// The value was decoded from a JSON string.
+    pub(super) in_json: bool,
+}
+
+impl<'a> Diff<'a> {
+    pub(super) fn new(before: Option<&'a Value>, after: Option<&'a Value>) -> Self {
+        Self {
+            before,
+            after,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn with_replace_paths(mut self, paths: &'a [Path]) -> Self {
+        self.replace_paths = paths.iter().map(|path| &path.0[..]).collect();
+        self
+    }
+
+    /// Treats a null as absent, as is usual for attributes and blocks.
+    pub(super) fn without_nulls(mut self) -> Self {
+        self.before = self.before.filter(|value| !value.is_null());
+        self.after = self.after.filter(|value| !value.is_null());
+        self
+    }
+
+    pub(super) fn only_after(&self) -> Self {
+        Self {
+            before: None,
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn sides(&self) -> impl Iterator<Item = &'a Value> + use<'a> {
+        self.before.into_iter().chain(self.after)
+    }
+
+    pub(super) fn is_absent(&self) -> bool {
+        self.before.is_none() && self.after.is_none()
+    }
+
+    pub(super) fn symbol(&self) -> Symbol {
+        match (self.before, self.after) {
+            (None, Some(_)) => Symbol::ADDED,
+            (Some(_), None) => Symbol::REMOVED,
+            (before, after) if before == after => Symbol::UNCHANGED,
+            _ => Symbol::UPDATED,
+        }
+    }
+
+    /// Returns `true` if a change elsewhere lets this value be omitted.
+    pub(super) fn is_unremarkable(&self) -> bool {
+        self.before == self.after && self.replace_paths.is_empty()
+    }
+
+    /// Returns `true` if neither side may be displayed, because at least one is marked.
+    pub(super) fn is_masked(&self) -> bool {
+        self.secret || self.sides().any(|value| !value.marks().is_empty())
+    }
+
+    /// Returns `true` if all sides are lists, sets or tuples.
+    pub(super) fn is_sequence(&self) -> bool {
+        self.sides().all(|value| value.as_slice().is_some())
+    }
+
+    /// Returns `true` if all sides are maps or objects.
+    pub(super) fn is_mapping(&self) -> bool {
+        self.sides().all(|value| value.as_entries().is_some())
+    }
+
+    pub(super) fn is_set(&self) -> bool {
+        self.sides().any(|value| matches!(value.ty(), Type::Set(_)))
+    }
+
+    /// Returns the comments for the value's first line. If the parts are listed with their own
+    /// comments, `has_parts` leaves out the comments on those parts.
+    pub(super) fn notes(&self, has_parts: bool) -> Vec<&'static str> {
+        let mut notes = Vec::new();
+        let reaches_part = |path: &&[Step]| {
+            let exists = |step| self.sides().any(|value| value.child(step).is_some());
+            has_parts && !self.is_set() && path.first().is_some_and(exists)
+        };
+        if !self.replace_paths.iter().all(reaches_part) {
+            notes.push("forces replacement");
+        }
+        if let (Some(before), Some(after)) = (self.before, self.after) {
+            match (before.marks().sensitive, after.marks().sensitive) {
+                (false, true) => notes.push("becomes sensitive"),
+                (true, false) => notes.push("is no longer sensitive"),
+                _ => {}
+            }
+        }
+        notes
+    }
+
+    fn part(
+        &self,
+        before: Option<&'a Value>,
+        after: Option<&'a Value>,
+        leads_here: impl Fn(&Step) -> bool,
+    ) -> Self {
+        let paths = self
+            .replace_paths
+            .iter()
+            .filter_map(|path| path.split_first());
+        let replace_paths = paths
+            .filter(|(step, _)| leads_here(step))
+            .map(|(_, rest)| rest)
+            .collect();
+        Self {
+            before,
+            after,
+            replace_paths,
+            secret: false,
+            in_json: self.in_json,
+        }
+    }
+
+    /// Returns the attribute or map entry `name`.
+    pub(super) fn get(&self, name: &str) -> Self {
+        let [before, after] = [self.before, self.after].map(|side| side?.get(name));
+        self.part(
+            before,
+            after,
+            |step| matches!(step, Step::Attribute(key) | Step::Key(key) if **key == *name),
+        )
+    }
+
+    /// Returns the entries of both sides in the order of their keys.
+    pub(super) fn entries(&self) -> Vec<(&'a str, Self)> {
+        let keys: BTreeSet<&str> = self
+            .sides()
+            .flat_map(|value| value.entries().keys())
+            .map(|key| &**key)
+            .collect();
+        keys.into_iter().map(|key| (key, self.get(key))).collect()
+    }
+
+    /// Returns the elements of both sides. In a list, an element that takes the place of a removed
+    /// element counts as an update of that element.
+    pub(super) fn elements(&self) -> Vec<Self> {
+        let [before, after] =
+            [self.before, self.after].map(|side| side.map_or(&[][..], Value::items));
+        let is_set = self.is_set();
+        let pairs = if before.is_empty() || after.is_empty() {
+            let removed = (0..before.len()).map(|old| (Some(old), None));
+            removed
+                .chain((0..after.len()).map(|new| (None, Some(new))))
+                .collect()
+        } else {
+            let [old, new] =
+                [before, after].map(|items| items.iter().map(fingerprint).collect::<Vec<_>>());
+            align(&old, &new, |_, _| !is_set)
+        };
+        let element = |(old, new): (Option<usize>, Option<usize>)| {
+            let step = new.or(old).filter(|_| !is_set).map(Step::Index);
+            self.part(
+                old.map(|old| &before[old]),
+                new.map(|new| &after[new]),
+                |first| Some(first) == step.as_ref(),
+            )
+        };
+        pairs.into_iter().map(element).collect()
+    }
+}
+
+/// Returns `true` if the values differ at most in marks, or in null versus empty. Providers often
+/// swap those on the first refresh.
+pub(super) fn is_equivalent(before: &Value, after: &Value) -> bool {
+    let is_empty = |value: &Value| match value.data() {
+        Data::String(text) => text.is_empty(),
+        Data::Bool(_) | Data::Number(_) | Data::Unknown(_) => false,
+        _ => value.children().next().is_none(),
+    };
+    match before.children().next() {
+        None => before.data() == after.data() || (is_empty(before) && is_empty(after)),
+        Some(_) => {
+            before.items().len() == after.items().len()
+                && before.entries().keys().eq(after.entries().keys())
+                && before
+                    .children()
+                    .zip(after.children())
+                    .all(|(a, b)| is_equivalent(a, b))
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Prints a resource instance: a comment on the action and its cause, and the changed attributes.
+
+use anneal_hcl_plan::{Action, ActionReason, ResourceChange};
+use anneal_hcl_syntax::quote;
+
+use super::blocks;
+use super::diff::{Diff, is_equivalent};
+use super::printer::{Printer, Symbol};
+
+pub(super) fn change(printer: &mut Printer, change: &ResourceChange) {
+    let address = &change.address;
+    let moved_only = change
+        .previous_address
+        .as_ref()
+        .filter(|_| change.action == Action::NoOp);
+    printer.heading(&match moved_only {
+        Some(previous) => format!("  # {previous} has moved to {address}"),
+        None => format!("  # {address} {}", outcome(change)),
+    });
+    let moved = change
+        .previous_address
+        .as_ref()
+        .filter(|_| moved_only.is_none());
+    let remarks = [
+        change.reason.and_then(cause).map(String::from),
+        moved.map(|previous| format!("moved from {previous}")),
+        change
+            .import_id
+            .as_ref()
+            .map(|id| format!("imported from {}", quote(id))),
+    ];
+    for remark in remarks.into_iter().flatten() {
+        printer.heading(&format!("  # ({remark})"));
+    }
+    attributes(printer, change);
+}
+
+pub(super) fn is_notable_drift(change: &ResourceChange) -> bool {
+    !is_equivalent(&change.before, &change.after)
+}
+
+pub(super) fn drift(printer: &mut Printer, change: &ResourceChange) {
+    let event = match change.action {
+        Action::Delete => "has been deleted",
+        _ => "has changed",
+    };
+    printer.heading(&format!("  # {} {event}", change.address));
+    attributes(printer, change);
+}
+
+fn outcome(change: &ResourceChange) -> &'static str {
+    match (change.action, change.reason) {
+        (Action::NoOp, _) => "will be imported",
+        (Action::Open, _) => "will be opened during apply",
+        (Action::Create, _) => "will be created",
+        (Action::Read, _) => "will be read during apply",
+        (Action::Update, _) => "will be updated in-place",
+        (Action::Delete, _) => "will be destroyed",
+        (Action::Forget, _) => "will no longer be managed, but will not be destroyed",
+        (_, Some(ActionReason::ReplaceByRequest | ActionReason::ReplaceByTriggers)) => {
+            "will be replaced"
+        }
+        _ => "must be replaced",
+    }
+}
+
+fn cause(reason: ActionReason) -> Option<&'static str> {
+    Some(match reason {
+        // The attributes that force the replacement have their own comments.
+        ActionReason::ReplaceBecauseCannotUpdate => return None,
+        ActionReason::ReplaceBecauseTainted => "because the object is tainted",
+        ActionReason::ReplaceByRequest => "as requested with -replace",
+        ActionReason::ReplaceByTriggers => "because of a change in replace_triggered_by",
+        ActionReason::DeleteBecauseNoResourceConfig => {
+            "because the configuration has no such resource"
+        }
+        ActionReason::DeleteBecauseNoModule => {
+            "because the configuration has no such module instance"
+        }
+        ActionReason::DeleteBecauseWrongRepetition => {
+            "because count or for_each was added or removed"
+        }
+        ActionReason::DeleteBecauseCountIndex => "because the index is not below count",
+        ActionReason::DeleteBecauseEachKey => "because the key is not in for_each",
+        ActionReason::DeleteBecauseEnabledFalse => "because lifecycle.enabled is false",
+        ActionReason::DeleteBecauseNoMoveTarget => {
+            "because the configuration lacks the target of the move"
+        }
+        ActionReason::ReadBecauseConfigUnknown => "because some arguments are not known yet",
+        ActionReason::ReadBecauseDependencyPending => "because a dependency has pending changes",
+        ActionReason::ReadBecauseCheckNested => "to evaluate its check block again",
+    })
+}
+
+fn attributes(printer: &mut Printer, change: &ResourceChange) {
+    let after = match change.action {
+        Action::Forget => &change.before,
+        _ => &change.after,
+    };
+    let diff = Diff::new(Some(&change.before), Some(after)).without_nulls();
+    let diff = diff.with_replace_paths(&change.replace_paths);
+    let resource = &change.address.resource;
+    let header = format!(
+        "{} {} {} {{",
+        resource.mode.block_type(),
+        quote(&resource.type_name),
+        quote(&resource.name)
+    );
+    printer.annotated(Symbol::of(change.action), &header, &diff.notes(true));
+    // An imported object is new to the reader, so all of its attributes are shown.
+    let abridged = change.import_id.is_none();
+    printer.nested("}", |printer| match diff.is_masked() {
+        true => printer.line(Symbol::UNCHANGED, "(sensitive value)"),
+        false => blocks::body(printer, &change.schema.block, &diff, abridged),
+    });
+    printer.blank();
+}

@@ -1,0 +1,95 @@
+//! Prints strings that contain JSON or several lines, with changes shown part by part.
+
+use anneal_hcl_value::{Value, json};
+
+use super::align::align;
+use super::diff::Diff;
+use super::printer::{Printer, Symbol};
+use super::values::{self, Label};
+
+/// Unchanged lines to show on each side of a changed line.
+const CONTEXT_LINES: usize = 3;
+
+/// Decodes a JSON object or array that has content.
+fn decode_json(text: &str) -> Option<Value> {
+    let value = text
+        .trim_start()
+        .starts_with(['{', '['])
+        .then(|| json::decode(text).ok())??;
+    (value.size() > 1).then_some(value)
+}
+
+fn has_lines(text: &str) -> bool {
+    text.trim_end_matches('\n').contains('\n')
+}
+
+/// Returns `true` if [`structured`] prints this string when the string is added or removed.
+pub(super) fn is_structured(text: &str) -> bool {
+    has_lines(text) || decode_json(text).is_some()
+}
+
+/// Prints the change if all sides are strings of JSON, or if all are strings and any has several
+/// lines. Returns `false` otherwise.
+pub(super) fn structured(printer: &mut Printer, label: &Label, diff: &Diff<'_>) -> bool {
+    if !diff.sides().all(|value| value.as_str().is_some()) {
+        return false;
+    }
+    let texts = [diff.before, diff.after].map(|side| side.and_then(Value::as_str));
+    let [before, after] = texts.map(|text| text.and_then(decode_json));
+    let mut decoded = Diff::new(before.as_ref(), after.as_ref());
+    decoded.in_json = true;
+    let mut notes = diff.notes(false);
+    if decoded.sides().count() == diff.sides().count()
+        && (decoded.is_mapping() || decoded.is_sequence())
+    {
+        if decoded.symbol() != diff.symbol() {
+            notes.push("only the formatting changes");
+        }
+        values::collection(
+            printer,
+            &label.around("jsonencode(", ")"),
+            &decoded,
+            diff.symbol(),
+            &notes,
+        );
+    } else if texts.into_iter().flatten().any(has_lines) {
+        printer.annotated(diff.symbol(), &format!("{}<<-EOT", label.prefix), &notes);
+        printer.nested(&format!("EOT{}", label.suffix), |printer| {
+            lines(printer, texts)
+        });
+    } else {
+        return false;
+    }
+    true
+}
+
+fn lines(printer: &mut Printer, texts: [Option<&str>; 2]) {
+    // If only one side ends with a line break, the difference appears as an empty line.
+    let terminated = texts.into_iter().flatten().all(|text| text.ends_with('\n'));
+    let [before, after] = texts.map(|text| match text {
+        Some(text) => text[..text.len() - usize::from(terminated)]
+            .split('\n')
+            .collect(),
+        None => Vec::new(),
+    });
+    let is_update = texts[0]
+        .zip(texts[1])
+        .is_some_and(|(before, after)| before != after);
+    let line = |pair| match pair {
+        (Some(old), None) if is_update => Some((Symbol::REMOVED, before[old])),
+        (None, Some(new)) if is_update => Some((Symbol::ADDED, after[new])),
+        (Some(old), _) => Some((Symbol::UNCHANGED, before[old])),
+        (None, new) => new.map(|new: usize| (Symbol::UNCHANGED, after[new])),
+    };
+    let lines: Vec<(Symbol, &str)> = align(&before, &after, |_, _| false)
+        .into_iter()
+        .filter_map(line)
+        .collect();
+    let changed: Vec<_> = lines
+        .iter()
+        .map(|(symbol, _)| !is_update || *symbol != Symbol::UNCHANGED)
+        .collect();
+    printer.with_context(&changed, CONTEXT_LINES, "line", |printer, index| {
+        printer.line(lines[index].0, lines[index].1)
+    });
+}

@@ -1,0 +1,273 @@
+use std::sync::Arc;
+
+use anneal_hcl_config::address::{InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress};
+use anneal_hcl_plan::{ActionReason, CheckResult, InstanceCheck, OutputChange, ProviderInstance};
+use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
+use anneal_hcl_value::{Marks, Path, Step, Type, Value, json};
+
+use super::align::align;
+use super::*;
+
+/// Decodes JSON in which `"?"` is unknown, a string that starts with `!` is sensitive, and an
+/// attribute called `members` or `rule` is a set.
+fn value(text: &str) -> Value {
+    fn rewrite(value: &Value) -> Value {
+        match value.as_str() {
+            Some("?") => Value::dynamic(),
+            Some(text) if text.starts_with('!') => {
+                Value::string(&text[1..]).with_marks(Marks::SENSITIVE)
+            }
+            _ => value.map_children(|step, child| match (step, child.items().first()) {
+                (Step::Attribute(name), Some(first)) if matches!(&*name, "members" | "rule") => {
+                    Value::set(first.ty().clone(), child.items().to_vec())
+                }
+                _ => rewrite(child),
+            }),
+        }
+    }
+    rewrite(&json::decode(text).unwrap())
+}
+
+fn schema() -> Schema {
+    let attribute = |name: &str| Attribute {
+        kind: AttributeKind::Value(Type::Dynamic),
+        description: String::new(),
+        required: false,
+        optional: true,
+        computed: true,
+        sensitive: name == "password",
+        write_only: false,
+        deprecated: false,
+    };
+    let block = |names: &str| Block {
+        attributes: names
+            .split(' ')
+            .map(|name| (name.into(), attribute(name)))
+            .collect(),
+        ..Block::default()
+    };
+    let nested = |nesting| NestedBlock {
+        nesting,
+        block: block("port size"),
+        min_items: 0,
+        max_items: 0,
+    };
+    let mut block = block("id input list members password policy script tags zone");
+    let blocks = [
+        ("disk", Nesting::List),
+        ("rule", Nesting::Set),
+        ("site", Nesting::Map),
+    ];
+    block.blocks = blocks
+        .map(|(name, nesting)| (name.into(), nested(nesting)))
+        .into();
+    Schema { version: 0, block }
+}
+
+fn change(address: &str, action: Action, before: &str, after: &str) -> ResourceChange {
+    let config = ProviderConfigAddress {
+        module: ModulePath::root(),
+        provider: ProviderAddress::builtin(),
+        alias: None,
+    };
+    ResourceChange {
+        address: address.parse().unwrap(),
+        previous_address: None,
+        provider: Arc::new(ProviderInstance {
+            config,
+            key: InstanceKey::None,
+        }),
+        schema: Arc::new(schema()),
+        action,
+        reason: None,
+        before: value(before),
+        after: value(after),
+        replace_paths: Vec::new(),
+        import_id: None,
+        private: Vec::new(),
+    }
+}
+
+fn text_with(plan: &Plan, options: Options) -> String {
+    let mut out = Vec::new();
+    write_plan(&mut out, plan, options).unwrap();
+    String::from_utf8(out).unwrap()
+}
+
+fn text(resources: impl Into<Vec<ResourceChange>>) -> String {
+    text_with(
+        &Plan {
+            resources: resources.into(),
+            ..Plan::default()
+        },
+        Options::default(),
+    )
+}
+
+#[track_caller]
+fn assert_text(actual: &str, expected: &str) {
+    assert!(actual == expected, "the plan differs:\n<<<\n{actual}>>>");
+}
+
+#[test]
+fn update_shows_changed_parts_with_context() {
+    let mut replaced = change(
+        "x_server.a",
+        Action::DeleteThenCreate,
+        r#"{"id": "i-1", "zone": "a", "password": "old", "input": {"a": 1},
+            "list": [1, 2, 3, 4, 5, 6, 7], "members": ["a", "b", "c"],
+            "tags": {"Name": "web", "env": "dev", "old key": "x", "team": "ops"},
+            "policy": "{\"Statement\":[{\"Action\":[\"get\"],\"Effect\":\"Allow\"}],\"Version\":1}",
+            "script": "1\n2\n3\n4\n5\n6\n7\n",
+            "disk": [{"size": 1}, {"size": 2, "port": 0}], "rule": [{"port": 22}, {"port": 80}],
+            "site": {"eu": {"size": 1}}}"#,
+        r#"{"id": "?", "zone": "a", "password": "new", "input": "?",
+            "list": [1, 2, 3, 9, 4, 5, 6, 7], "members": ["a", "b", "d"],
+            "tags": {"Name": "web", "env": "prod", "new": null, "team": "ops"},
+            "policy": "{\"Statement\":[{\"Action\":[\"get\",\"put\"],\"Effect\":\"Allow\"}],\"Version\":1}",
+            "script": "1\n2\n3\n4\n5\nsix\n7\n",
+            "disk": [{"size": 1}, {"size": 3, "port": 0}], "rule": [{"port": 22}, {"port": 443}],
+            "site": "?"}"#,
+    );
+    let name = |name: &str| Step::Attribute(name.into());
+    replaced.replace_paths = vec![
+        Path(vec![name("disk"), Step::Index(1), name("size")]),
+        Path(vec![name("members"), Step::Index(0)]),
+        Path(vec![name("rule")]),
+    ];
+    assert_text(&text([replaced]), include_str!("expected/update.txt"));
+}
+
+#[test]
+fn every_action_is_explained_and_counted() {
+    let object = r#"{"id": "i-1", "zone": "a"}"#;
+    let created =
+        r#"{"id": "?", "list": [], "policy": "[1]", "script": "a\n\nb", "disk": [{"size": 1}]}"#;
+    let mut resources = vec![
+        change("x_server.unchanged", Action::NoOp, object, object),
+        change(
+            "module.m[\"k\"].x_server.new[0]",
+            Action::Create,
+            "null",
+            created,
+        ),
+        change("x_server.old[1]", Action::Delete, object, "null"),
+        change("data.x_image.late", Action::Read, "null", r#"{"id": "?"}"#),
+        change("x_server.moved", Action::NoOp, object, object),
+        change("x_server.imported", Action::NoOp, object, object),
+        change("x_server.forgotten", Action::Forget, object, "null"),
+        change(
+            "x_server.tainted",
+            Action::CreateThenDelete,
+            object,
+            r#"{"id": "?", "zone": "a"}"#,
+        ),
+    ];
+    resources[2].reason = Some(ActionReason::DeleteBecauseCountIndex);
+    resources[3].reason = Some(ActionReason::ReadBecauseConfigUnknown);
+    resources[4].previous_address = Some("x_server.before".parse().unwrap());
+    resources[5].import_id = Some("i-1".into());
+    resources[7].reason = Some(ActionReason::ReplaceBecauseTainted);
+    let output = |action, before, after| OutputChange {
+        action,
+        before: value(before),
+        after: value(after),
+    };
+    let failed = InstanceCheck {
+        address: "check.up".into(),
+        status: CheckStatus::Fail,
+        messages: vec!["The site is down.".into()],
+    };
+    let plan = Plan {
+        resources,
+        drift: vec![
+            change(
+                "x_server.resized",
+                Action::Update,
+                object,
+                r#"{"id": "i-1", "zone": "b"}"#,
+            ),
+            change(
+                "x_server.normalized",
+                Action::Update,
+                r#"{"tags": null}"#,
+                r#"{"tags": {}}"#,
+            ),
+        ],
+        outputs: [
+            ("address".into(), output(Action::Update, "\"a\"", "\"?\"")),
+            ("same".into(), output(Action::NoOp, "1", "1")),
+            (
+                "token".into(),
+                output(Action::Create, "null", "\"!hunter2\""),
+            ),
+        ]
+        .into(),
+        checks: vec![CheckResult {
+            kind: CheckKind::Check,
+            address: "check.up".into(),
+            instances: vec![failed],
+        }],
+        ..Plan::default()
+    };
+    assert_text(
+        &text_with(&plan, Options::default()),
+        include_str!("expected/actions.txt"),
+    );
+}
+
+#[test]
+fn empty_plan_reports_no_changes() {
+    let unchanged = change("x_server.a", Action::NoOp, "{}", "{}");
+    assert_eq!(
+        text([unchanged]),
+        "No changes. Your infrastructure matches the configuration.\n"
+    );
+}
+
+#[test]
+fn value_is_masked_if_either_side_is_sensitive() {
+    for (before, after) in [
+        (r#""hunter2""#, r#""!hunter2""#),
+        (r#""!hunter2""#, r#""?""#),
+        (r#"["!hunter2"]"#, r#"["a", "hunter2"]"#),
+        (r#"{"a": "hunter2"}"#, r#"["!hunter2"]"#),
+        (r#""![\"hunter2\"]""#, r#""!a\nhunter2""#),
+    ] {
+        let [before, after] = [before, after].map(|input| format!(r#"{{"input": {input}}}"#));
+        let text = text([change("x_server.a", Action::Update, &before, &after)]);
+        assert!(
+            !text.contains("hunter2") && text.contains("(sensitive value)"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn escape_sequences_appear_only_as_requested_colors() {
+    let after = r#"{"zone": "\u001b[2J", "script": "a\n\u009b2J\r", "tags": {"\u001b": 1}}"#;
+    let plan = Plan {
+        resources: vec![change("x_server.a", Action::Create, "null", after)],
+        ..Plan::default()
+    };
+    assert!(!text_with(&plan, Options::default()).contains(|c: char| c.is_control() && c != '\n'));
+    let colored = text_with(
+        &plan,
+        Options {
+            color: true,
+            destroy: false,
+        },
+    );
+    assert!(colored.contains("\x1b[32m+\x1b[0m zone") && !colored.contains("\x1b[2J"));
+}
+
+#[test]
+fn long_sequences_align_without_a_table() {
+    let before: Vec<u32> = (0..50_000).collect();
+    let mut after = before.clone();
+    after.swap(1, 49_998);
+    let unpaired = align(&before, &after, |_, _| false)
+        .into_iter()
+        .filter(|pair| pair.0.is_none() || pair.1.is_none());
+    assert_eq!(unpaired.count(), 4);
+}

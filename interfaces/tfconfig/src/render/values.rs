@@ -1,0 +1,174 @@
+//! Prints the change of a value that has no block schema.
+
+use anneal_hcl_syntax::{is_identifier, quote};
+use anneal_hcl_value::{Data, Type, Value};
+
+use super::diff::Diff;
+use super::printer::{Printer, Symbol};
+use super::strings;
+
+pub(super) const UNKNOWN: &str = "(known after apply)";
+/// Longer names do not widen the column of equals signs.
+const MAX_ALIGNED_WIDTH: usize = 60;
+/// Unchanged elements to show on each side of a changed element.
+const CONTEXT_ELEMENTS: usize = 1;
+
+/// The text before and after a value.
+#[derive(Default)]
+pub(super) struct Label {
+    pub(super) prefix: String,
+    pub(super) suffix: String,
+}
+
+impl Label {
+    pub(super) fn named(name: &str, width: usize) -> Self {
+        Self {
+            prefix: format!("{name:width$} = "),
+            suffix: String::new(),
+        }
+    }
+
+    /// Returns the width that aligns the equals signs after `names`, or `None` without names.
+    pub(super) fn width<'a>(names: impl Iterator<Item = &'a str>) -> Option<usize> {
+        names
+            .map(|name| name.chars().count().min(MAX_ALIGNED_WIDTH))
+            .max()
+    }
+
+    /// Returns a label that additionally encloses the value in `opener` and `closer`.
+    pub(super) fn around(&self, opener: &str, closer: &str) -> Self {
+        Self {
+            prefix: format!("{}{opener}", self.prefix),
+            suffix: format!("{closer}{}", self.suffix),
+        }
+    }
+}
+
+/// Prints an attribute, map entry, element or output.
+pub(super) fn entry(printer: &mut Printer, label: &Label, diff: &Diff<'_>) {
+    if diff.is_masked() {
+        let text = format!("{}(sensitive value){}", label.prefix, label.suffix);
+        return printer.annotated(diff.symbol(), &text, &diff.notes(false));
+    }
+    if diff.is_mapping() || diff.is_sequence() {
+        return collection(printer, label, diff, diff.symbol(), &diff.notes(true));
+    }
+    if strings::structured(printer, label, diff) {
+        return;
+    }
+    let notes = diff.notes(false);
+    let line = |printer: &mut Printer, text: &str| {
+        printer.annotated(
+            diff.symbol(),
+            &[&label.prefix, text, &label.suffix].concat(),
+            &notes,
+        );
+    };
+    match diff.sides().map(inline).collect::<Vec<_>>().as_slice() {
+        [Some(text)] => line(printer, text),
+        [Some(text), Some(_)] if diff.symbol() == Symbol::UNCHANGED => line(printer, text),
+        [Some(before), Some(after)] => line(printer, &format!("{before} -> {after}")),
+        // The sides have different shapes. A sensitive part may have moved, so neither is shown.
+        _ if diff.sides().any(Value::contains_marks) => line(printer, "(sensitive value)"),
+        _ => {
+            entry(printer, label, &Diff::new(diff.before, None));
+            entry(printer, label, &diff.only_after());
+        }
+    }
+}
+
+/// Returns the text of a value that fits on a line.
+fn inline(value: &Value) -> Option<String> {
+    Some(match value.data() {
+        Data::Null => "null".into(),
+        Data::Unknown(_) => UNKNOWN.into(),
+        Data::Bool(value) => value.to_string(),
+        Data::Number(number) => number.to_string(),
+        Data::String(text) if !strings::is_structured(text) => quote(text),
+        Data::String(_) => return None,
+        _ if value.children().next().is_some() => return None,
+        Data::Map(_) | Data::Object(_) => "{}".into(),
+        _ => "[]".into(),
+    })
+}
+
+/// Prints a value whose sides are all mappings, or all sequences.
+pub(super) fn collection(
+    printer: &mut Printer,
+    label: &Label,
+    diff: &Diff<'_>,
+    symbol: Symbol,
+    notes: &[&str],
+) {
+    let Label { prefix, suffix } = match diff.is_mapping() {
+        true => label.around("{", "}"),
+        false => label.around("[", "]"),
+    };
+    if diff.sides().all(|value| value.children().next().is_none()) {
+        return printer.annotated(symbol, &(prefix + &suffix), notes);
+    }
+    printer.annotated(symbol, &prefix, notes);
+    printer.nested(&suffix, |printer| match diff.is_mapping() {
+        true => mapping(printer, diff),
+        false => sequence(printer, diff),
+    });
+}
+
+fn mapping(printer: &mut Printer, diff: &Diff<'_>) {
+    let is_object = diff
+        .sides()
+        .all(|value| matches!(value.ty(), Type::Object(_)));
+    let is_update = diff.symbol() == Symbol::UPDATED;
+    let mut shown = Vec::new();
+    let mut hidden = 0;
+    for (key, part) in diff.entries() {
+        // In JSON and in maps, a null differs from a missing key.
+        let keeps_null = diff.in_json || !is_object || part.sides().count() < diff.sides().count();
+        let part = if keeps_null {
+            part
+        } else {
+            part.without_nulls()
+        };
+        if part.is_absent() {
+            continue;
+        }
+        if is_update && part.is_unremarkable() && !is_identifying(key, &part) {
+            hidden += 1;
+        } else {
+            shown.push((
+                if is_object && is_identifier(key) {
+                    key.into()
+                } else {
+                    quote(key)
+                },
+                part,
+            ));
+        }
+    }
+    let width = Label::width(shown.iter().map(|(key, _)| key.as_str())).unwrap_or(0);
+    for (key, part) in &shown {
+        entry(printer, &Label::named(key, width), part);
+    }
+    printer.hidden(hidden, if is_object { "attribute" } else { "element" });
+}
+
+/// Returns `true` for an attribute that helps the reader to recognize its object, and is therefore
+/// shown even if unchanged.
+pub(super) fn is_identifying(name: &str, diff: &Diff<'_>) -> bool {
+    matches!(name, "id" | "name" | "Name" | "Sid")
+        && diff.sides().all(|value| value.ty().is_primitive())
+}
+
+fn sequence(printer: &mut Printer, diff: &Diff<'_>) {
+    let label = Label::default().around("", ",");
+    let elements = diff.elements();
+    let is_update = diff.symbol() == Symbol::UPDATED;
+    let changed: Vec<_> = elements
+        .iter()
+        .map(|element| !is_update || !element.is_unremarkable())
+        .collect();
+    let context = if diff.is_set() { 0 } else { CONTEXT_ELEMENTS };
+    printer.with_context(&changed, context, "element", |printer, index| {
+        entry(printer, &label, &elements[index])
+    });
+}
