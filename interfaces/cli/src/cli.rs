@@ -44,11 +44,11 @@ pub(crate) struct GlobalArgs {
         global = true,
         value_name = "FORM",
         value_enum,
-        default_value_t = OutputFormat::Table,
+        default_value_t = OutputChoice::Table,
         hide_possible_values = true,
         help = "Output format: table or json"
     )]
-    pub(crate) output: OutputFormat,
+    pub(crate) output: OutputChoice,
 
     /// Interval between progress lines when output is not a terminal, or 0 to disable them
     /// [default: 10s]. If set, progress is also printed with -o json, on standard error
@@ -113,8 +113,17 @@ pub(crate) struct TlsArgs {
     pub(crate) tls_key: Option<PathBuf>,
 }
 
-/// Output format selected by `--output`.
+/// The values of `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OutputChoice {
+    Table,
+    Json,
+    // Only for the plan of a Terraform configuration.
+    TerraformJson,
+}
+
+/// The output formats that every command supports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OutputFormat {
     /// Human-readable text and tables.
     Table,
@@ -236,6 +245,13 @@ pub(crate) struct TemplateInputs {
 
     #[command(flatten)]
     pub(crate) limits: TemplateLimits,
+}
+
+impl TemplateInputs {
+    /// Returns `true` if no environment and no parameter was given.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.environments.is_empty() && self.parameters.is_empty()
+    }
 }
 
 /// Parses `KEY=VALUE`.

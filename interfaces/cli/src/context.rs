@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::author::author;
-use crate::cli::{GlobalArgs, OutputFormat, TlsArgs, WaitArgs};
+use crate::cli::{GlobalArgs, OutputChoice, OutputFormat, TlsArgs, WaitArgs};
 use crate::client_error::{failure, no_cluster};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
@@ -51,6 +51,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct CliContext {
     common: GlobalArgs,
+    /// The working directory before `--chdir` was applied. `None` without that flag.
+    pub(crate) original_directory: Option<std::path::PathBuf>,
     request_timeout: Duration,
     /// Template limits for the embedded member, which has no flags of its own.
     template_limits: TemplateLimits,
@@ -68,12 +70,20 @@ impl CliContext {
     pub(crate) fn new(common: GlobalArgs, limit: Duration, templates: TemplateLimits) -> Self {
         Self {
             common,
+            original_directory: None,
             request_timeout: limit,
             template_limits: templates,
         }
     }
 
     pub(crate) fn format(&self) -> OutputFormat {
+        match self.common.output {
+            OutputChoice::Table => OutputFormat::Table,
+            OutputChoice::Json | OutputChoice::TerraformJson => OutputFormat::Json,
+        }
+    }
+
+    pub(crate) fn output_choice(&self) -> OutputChoice {
         self.common.output
     }
 

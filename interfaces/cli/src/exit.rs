@@ -116,6 +116,14 @@ impl fmt::Display for Failure {
     }
 }
 
+/// Returns the failure for `-o terraform-json` where that format does not exist.
+pub(crate) fn unsupported_terraform_json() -> Failure {
+    Failure::Usage(
+        "-o terraform-json applies only to `anneal plan` on a directory of .tf files; use -o json"
+            .into(),
+    )
+}
+
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         Self::Output(error)

@@ -1,13 +1,13 @@
 //! Parses the arguments, runs the selected command and returns its exit code.
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{CommandFactory, Parser};
 
-use crate::cli::OutputFormat;
-use crate::command::settings;
-use crate::command::{Cli, Command};
+use crate::cli::OutputChoice;
+use crate::command::{Cli, Command, configuration, settings};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::{exit, log, suggestions};
@@ -15,22 +15,44 @@ use crate::{exit, log, suggestions};
 /// Default timeout for a single request to a member. `--timeout` overrides this value.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Flags that Terraform's `plan`, `apply` and `destroy` spell with a single dash. Those that Anneal
-/// lacks are rejected with a tip.
-const TERRAFORM_FLAGS: [&str; 12] = [
+/// Flags that Terraform spells with a single dash. Those that Anneal lacks are rejected by name.
+const TERRAFORM_FLAGS: &[&str] = &[
     "-auto-approve",
+    "-backend",
+    "-backend-config",
+    "-compact-warnings",
+    "-concise",
     "-destroy",
     "-detailed-exitcode",
+    "-exclude",
+    "-exclude-file",
+    "-from-module",
+    "-generate-config-out",
+    "-get",
+    "-input",
     "-json",
+    "-lock",
+    "-lock-timeout",
+    "-lockfile",
+    "-migrate-state",
+    "-no-color",
     "-out",
     "-parallelism",
+    "-plugin-dir",
+    "-reconfigure",
     "-refresh",
     "-refresh-only",
     "-replace",
+    "-state",
     "-target",
+    "-target-file",
+    "-upgrade",
     "-var",
     "-var-file",
 ];
+
+/// The commands that share their name with a command of Terraform.
+const TERRAFORM_COMMANDS: [&str; 6] = ["plan", "apply", "destroy", "validate", "init", "console"];
 
 /// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
@@ -50,6 +72,10 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             let error = suggestions::with_tip(error);
             // Ignore a closed pipe, as in `anneal --help | head -1`.
             let _ = error.print();
+            let is_apply = subcommand_name(&arguments).as_deref() == Some("apply");
+            if error.use_stderr() && is_apply && configuration::implicit_directory().is_some() {
+                crate::output::print_failure(&configuration::cannot_apply());
+            }
             return match error.use_stderr() {
                 true => adjust_exit_code(exit::USAGE, &arguments),
                 false => 0,
@@ -72,8 +98,13 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
 
 /// Adds the second dash to [`TERRAFORM_FLAGS`], because `-out` would otherwise mean `-o ut`.
 fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    if let Some(first) = arguments.get_mut(1)
+        && first.as_encoded_bytes().starts_with(b"-chdir")
+    {
+        *first = ["-".as_ref(), first.as_os_str()].into_iter().collect();
+    }
     let command = subcommand_name(&arguments);
-    if matches!(command.as_deref(), Some("plan" | "apply" | "destroy")) {
+    if command.is_some_and(|command| TERRAFORM_COMMANDS.contains(&command.as_str())) {
         for word in arguments.iter_mut().take_while(|word| *word != "--") {
             let text = word.to_str().unwrap_or_default();
             if TERRAFORM_FLAGS.contains(&text.split('=').next().unwrap_or_default()) {
@@ -115,20 +146,43 @@ fn subcommand_name(arguments: &[OsString]) -> Option<String> {
     None
 }
 
-fn execute(mut cli: Cli) -> Outcome {
-    if cli.command.has_json_flag() {
-        cli.common.output = OutputFormat::Json;
+/// Applies `--chdir`, and returns the previous working directory.
+fn change_directory(directory: &Path, command: &Command) -> Outcome<PathBuf> {
+    // A member's configuration file is read before the arguments are parsed.
+    if matches!(command, Command::Serve(_)) {
+        return Err(Failure::Usage(
+            "--chdir does not apply to `anneal serve`".into(),
+        ));
     }
+    let changed = std::env::current_dir()
+        .and_then(|original| std::env::set_current_dir(directory).map(|()| original));
+    changed
+        .map_err(|error| Failure::new(format!("cannot change to {}: {error}", directory.display())))
+}
+
+fn execute(mut cli: Cli) -> Outcome {
+    if cli.common.output == OutputChoice::TerraformJson {
+        if !matches!(cli.command, Command::Plan(_)) {
+            return Err(exit::unsupported_terraform_json());
+        }
+    } else if cli.command.has_json_flag() {
+        cli.common.output = OutputChoice::Json;
+    }
+    let original_directory = match &cli.chdir {
+        Some(directory) => Some(change_directory(directory, &cli.command)?),
+        None => None,
+    };
     if !matches!(cli.command, Command::Serve(_)) {
         log::init_if_enabled();
     }
     let limit = cli.command.call_timeout().or(cli.call_timeout);
     let templates = cli.command.template_limits().unwrap_or_default();
-    let ctx = CliContext::new(
+    let mut ctx = CliContext::new(
         cli.common,
         limit.unwrap_or(DEFAULT_REQUEST_TIMEOUT),
         templates,
     );
+    ctx.original_directory = original_directory;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

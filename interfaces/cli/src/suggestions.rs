@@ -79,10 +79,6 @@ const TIPS: &[(&[&str], &str)] = &[
          rollback STACK",
     ),
     (
-        &["init"],
-        "no initialization is needed; run: anneal plan FILE, then: anneal apply FILE",
-    ),
-    (
         &["start", "server", "daemon", "agent"],
         "to start a cluster member, run: anneal serve --data-dir DIR",
     ),
@@ -275,7 +271,7 @@ mod tests {
 
     #[test]
     fn unrelated_commands_are_not_suggested() {
-        for arguments in ["upload", "console", "engine delete", "tls logs"] {
+        for arguments in ["upload", "fmt", "engine delete", "tls logs"] {
             assert_eq!(tip_for(arguments), "", "{arguments}");
         }
     }

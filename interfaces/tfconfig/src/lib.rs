@@ -6,4 +6,8 @@
 mod console;
 mod files;
 pub mod install;
+pub mod json;
+pub mod load;
 pub mod providers;
+mod render;
+pub mod run;

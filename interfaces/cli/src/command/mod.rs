@@ -4,6 +4,7 @@ pub(crate) mod change;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
+pub(crate) mod configuration;
 pub(crate) mod down;
 pub(crate) mod engine;
 #[cfg(feature = "failpoints")]
@@ -41,7 +42,7 @@ pub(crate) use root::Cli;
 /// Top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show the changes that a template requires, without applying them
+    /// Show the changes that a template or a directory of .tf files requires, without applying them
     Plan(plan::Plan),
     /// Show a plan, ask for confirmation, and apply exactly that plan
     Apply(plan::apply::Apply),
@@ -56,8 +57,13 @@ pub(crate) enum Command {
     /// Validate or generate a member configuration file
     #[command(subcommand)]
     Config(config::Config),
-    /// Validate a template offline and report all problems with their line and column
+    /// Validate a template or a directory of .tf files, and report all problems with their line and
+    /// column
     Validate(validate::Validate),
+    /// Install the modules and providers that a directory of .tf files needs
+    Init(configuration::Init),
+    /// Evaluate expressions of the Terraform language
+    Console(configuration::Console),
     /// Manage stacks
     #[command(subcommand)]
     Stack(stack::Stack),
@@ -110,7 +116,7 @@ impl Command {
             #[cfg(feature = "failpoints")]
             Self::Failpoints(_) => None,
             Self::Completion(_) => Some(completion::LOOKUP_TIMEOUT),
-            Self::Plan(_) | Self::Apply(_) => None,
+            Self::Plan(_) | Self::Apply(_) | Self::Init(_) | Self::Console(_) => None,
             Self::Destroy(destroy) => destroy.limit.timeout,
             Self::Down(down) => down.limit.timeout,
             Self::Stack(stack) => stack.call_timeout(),
@@ -144,6 +150,7 @@ impl Command {
             Self::Plan(plan) => plan.change.selection.json,
             Self::Apply(apply) => apply.change.selection.json,
             Self::Destroy(destroy) => destroy.selection.json,
+            Self::Validate(validate) => validate.json,
             _ => false,
         }
     }
@@ -158,6 +165,8 @@ impl Command {
             Self::Serve(serve) => serve.run(ctx).await,
             Self::Config(config) => config.run(ctx).await,
             Self::Validate(validate) => validate.run(ctx),
+            Self::Init(init) => init.run(ctx),
+            Self::Console(console) => console.run(ctx),
             Self::Stack(stack) => stack.run(ctx).await,
             Self::Resource(resource) => resource.run(ctx).await,
             Self::Cluster(cluster) => cluster.run(ctx).await,

@@ -1,5 +1,6 @@
 //! The root of the command tree.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
@@ -31,6 +32,10 @@ pub(crate) struct Cli {
     /// update`, --timeout sets the stack's convergence timeout instead
     #[arg(long = "timeout", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) call_timeout: Option<Duration>,
+
+    /// Change to DIR before running the command
+    #[arg(long, value_name = "DIR")]
+    pub(crate) chdir: Option<PathBuf>,
 
     #[command(subcommand)]
     pub(crate) command: Command,

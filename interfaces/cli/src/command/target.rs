@@ -154,8 +154,12 @@ pub(super) async fn only_stack_name(ctx: &CliContext, client: &Client) -> Outcom
 /// Returns `true` if `name` looks like a template path but is the name of an existing stack.
 /// Earlier releases treated such an argument as the stack name and deployed `anneal.yaml`.
 async fn is_legacy_stack_name(ctx: &CliContext, name: &str) -> Outcome<bool> {
-    let has_cluster = ctx.has_endpoints() || Embedded::exists();
-    if !has_cluster || !Path::new(DEFAULT_TEMPLATE).exists() {
+    Ok(Path::new(DEFAULT_TEMPLATE).exists() && is_existing_stack(ctx, name).await?)
+}
+
+/// Returns `true` if the selected cluster or the local state has a stack called `name`.
+pub(super) async fn is_existing_stack(ctx: &CliContext, name: &str) -> Outcome<bool> {
+    if !ctx.has_endpoints() && !Embedded::exists() {
         return Ok(false);
     }
     let session = ctx.open(Purpose::RequestOnly).await?;

@@ -7,6 +7,7 @@ use anneal_client::{Client, Goal, Read, StackName, SubmitOptions, v1};
 use clap::Args;
 
 use super::change::{BaseRevision, Imports, Plan, StackOptions};
+use super::configuration;
 use super::guess::confirm_template;
 use super::plan::request::PlanRequest;
 use super::stack::preview::preview;
@@ -87,6 +88,7 @@ pub(crate) struct Up {
 
 impl Up {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        configuration::reject(ctx, self.name.as_deref(), self.file.as_deref()).await?;
         let target = Target::resolve(ctx, self.name, self.file).await?;
         let bundle = TemplateBundle::read(&target.file, &self.inputs)?;
         let mut submission = bundle.submission(v1::Verb::Up, target.stack.clone());

@@ -1,5 +1,5 @@
 //! `anneal validate`: compiles a template against the built-in resource types and runs provider
-//! validation. Needs no cluster and changes no resources.
+//! validation. Also validates Terraform configurations. Needs no cluster and changes no resources.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,9 +8,11 @@ use anneal_client::v1;
 use anneal_node::machine::MemoryMonitor;
 use anneal_node::submit::{Compiler, Pool, ReceivedSubmission, SubmitError, SubmittedFile};
 use anneal_template::{Hot, Limits};
+use anneal_tfconfig::run::{Task, is_configuration};
 use clap::Args;
 use tokio::runtime::Handle;
 
+use super::configuration::{self, PipelineFlags, Variables};
 use super::target::default_stack_name;
 use crate::cli::OutputFormat;
 use crate::cli::TemplateInputs;
@@ -38,13 +40,20 @@ pub(crate) struct Validate {
     )]
     file: Option<PathBuf>,
 
-    /// Template file, as an alternative to -f
-    #[arg(
-        value_name = "FILE",
-        conflicts_with = "file",
-        required_unless_present = "file"
-    )]
+    /// Template file, as an alternative to -f, or directory of .tf files [default: the .tf files in
+    /// this directory]
+    #[arg(value_name = "FILE|DIR", conflicts_with = "file")]
     path: Option<PathBuf>,
+
+    /// Print JSON, like --output json. For a directory, the format is Terraform's
+    #[arg(long)]
+    pub(super) json: bool,
+
+    #[command(flatten)]
+    pipeline: PipelineFlags,
+
+    #[command(flatten)]
+    variables: Variables,
 
     #[command(flatten)]
     inputs: TemplateInputs,
@@ -52,9 +61,30 @@ pub(crate) struct Validate {
 
 impl Validate {
     pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
-        let file = self.file.or(self.path).ok_or_else(|| {
-            Failure::Usage("no template specified; pass a template with -f FILE".into())
+        let path = self.file.as_ref().or(self.path.as_ref()).cloned();
+        let directory = path.clone().unwrap_or_else(|| ".".into());
+        if is_configuration(&directory) {
+            if !self.inputs.is_empty() {
+                return Err(Failure::Usage(configuration::TEMPLATE_INPUTS_ERROR.into()));
+            }
+            let task = Task::Validate {
+                json: ctx.format() == OutputFormat::Json,
+            };
+            let limits = self.inputs.limits;
+            return configuration::execute(ctx, &directory, self.variables, limits, task).map(drop);
+        }
+        let file = path.ok_or_else(|| {
+            Failure::Usage(
+                "no template specified and no .tf files in this directory; pass a template with \
+                 -f FILE"
+                    .into(),
+            )
         })?;
+        self.variables.reject_for_template()?;
+        self.validate_template(ctx, file)
+    }
+
+    fn validate_template(self, ctx: &CliContext, file: PathBuf) -> Outcome {
         let found = TemplateBundle::load(&file, &self.inputs)?;
         let bundle = &found.bundle;
         let mut problems = found.problems;

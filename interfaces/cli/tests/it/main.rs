@@ -24,4 +24,5 @@ mod superseded;
 mod surface_answers;
 mod surface_help;
 mod terminal;
+mod terraform_configuration;
 mod tls;

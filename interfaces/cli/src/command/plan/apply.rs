@@ -13,7 +13,7 @@ use super::request::{ComputedPlan, PlanRequest, stale_plan};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::{failure, with_sources};
 use crate::command::guess::warn_about_template;
-use crate::command::target;
+use crate::command::{configuration, target};
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
@@ -53,6 +53,10 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let selection = &self.change.selection;
+        if selection.stack.is_none() && !self.change.destroy {
+            configuration::reject(ctx, self.source.as_deref(), selection.file.as_deref()).await?;
+        }
         if let Some(path) = self.plan_path()? {
             return self.apply_saved(ctx, path).await;
         }

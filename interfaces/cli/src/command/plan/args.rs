@@ -50,22 +50,29 @@ pub(crate) struct ChangeArgs {
 
     /// Plan to delete the stack and its resources
     #[arg(long)]
-    destroy: bool,
+    pub(super) destroy: bool,
 
     /// Replace RESOURCE even if its definition is unchanged. May be repeated
     #[arg(long, value_name = "RESOURCE")]
-    replace: Vec<String>,
+    pub(super) replace: Vec<String>,
 
     /// Read every object, not only the objects that would change. This is the default if no member
     /// has been checking the stack for drift, as with local state
-    #[arg(long)]
-    refresh: bool,
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        hide_possible_values = true
+    )]
+    pub(super) refresh: Option<bool>,
 
     #[command(flatten)]
-    imports: Imports,
+    pub(super) imports: Imports,
 
     #[command(flatten)]
-    options: StackOptions,
+    pub(super) options: StackOptions,
 }
 
 impl Selection {
@@ -160,12 +167,11 @@ impl ChangeArgs {
 
     /// Returns `true` if any flag specifies an input that a saved plan already contains.
     pub(super) fn has_inputs(&self) -> bool {
-        let inputs = &self.selection.inputs;
         self.adjusts_change()
             || self.destroy
-            || self.refresh
+            || self.refresh.is_some()
             || self.selection.file.is_some()
-            || !(inputs.environments.is_empty() && inputs.parameters.is_empty())
+            || !self.selection.inputs.is_empty()
     }
 
     /// Reads the inputs, opens a session and builds the request. `argument` is a template path or a
@@ -176,7 +182,7 @@ impl ChangeArgs {
         argument: Option<String>,
         purpose: Purpose,
     ) -> Outcome<(Session, PlanRequest)> {
-        let refresh = self.refresh.then_some(true);
+        let refresh = self.refresh;
         let (session, mut request) = match self.destroy {
             true if self.adjusts_change() => {
                 return Err(Failure::Usage(

@@ -2,6 +2,7 @@
 
 pub(crate) mod apply;
 mod args;
+mod directory;
 mod file;
 mod protection;
 pub(crate) mod request;
@@ -12,12 +13,13 @@ use clap::Args;
 
 use self::args::ChangeArgs;
 use self::request::PlanRequest;
-use crate::cli::OutputFormat;
+use crate::cli::{OutputChoice, OutputFormat};
 use crate::client_error::failure;
+use crate::command::configuration::PlanFlags;
 use crate::command::guess::warn_about_template;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES};
+use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES, unsupported_terraform_json};
 use crate::follow::warn_about_other_stacks;
 use crate::output::Out;
 
@@ -27,11 +29,14 @@ use crate::output::Out;
     after_help = "A plan changes no object. Exits with code 0 on success and 1 on any error, including \
      invalid arguments. With --detailed-exitcode, exits with code 2 if the plan has \
      changes.\n\nA saved plan contains the template and its inputs, including secrets, and is \
-     readable only by its owner."
+     readable only by its owner.\n\nA directory of .tf files is planned against an empty state, and \
+     cannot be applied yet. For such a directory, -o terraform-json prints Terraform's plan format. \
+     Terraform's flags also work with a single dash."
 )]
 pub(crate) struct Plan {
-    /// Template file, or name of the stack [default: anneal.yaml, as for `anneal up`]
-    #[arg(value_name = "TEMPLATE|STACK")]
+    /// Template file, name of the stack, or directory of .tf files [default: anneal.yaml, as for
+    /// `anneal up`, or else the .tf files in this directory]
+    #[arg(value_name = "TEMPLATE|STACK|DIR")]
     name: Option<String>,
 
     /// Save the plan to FILE, for `anneal apply FILE`
@@ -43,21 +48,38 @@ pub(crate) struct Plan {
     detailed_exitcode: bool,
 
     #[command(flatten)]
+    configuration: PlanFlags,
+
+    #[command(flatten)]
     pub(crate) change: ChangeArgs,
 }
 
 impl Plan {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let detailed_exitcode = self.detailed_exitcode;
+        let has_changes = match self.directory(ctx).await? {
+            Some(directory) => self.plan_directory(ctx, &directory)?,
+            None => self.plan_template(ctx).await?,
+        };
+        match has_changes && detailed_exitcode {
+            true => Err(Failure::Silent(PLAN_HAS_CHANGES)),
+            false => Ok(()),
+        }
+    }
+
+    /// Prints the plan for a template or a stack. Returns whether the plan has changes.
+    async fn plan_template(self, ctx: &CliContext) -> Outcome<bool> {
+        self.configuration.reject_for_template()?;
+        if ctx.output_choice() == OutputChoice::TerraformJson {
+            return Err(unsupported_terraform_json());
+        }
         let out = self.out.as_deref();
         out.map_or(Ok(()), file::check_destination)?;
         let opened = self.change.open(ctx, self.name, Purpose::ReadObjects);
         let (session, request) = opened.await?;
         let has_changes = save_and_print(ctx, &session, &request, out).await;
         session.close().await;
-        match has_changes? && self.detailed_exitcode {
-            true => Err(Failure::Silent(PLAN_HAS_CHANGES)),
-            false => Ok(()),
-        }
+        has_changes
     }
 }
 

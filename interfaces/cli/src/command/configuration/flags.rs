@@ -1,0 +1,123 @@
+//! Flags that Anneal shares with Terraform.
+
+use std::path::PathBuf;
+
+use anneal_tfconfig::run::VariableOption;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+use crate::exit::{Failure, Outcome};
+use crate::output::is_interactive;
+
+const HEADING: &str = "Terraform configurations";
+
+/// Flags that pipelines pass to Terraform. Except for `--no-color`, they have no effect, because
+/// Anneal never prompts for variables and takes no state lock.
+#[derive(Debug, Args)]
+pub(crate) struct PipelineFlags {
+    #[arg(long, hide = true)]
+    no_color: bool,
+    #[arg(long, hide = true)]
+    compact_warnings: bool,
+    #[arg(long, hide = true)]
+    concise: bool,
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true)]
+    input: Option<Option<bool>>,
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true)]
+    lock: Option<Option<bool>>,
+    #[arg(long, hide = true)]
+    lock_timeout: Option<String>,
+}
+
+#[derive(Debug, Args)]
+struct VariableFlags {
+    /// Set a variable. May be repeated; later values and files take precedence
+    #[arg(long, value_name = "NAME=VALUE", help_heading = HEADING)]
+    var: Vec<String>,
+
+    /// Read variables from a .tfvars or .tfvars.json file. May be repeated
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
+    var_file: Vec<PathBuf>,
+}
+
+/// The `--var` and `--var-file` flags in command-line order, which determines their precedence.
+#[derive(Debug)]
+pub(crate) struct Variables(pub(super) Vec<VariableOption>);
+
+impl Variables {
+    /// Fails if any variable was given, for a command that operates on a template.
+    pub(crate) fn reject_for_template(&self) -> Outcome {
+        match self.0.first() {
+            None => Ok(()),
+            Some(VariableOption::Assignment(_)) => Err(needs_configuration("--var")),
+            Some(VariableOption::File(_)) => Err(needs_configuration("--var-file")),
+        }
+    }
+}
+
+impl FromArgMatches for Variables {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let flags = VariableFlags::from_arg_matches(matches)?;
+        let positions = |id| matches.indices_of(id).into_iter().flatten();
+        let values = positions("var").zip(flags.var.into_iter().map(VariableOption::Assignment));
+        let files = flags.var_file.into_iter().map(VariableOption::File);
+        let mut all: Vec<_> = values.chain(positions("var_file").zip(files)).collect();
+        all.sort_by_key(|(position, _)| *position);
+        Ok(Self(all.into_iter().map(|(_, flag)| flag).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for Variables {
+    fn augment_args(command: Command) -> Command {
+        VariableFlags::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        VariableFlags::augment_args_for_update(command)
+    }
+}
+
+/// The flags of `anneal plan` that apply only to a Terraform configuration.
+#[derive(Debug, Args)]
+pub(crate) struct PlanFlags {
+    #[command(flatten)]
+    pub(crate) variables: Variables,
+
+    /// Plan only this resource or module, and its dependencies. May be repeated
+    #[arg(long = "target", value_name = "ADDRESS", help_heading = HEADING)]
+    pub(crate) targets: Vec<String>,
+
+    #[command(flatten)]
+    pipeline: PipelineFlags,
+}
+
+impl PlanFlags {
+    /// Returns whether to print the plan in color.
+    pub(crate) fn color(&self) -> bool {
+        let is_disabled = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        is_interactive() && !is_disabled && !self.pipeline.no_color
+    }
+
+    /// Fails if any of the flags was given, for the plan of a template.
+    pub(crate) fn reject_for_template(&self) -> Outcome {
+        match self.targets.is_empty() {
+            true => self.variables.reject_for_template(),
+            false => Err(needs_configuration("--target")),
+        }
+    }
+}
+
+fn needs_configuration(flag: &str) -> Failure {
+    let tip = match flag {
+        "--var" => "to set a template parameter, pass -p NAME=VALUE",
+        "--var-file" => "to read template parameters from an environment file, pass -e FILE",
+        _ => "the plan of a template always covers the whole stack",
+    };
+    Failure::Usage(format!(
+        "{flag} needs a directory of .tf files, such as `.`\n  {tip}"
+    ))
+}

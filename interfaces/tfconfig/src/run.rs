@@ -1,0 +1,144 @@
+//! Runs `init`, `validate`, `plan` and `console` on a directory, and prints their results.
+
+mod report;
+mod session;
+mod tasks;
+
+use std::path::{Path, PathBuf};
+use std::{fs, panic, thread};
+
+use anneal_definition::{Budget, Limits};
+use anneal_hcl_config::select_files;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use tokio::runtime::Handle;
+
+use self::session::Session;
+pub use crate::load::VariableOption;
+
+/// Stack size of the evaluation thread, in bytes. The parser, the evaluator and values each have a
+/// depth limit, but their depths add up. Untouched pages cost no memory.
+const STACK_BYTES: usize = 256 << 20;
+
+/// The inputs that all tasks share.
+#[derive(Debug)]
+pub struct Invocation {
+    /// The directory of the root module.
+    pub directory: PathBuf,
+    /// The value of `path.cwd`, if that differs from `directory`, as under `-chdir`.
+    pub original_directory: Option<PathBuf>,
+    /// Variable options in command-line order. Files are relative to the working directory.
+    pub variables: Vec<VariableOption>,
+    pub limits: Limits,
+    /// The runtime on which modules are downloaded.
+    pub runtime: Handle,
+}
+
+/// A command and its options.
+#[derive(Debug)]
+pub enum Task {
+    Init {
+        upgrade: bool,
+        read_only_lock_file: bool,
+    },
+    Validate {
+        json: bool,
+    },
+    Plan(PlanTask),
+    Console,
+}
+
+/// The options of `plan`.
+#[derive(Debug)]
+pub struct PlanTask {
+    /// The arguments of `-target`.
+    pub targets: Vec<String>,
+    /// The arguments of `-replace`.
+    pub replace: Vec<String>,
+    pub destroy: bool,
+    pub skip_refresh: bool,
+    /// The maximum number of concurrent provider calls.
+    pub parallelism: Option<u32>,
+    /// Selects Terraform's JSON plan format instead of text.
+    pub json: bool,
+    /// Whether the text uses terminal colors.
+    pub color: bool,
+}
+
+/// The result of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    Succeeded,
+    /// The plan succeeded and has changes.
+    HasChanges,
+    /// The errors have been printed.
+    Failed,
+}
+
+/// Returns whether `directory` contains Terraform configuration files.
+pub fn is_configuration(directory: &Path) -> bool {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let names: Vec<String> = entries
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .collect();
+    !select_files(names.iter().map(String::as_str)).is_empty()
+}
+
+/// Runs a task, and prints its result to standard output and its diagnostics to standard error.
+///
+/// Blocks, and changes the working directory of the process to the root module, because relative
+/// paths in a configuration start there.
+pub fn execute(invocation: &Invocation, task: &Task) -> Status {
+    let evaluate = || Budget::new(&invocation.limits).run(|| run_and_report(invocation, task));
+    thread::scope(|scope| {
+        let builder = thread::Builder::new().name("evaluation".into());
+        match builder
+            .stack_size(STACK_BYTES)
+            .spawn_scoped(scope, evaluate)
+        {
+            Ok(thread) => thread.join().unwrap_or_else(|it| panic::resume_unwind(it)),
+            Err(error) => {
+                report::note(&format!("error: cannot start a thread: {error}"));
+                Status::Failed
+            }
+        }
+    })
+}
+
+fn run_and_report(invocation: &Invocation, task: &Task) -> Status {
+    let mut diagnostics = Diagnostics::new();
+    let status = run_task(invocation, task, &mut diagnostics).unwrap_or_else(|errors| {
+        diagnostics.extend(errors);
+        Status::Failed
+    });
+    if let Task::Validate { json: true } = task {
+        let written = report::output(|out| crate::json::write_validation(out, &diagnostics));
+        let Err(error) = written else {
+            return status;
+        };
+        report::print(&[error]);
+        return Status::Failed;
+    }
+    report::print(&diagnostics);
+    status
+}
+
+/// Diagnostics that have not been printed are either added to `diagnostics` or returned.
+fn run_task(
+    invocation: &Invocation,
+    task: &Task,
+    diagnostics: &mut Diagnostics,
+) -> Result<Status, Diagnostics> {
+    let session = Session::enter(invocation).map_err(|error| {
+        let directory = invocation.directory.display();
+        Diagnostic::error(format!("cannot use the directory {directory}: {error}"))
+    })?;
+    match task {
+        Task::Init {
+            upgrade,
+            read_only_lock_file,
+        } => tasks::init(&session, *upgrade, *read_only_lock_file, diagnostics),
+        Task::Validate { json } => tasks::validate(&session, *json, diagnostics),
+        Task::Plan(plan) => tasks::plan(&session, plan, diagnostics),
+        Task::Console => tasks::console(&session, diagnostics),
+    }
+}

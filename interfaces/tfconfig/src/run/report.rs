@@ -1,0 +1,41 @@
+//! Prints diagnostics and results.
+
+use std::io::{self, BufWriter, StdoutLock, Write};
+
+use anneal_hcl_syntax::Diagnostic;
+
+/// Maximum number of errors, and of warnings, to print. A mistake in a block with `count`
+/// repeats for every instance.
+const MAX_PRINTED: usize = 50;
+
+/// Prints warnings, then errors, to standard error. Write errors are ignored.
+pub(super) fn print(diagnostics: &[Diagnostic]) {
+    let (errors, warnings): (Vec<_>, Vec<_>) = diagnostics.iter().partition(|it| it.is_error());
+    for (kind, group) in [("warnings", warnings), ("errors", errors)] {
+        for diagnostic in group.iter().take(MAX_PRINTED) {
+            note(&format!("{diagnostic}\n"));
+        }
+        if let omitted @ 1.. = group.len().saturating_sub(MAX_PRINTED) {
+            note(&format!("note: further {kind} are not shown: {omitted}\n"));
+        }
+    }
+}
+
+/// Prints a line to standard error. Write errors are ignored.
+pub(super) fn note(text: &str) {
+    let _ = writeln!(io::stderr(), "{text}");
+}
+
+/// Writes to standard output. A closed pipe is not an error, so that `anneal plan | head` keeps the
+/// exit code of the plan.
+pub(super) fn output(
+    write: impl FnOnce(&mut BufWriter<StdoutLock<'_>>) -> io::Result<()>,
+) -> Result<(), Diagnostic> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    match write(&mut out).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Diagnostic::error(format!(
+            "cannot write to standard output: {error}"
+        ))),
+        _ => Ok(()),
+    }
+}
