@@ -125,7 +125,6 @@ impl Installer {
     /// Notes a call of a local module, because OpenTofu expects those in the manifest too.
     pub fn record_local(&mut self, key: &str, source: &str, directory: &Path) {
         let source = match clean_path(&source.replace('\\', "/")) {
-            path if path == ".." => "../".to_owned(),
             path if path.starts_with("../") => path,
             path => format!("./{path}"),
         };

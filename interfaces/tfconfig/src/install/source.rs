@@ -202,8 +202,17 @@ fn scp_repository(address: &str) -> Option<(Package, String)> {
         text.starts_with(|c: char| c.is_ascii_alphanumeric())
             && (text.chars()).all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
     };
-    let url = format!("ssh://{login}/{}", path.trim_start_matches('/'));
-    (is_name(user) && is_name(host)).then(|| (Package::Git(url), String::new()))
+    if !is_name(user) || !is_name(host) {
+        return None;
+    }
+    let mut url = Url::parse(&format!("ssh://{login}/{}", path.trim_start_matches('/'))).ok()?;
+    // OpenTofu sorts and encodes the query in this form only.
+    let mut options: Vec<_> = url.query_pairs().into_owned().collect();
+    options.sort();
+    if !options.is_empty() {
+        url.query_pairs_mut().clear().extend_pairs(options);
+    }
+    Some((Package::Git(url.into()), String::new()))
 }
 
 #[cfg(test)]
@@ -221,8 +230,8 @@ mod tests {
                 "git::https://github.com/a/b.git//c/d?ref=v1",
             ),
             (
-                "git@example.com:a/b.git//m?ref=x/y",
-                "git::ssh://git@example.com/a/b.git//m?ref=x/y",
+                "git@example.com:a/b.git//m?ref=x/y&depth=1",
+                "git::ssh://git@example.com/a/b.git//m?depth=1&ref=x%2Fy",
             ),
             ("git::me@example.com:b", "git::ssh://me@example.com/b"),
             ("git::/srv/a//b", "git::file:///srv/a//b"),

@@ -1,3 +1,5 @@
 //! Integration tests of loading, installing and planning configurations.
 
 mod install;
+mod json;
+mod load;
