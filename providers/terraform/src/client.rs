@@ -20,12 +20,14 @@ use crate::supervisor::message::{
 };
 use crate::supervisor::{ACKNOWLEDGE, AWAIT, OUTCOME, decode_record};
 use crate::wire::{
-    ApplyResourceChangeRequest, ApplyResourceChangeResponse, ConfigureRequest, Diagnostic,
+    ApplyResourceChangeRequest, ApplyResourceChangeResponse, CallFunctionRequest,
+    CallFunctionResponse, CloseEphemeralResourceRequest, ConfigureRequest, Diagnostic,
     DiagnosticsResponse, DynamicValue, Empty, IdentitySchemasResponse, ImportResourceStateRequest,
-    ImportResourceStateResponse, ListResourceEvent, ListResourceRequest, PlanResourceChangeRequest,
-    PlanResourceChangeResponse, PrepareProviderConfigResponse, ReadDataSourceRequest,
-    ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse, StopResponse,
-    UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
+    ImportResourceStateResponse, ListResourceEvent, ListResourceRequest, MoveResourceStateRequest,
+    MoveResourceStateResponse, OpenEphemeralResourceRequest, OpenEphemeralResourceResponse,
+    PlanResourceChangeRequest, PlanResourceChangeResponse, PrepareProviderConfigResponse,
+    ReadDataSourceRequest, ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse,
+    StopResponse, UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
     ValidateProviderConfigRequest, ValidateProviderConfigResponse, v5, v6,
 };
 
@@ -119,13 +121,18 @@ impl Client {
     /// Fetches all schemas. For the largest providers, the response is several MiB and the first
     /// call takes seconds.
     pub async fn schemas(&self) -> Result<Schemas, CallError> {
+        match self.version {
+            Version::V5 => Ok(Schemas::V5(self.schemas_as().await?)),
+            Version::V6 => Ok(Schemas::V6(self.schemas_as().await?)),
+        }
+    }
+
+    /// Like [`Self::schemas`], but decodes the response as `M`, which may skip fields.
+    pub async fn schemas_as<M: Message + Default>(&self) -> Result<M, CallError> {
         let path = self
             .version
             .versioned_method("GetSchema", "GetProviderSchema");
-        match self.version {
-            Version::V5 => Ok(Schemas::V5(self.call(&path, &Empty {}).await?)),
-            Version::V6 => Ok(Schemas::V6(self.call(&path, &Empty {}).await?)),
-        }
+        self.call(&path, &Empty {}).await
     }
 
     /// Validates the provider configuration. In protocol version 5, the provider may also fill in
@@ -366,6 +373,54 @@ impl Client {
             ..request.clone()
         };
         self.call(&self.version.method("ReadDataSource"), &request)
+            .await
+    }
+
+    /// Validates the configuration of an ephemeral resource.
+    pub async fn validate_ephemeral(
+        &self,
+        request: &ValidateConfigRequest,
+    ) -> Result<DiagnosticsResponse, CallError> {
+        self.call(
+            &self.version.method("ValidateEphemeralResourceConfig"),
+            request,
+        )
+        .await
+    }
+
+    /// Opens an ephemeral resource.
+    pub async fn open_ephemeral(
+        &self,
+        request: &OpenEphemeralResourceRequest,
+    ) -> Result<OpenEphemeralResourceResponse, CallError> {
+        self.call(&self.version.method("OpenEphemeralResource"), request)
+            .await
+    }
+
+    /// Closes an ephemeral resource.
+    pub async fn close_ephemeral(
+        &self,
+        request: &CloseEphemeralResourceRequest,
+    ) -> Result<DiagnosticsResponse, CallError> {
+        self.call(&self.version.method("CloseEphemeralResource"), request)
+            .await
+    }
+
+    /// Converts a stored object to another resource type.
+    pub async fn move_state(
+        &self,
+        request: &MoveResourceStateRequest,
+    ) -> Result<MoveResourceStateResponse, CallError> {
+        self.call(&self.version.method("MoveResourceState"), request)
+            .await
+    }
+
+    /// Calls a provider function. The provider need not be configured.
+    pub async fn call_function(
+        &self,
+        request: &CallFunctionRequest,
+    ) -> Result<CallFunctionResponse, CallError> {
+        self.call(&self.version.method("CallFunction"), request)
             .await
     }
 

@@ -16,7 +16,7 @@ use crate::resource::secret_attributes;
 use crate::schema::Schema;
 use crate::session::{Session, Sessions};
 use crate::typed::configuration;
-use crate::value::{Type, Value};
+use crate::value::{Type, Value, ValueExt as _};
 use crate::wire::{ReadDataSourceRequest, ValidateConfigRequest};
 
 /// A data source of a configured provider.
@@ -99,6 +99,7 @@ impl DataSource<'_> {
             return Err(reject(provider_error));
         }
         let request = ReadDataSourceRequest {
+            provider_meta: None,
             type_name: self.type_name.to_owned(),
             config,
             client_capabilities: None,

@@ -4,6 +4,7 @@
 //! on stacks, Raft or templates.
 
 mod call_error;
+mod child;
 mod client;
 mod companion;
 mod connection;
@@ -13,13 +14,13 @@ mod digest;
 mod host;
 pub mod install;
 mod installed;
-pub mod language;
 pub mod plan;
 mod portable;
 mod provider;
 mod realm;
 mod resource;
 pub mod schema;
+mod schema_cache;
 mod session;
 pub mod state_file;
 mod stored;
@@ -30,9 +31,12 @@ pub mod value;
 pub mod wire;
 
 pub use call_error::CallError;
+pub use child::ChildPlugin;
 pub use client::{Client, Outcome, PreparedConfig, Schemas, Version};
 pub use companion::companion_main;
 pub use host::{Executable, Host, PluginTimeouts};
 pub use portable::PortableState;
 pub use provider::TerraformProviders;
+pub use schema_cache::{FetchSchemasError, SchemaCache, SchemaKind};
+pub use session::TERRAFORM_VERSION;
 pub use supervisor::{Lifetime, StartError, StartProblem};

@@ -3,6 +3,7 @@
 //!
 //! All functions are pure. This module does not call providers or depend on templates.
 
+mod collection;
 mod differences;
 mod fault;
 mod normalised;
@@ -18,7 +19,7 @@ mod tests;
 
 pub use differences::differences;
 pub use normalised::normalised;
-pub use planned::plan_faults;
+pub use planned::{plan_faults, redacted_plan_faults};
 pub use proposed::proposed;
 pub use replacing::{property_path, replacement_paths};
 pub use result::result_faults;

@@ -65,7 +65,7 @@ impl TerraformProviders {
     ) -> Result<Option<Arc<Schema>>, String> {
         let program = self.hosted.program(program).await;
         let program = program.map_err(|failure| failure.message)?;
-        let schema = program.schema(type_name).await;
+        let schema = program.schema(type_name);
         schema.map_err(|failure| failure.message)
     }
 
@@ -76,7 +76,7 @@ impl TerraformProviders {
     pub async fn config_schema(&self, program: &Json) -> Result<Arc<Schema>, String> {
         let program = self.hosted.program(program).await;
         let program = program.map_err(|failure| failure.message)?;
-        let schema = program.config_schema().await;
+        let schema = program.config_schema();
         schema.map_err(|failure| failure.message)
     }
 
@@ -133,7 +133,7 @@ impl Hosts for TerraformProviders {
 
     async fn names(&self, program: &Json) -> Result<Vec<String>, String> {
         let program = self.hosted.program(program).await;
-        Ok(program.map_err(|failure| failure.message)?.names().await)
+        Ok(program.map_err(|failure| failure.message)?.names())
     }
 
     async fn types(&self, program: &Json, names: &[&str]) -> Result<Arc<dyn Provider>, String> {
@@ -258,7 +258,7 @@ impl PluginProvider {
             .sessions
             .get_or_connect(place, &realm.apply_to(config))
             .await?;
-        let schema = session.program.schema(type_name).await?;
+        let schema = session.program.schema(type_name)?;
         let schema = schema.ok_or_else(|| {
             let provider = &session.program.name;
             Failure::refused(format!("provider {provider} has no type {type_name}"))

@@ -23,7 +23,7 @@ use crate::schema::{Block, ID, Schema};
 use crate::session::{Session, Sessions};
 use crate::stored::{ReplaceGuard, StoredObject};
 use crate::typed::configuration;
-use crate::value::{Malformed, Type, Value};
+use crate::value::{Malformed, Type, Value, ValueExt as _, null};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, ClientCapabilities, DynamicValue,
     PlanResourceChangeRequest, RawState, ReadResourceRequest, UpgradeResourceStateRequest,
@@ -205,6 +205,7 @@ impl Resource<'_> {
             current_state: self.wire(state)?,
             private: known.private.clone(),
             client_capabilities: Some(CLIENT_CAPABILITIES),
+            provider_meta: None,
             current_identity: None,
         };
         let response = self.session.client.read(&request).await;
@@ -259,6 +260,7 @@ impl Resource<'_> {
             config: self.wire(&config)?,
             prior_private: Bytes::copy_from_slice(private),
             client_capabilities: Some(CLIENT_CAPABILITIES),
+            provider_meta: None,
             prior_identity: None,
         };
         let response = self.session.client.plan(&request).await;
@@ -331,15 +333,15 @@ impl Resource<'_> {
     /// Returns the planned attributes that are already known and not secret, for previewing
     /// dependents.
     pub(crate) fn known_attributes(&self, planned: &ResourcePlan) -> Values {
-        let Value::Map(attributes) = &planned.state else {
+        let Some(attributes) = planned.state.as_entries() else {
             return Values::new();
         };
         let secret = secret_attributes(&self.schema.block);
         let known = attributes
             .iter()
-            .filter(|(name, it)| it.is_wholly_known() && !secret.contains(name));
+            .filter(|(name, it)| it.is_wholly_known() && !secret.iter().any(|it| **it == ***name));
         known
-            .map(|(name, value)| (name.clone(), value.to_json()))
+            .map(|(name, value)| (name.to_string(), value.to_json()))
             .collect()
     }
 
@@ -427,10 +429,11 @@ impl Resource<'_> {
             let request = PlanResourceChangeRequest {
                 type_name: self.type_name.to_owned(),
                 prior_state: self.wire(&object.state)?,
-                proposed_new_state: self.wire(&Value::Null)?,
-                config: self.wire(&Value::Null)?,
+                proposed_new_state: self.wire(null())?,
+                config: self.wire(null())?,
                 prior_private: private,
                 client_capabilities: Some(CLIENT_CAPABILITIES),
+                provider_meta: None,
                 prior_identity: None,
             };
             let response = self.session.client.plan(&request).await;
@@ -441,12 +444,12 @@ impl Resource<'_> {
             private = response.planned_private;
         }
         let planned = ResourcePlan {
-            state: Value::Null,
-            wire_state: self.wire(&Value::Null)?,
+            state: null().clone(),
+            wire_state: self.wire(null())?,
             private,
             requires_replace: Vec::new(),
             prior: object.state.clone(),
-            config: Value::Null,
+            config: null().clone(),
         };
         self.check_deleted(&self.apply(key, &planned).await?)?;
         // The stored response can be dropped: if the report is lost, repeating the delete is safe.
@@ -538,7 +541,7 @@ impl Resource<'_> {
             let planned = self.plan(Some(&object), config).await?;
             let block = &self.schema.block;
             for (path, found_value, desired) in differences(block, &planned.prior, &planned.state) {
-                let is_secret = block.is_secret(&path);
+                let is_secret = crate::schema::is_secret(block, &path);
                 let shown = |value: Value| match is_secret {
                     true => Json::from("******"),
                     false => value.to_json(),

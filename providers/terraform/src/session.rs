@@ -21,13 +21,14 @@ use crate::host::Host;
 use crate::install::{Error, ProviderSources, SelectedProvider};
 use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
 use crate::typed::configuration;
+use crate::value::ValueExt as _;
 use crate::wire::ConfigureRequest;
 
 /// The configuration key under which the template compiler stores the selected provider.
 pub(crate) const PROGRAM: &str = "$program";
 /// The Terraform version reported to providers, some of which reject old versions. This is the
 /// newest version whose calls Anneal fully supports.
-const TERRAFORM_VERSION: &str = "1.11.0";
+pub const TERRAFORM_VERSION: &str = "1.11.0";
 
 /// Maximum number of cached acknowledged keys, a few MiB in total. An evicted key is simply
 /// acknowledged again.
@@ -283,7 +284,7 @@ async fn configure(
     let name = &program.name;
     let refused =
         |reason: String| Failure::refused(format!("cannot configure provider {name}: {reason}"));
-    let schema = program.config_schema().await?;
+    let schema = program.config_schema()?;
     let config = configuration(&schema.block, settings, &[])
         .map_err(|found| refused(format_problems(&found)))?;
     let config = config.to_wire(&schema.block.implied_type());

@@ -19,7 +19,7 @@ pub(crate) use calls::{decode_record, remove_unneeded};
 pub(crate) use launch::{launch_main, supervisor_main};
 pub(crate) use place::{SupervisorDir, connect_supervisor};
 pub use plugin::Lifetime;
-pub(crate) use process::start_main;
+pub(crate) use process::{PluginProcess, command, start_main};
 pub(crate) use serve::{ACKNOWLEDGE, AWAIT, END, OUTCOME, START};
 pub use start_error::{StartError, StartProblem};
 

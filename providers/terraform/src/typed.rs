@@ -13,7 +13,7 @@ use anneal_provider::{Diagnostic, PropertyPath, Values, nearest};
 use serde_json::Value as Json;
 
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
-use crate::value::{Value, to_nfc};
+use crate::value::{Type, Value, list_of, map_of, null, set_of};
 pub use describe::type_schema;
 
 /// Converts a resource's properties into the configuration value that its provider expects. Omitted
@@ -56,7 +56,7 @@ impl ConfigBuilder<'_> {
 
     fn mismatch(&mut self, path: &PropertyPath, wanted: &str, json: &Json) -> Value {
         self.report(path, format!("expected {wanted}, found {}", shape(json)));
-        Value::Null
+        null().clone()
     }
 
     fn members(&mut self, at: &PropertyPath, of: Members<'_>, values: &Values) -> Value {
@@ -66,13 +66,13 @@ impl ConfigBuilder<'_> {
         let mut read = BTreeMap::new();
         for (name, attribute) in of.attributes {
             let value = self.attribute(&at.name(name), attribute, given(name));
-            read.insert(name.clone(), value);
+            read.insert(name.as_str(), value);
         }
         for (name, nested) in of.blocks {
             let value = self.blocks(&at.name(name), nested, given(name));
-            read.insert(name.clone(), value);
+            read.insert(name.as_str(), value);
         }
-        Value::Map(read)
+        Value::object(read)
     }
 
     fn report_unknown_keys<'k>(
@@ -115,15 +115,15 @@ impl ConfigBuilder<'_> {
         if attribute.is_read_only() && (unknown || json.is_some()) {
             let message = "this attribute is computed by the provider and cannot be set";
             self.report(path, message.to_owned());
-            return Value::Null;
+            return null().clone();
         }
         match (json, &attribute.kind) {
-            _ if unknown => Value::Unknown,
+            _ if unknown => Value::unknown(attribute.implied_type()),
             (None, _) => {
                 if attribute.required {
                     self.report_missing(path);
                 }
-                Value::Null
+                Value::null(attribute.implied_type())
             }
             (Some(json), AttributeKind::Value(of)) => self.convert(path, json, of),
             (
@@ -138,7 +138,7 @@ impl ConfigBuilder<'_> {
 
     fn blocks(&mut self, path: &PropertyPath, nested: &NestedBlock, json: Option<&Json>) -> Value {
         if self.is_unknown(path) {
-            return Value::Unknown;
+            return Value::unknown(nested.implied_type());
         }
         let Some(json) = json else {
             if nested.min_items > 0 {
@@ -178,25 +178,30 @@ impl ConfigBuilder<'_> {
         item: NestedSchema<'_>,
         json: &Json,
     ) -> Value {
+        let of = item.implied_type();
+        let collect = |items| match nesting {
+            Nesting::Set => set_of(&of, items),
+            _ if of.has_dynamic() => Value::tuple(items),
+            _ => list_of(&of, items),
+        };
         match (nesting, json) {
             (Nesting::List | Nesting::Set, Json::Object(_)) => {
-                Value::List(vec![self.item(path, item, json)])
+                collect(vec![self.item(path, item, json)])
             }
             (Nesting::List | Nesting::Set, Json::Array(items)) => {
                 let items = items.iter().enumerate();
                 let read = items.map(|(index, json)| self.item(&path.index(index), item, json));
-                let read = read.collect();
-                match nesting {
-                    Nesting::Set => Value::set(read),
-                    _ => Value::List(read),
-                }
+                collect(read.collect())
             }
             (Nesting::List | Nesting::Set, _) => self.mismatch(path, "a list", json),
             (Nesting::Map, Json::Object(values)) => {
                 let read = values
                     .iter()
-                    .map(|(name, json)| (to_nfc(name), self.item(&path.name(name), item, json)));
-                Value::Map(read.collect())
+                    .map(|(name, json)| (&**name, self.item(&path.name(name), item, json)));
+                match of.has_dynamic() {
+                    true => Value::object(read),
+                    false => map_of(&of, read.collect()),
+                }
             }
             _ => self.item(path, item, json),
         }
@@ -207,7 +212,9 @@ impl ConfigBuilder<'_> {
             (NestedSchema::Block(block), _) if self.is_unknown(path) => {
                 block.filled(unknown_if_settable)
             }
-            (NestedSchema::Object(_), _) if self.is_unknown(path) => Value::Unknown,
+            (NestedSchema::Object(_), _) if self.is_unknown(path) => {
+                Value::unknown(item.implied_type())
+            }
             (NestedSchema::Block(block), Json::Object(values)) => {
                 self.members(path, block.into(), values)
             }
@@ -227,11 +234,20 @@ enum NestedSchema<'s> {
     Object(&'s BTreeMap<String, Attribute>),
 }
 
+impl NestedSchema<'_> {
+    fn implied_type(self) -> Type {
+        match self {
+            Self::Block(block) => block.implied_type(),
+            Self::Object(attributes) => Members::from(attributes).implied_type(),
+        }
+    }
+}
+
 fn unknown_if_settable(attribute: &Attribute) -> Value {
     if attribute.is_read_only() {
-        Value::Null
+        Value::null(attribute.implied_type())
     } else {
-        Value::Unknown
+        Value::unknown(attribute.implied_type())
     }
 }
 

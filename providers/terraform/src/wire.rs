@@ -3,10 +3,18 @@
 //! The versions differ only in their schema messages, which are in [`v5`] and [`v6`]. Fields that
 //! Anneal does not use are omitted.
 
+mod ephemeral;
+mod function;
+mod moved;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
+
+pub use ephemeral::*;
+pub use function::*;
+pub use moved::*;
 
 /// A value encoded according to its schema type. Providers respond with MessagePack.
 #[derive(Clone, PartialEq, Message)]
@@ -143,8 +151,14 @@ macro_rules! schemas {
                 pub data_source_schemas: BTreeMap<String, Schema>,
                 #[prost(message, repeated, tag = "4")]
                 pub diagnostics: Vec<Diagnostic>,
+                #[prost(message, optional, tag = "5")]
+                pub provider_meta: Option<Schema>,
                 #[prost(message, optional, tag = "6")]
                 pub server_capabilities: Option<ServerCapabilities>,
+                #[prost(btree_map = "string, message", tag = "7")]
+                pub functions: BTreeMap<String, Function>,
+                #[prost(btree_map = "string, message", tag = "8")]
+                pub ephemeral_resource_schemas: BTreeMap<String, Schema>,
                 #[prost(btree_map = "string, message", tag = "9")]
                 pub list_resource_schemas: BTreeMap<String, Schema>,
             }
@@ -229,6 +243,8 @@ pub struct ServerCapabilities {
     pub plan_destroy: bool,
     #[prost(bool, tag = "2")]
     pub get_provider_schema_optional: bool,
+    #[prost(bool, tag = "3")]
+    pub move_resource_state: bool,
 }
 
 /// Optional protocol features that the host supports.
@@ -341,6 +357,8 @@ pub struct ReadResourceRequest {
     pub current_state: Option<DynamicValue>,
     #[prost(bytes = "bytes", tag = "3")]
     pub private: Bytes,
+    #[prost(message, optional, tag = "4")]
+    pub provider_meta: Option<DynamicValue>,
     #[prost(message, optional, tag = "5")]
     pub client_capabilities: Option<ClientCapabilities>,
     #[prost(message, optional, tag = "6")]
@@ -376,6 +394,8 @@ pub struct PlanResourceChangeRequest {
     pub config: Option<DynamicValue>,
     #[prost(bytes = "bytes", tag = "5")]
     pub prior_private: Bytes,
+    #[prost(message, optional, tag = "6")]
+    pub provider_meta: Option<DynamicValue>,
     #[prost(message, optional, tag = "7")]
     pub client_capabilities: Option<ClientCapabilities>,
     #[prost(message, optional, tag = "8")]
@@ -533,6 +553,8 @@ pub struct ReadDataSourceRequest {
     pub type_name: String,
     #[prost(message, optional, tag = "2")]
     pub config: Option<DynamicValue>,
+    #[prost(message, optional, tag = "3")]
+    pub provider_meta: Option<DynamicValue>,
     #[prost(message, optional, tag = "4")]
     pub client_capabilities: Option<ClientCapabilities>,
 }

@@ -1,14 +1,14 @@
 //! Client for the simulated cloud. Like real cloud SDKs, the client retries requests with an
 //! ambiguous outcome and reuses the idempotency key.
 
-use anneal_terraform::value::Value;
+use anneal_terraform::value::{Value, ValueExt as _};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::{Value as Json, json};
 
-use crate::objects::{number, number_value, numbers, set, text, texts};
+use crate::objects::{number, numbers, set, text, texts};
 
 /// Timeout for each attempt at a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -186,8 +186,7 @@ fn body(object: &Value) -> Json {
 /// Returns `object` updated with the attributes reported by the cloud.
 fn merge_remote(object: &Value, remote: &Json) -> Value {
     let mut object = object.clone();
-    let string_field =
-        |name: &str| Value::String(remote[name].as_str().unwrap_or_default().to_owned());
+    let string_field = |name: &str| Value::string(remote[name].as_str().unwrap_or_default());
     for name in ["id", "name"] {
         set(&mut object, name, string_field(name));
     }
@@ -202,7 +201,7 @@ fn merge_remote(object: &Value, remote: &Json) -> Value {
     let value = remote["value"].as_u64().unwrap_or_default();
     // The cloud reports an unset value as 0. Keep such a value unset.
     if value != 0 || number(&object, "value").is_some() {
-        set(&mut object, "value", number_value(value));
+        set(&mut object, "value", Value::number(value));
     }
     for name in ["refs", "saw"] {
         let has_some = remote[name].as_array().is_some_and(|all| !all.is_empty());

@@ -1,24 +1,25 @@
 //! The test provider's resource lifecycle: plan, apply, read, list and import.
 
 use anneal_terraform::schema::{ProviderSchema, Schema};
-use anneal_terraform::value::{Type, Value};
+use anneal_terraform::value::{Type, Value, ValueExt as _};
 use anneal_terraform::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, AttributePath, ConfigureRequest,
     Deferred, Diagnostic, DiagnosticsResponse, DynamicValue, ImportResourceStateRequest,
     ImportResourceStateResponse, ImportedResource, ListResourceEvent, ListResourceRequest,
-    PlanResourceChangeRequest, PlanResourceChangeResponse, ReadDataSourceRequest,
-    ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse, ResourceIdentityData,
-    Selector, Severity, Step, UpgradeResourceStateRequest, UpgradeResourceStateResponse,
-    ValidateConfigRequest,
+    MoveResourceStateRequest, MoveResourceStateResponse, PlanResourceChangeRequest,
+    PlanResourceChangeResponse, ReadDataSourceRequest, ReadDataSourceResponse, ReadResourceRequest,
+    ReadResourceResponse, ResourceIdentityData, Selector, Severity, Step,
+    UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
 };
 use bytes::Bytes;
 use tokio::sync::RwLock;
 
 use crate::cloud::CloudClient;
+use crate::extensions::default_comment;
 use crate::fault::{
     Fault, Operation, active_fault, crash, forces_replacement, forgets_place, mode, wait,
 };
-use crate::objects::{number, number_value, resolve_unknowns, set, text};
+use crate::objects::{null, number, resolve_unknowns, set, text};
 use crate::schemas::{LEGACY_TYPE, THING};
 
 /// Private data that the host must store with the state and send back in later requests.
@@ -118,6 +119,12 @@ impl Provider {
                 Some(value) if value > VALUE_MAX => {
                     error_diagnostic(format!("{value} is more than {VALUE_MAX}"), Some("value"))
                 }
+                _ if text(&config, "comment") == Some("deprecated") => vec![Diagnostic {
+                    severity: Severity::Warning.into(),
+                    summary: "this comment is deprecated".to_owned(),
+                    detail: "Write another comment.".to_owned(),
+                    attribute: Some(path("comment")),
+                }],
                 _ => Vec::new(),
             })
         };
@@ -142,7 +149,7 @@ impl Provider {
             let state = Value::from_state(json.to_string().as_bytes(), &ty);
             let state = state.map_err(|error| to_diagnostic(error.to_string()))?;
             let is_lost = mode() == "null_upgrade";
-            Ok(encode(if is_lost { &Value::Null } else { &state }, &ty))
+            Ok(encode(&if is_lost { null() } else { state }, &ty))
         };
         match upgrade() {
             Ok(upgraded_state) => UpgradeResourceStateResponse {
@@ -153,6 +160,23 @@ impl Provider {
                 upgraded_state: None,
                 diagnostics,
             },
+        }
+    }
+
+    /// Converts an object to a type that has all attributes of the source.
+    pub(crate) fn move_state(
+        &self,
+        request: MoveResourceStateRequest,
+    ) -> MoveResourceStateResponse {
+        let upgraded = self.upgrade(&UpgradeResourceStateRequest {
+            type_name: request.target_type_name,
+            version: request.source_schema_version,
+            raw_state: request.source_state,
+        });
+        MoveResourceStateResponse {
+            target_state: upgraded.upgraded_state,
+            diagnostics: upgraded.diagnostics,
+            target_private: request.source_private,
         }
     }
 
@@ -175,12 +199,12 @@ impl Provider {
             let mut remote = remote.map_err(|error| error_diagnostic(error, None))?;
             if let (Some(remote), Some(account)) = (&mut remote, mode.strip_prefix("account=")) {
                 let arn = format!("arn:aws:rehearsal::{account}:{id}");
-                set(remote, "arn", Value::String(arn));
+                set(remote, "arn", Value::string(arn));
             }
             if let Some(remote) = remote.as_mut().filter(|remote| forgets_place(remote)) {
-                set(remote, "place", Value::Null);
+                set(remote, "place", null());
             }
-            Ok(encode(&remote.unwrap_or(Value::Null), &ty))
+            Ok(encode(&remote.unwrap_or_else(null), &ty))
         };
         let (new_state, diagnostics) = match found.await {
             Ok(state) => (state, Vec::new()),
@@ -207,7 +231,7 @@ impl Provider {
                 ));
             }
             if planned.is_null() || mode() == "null_plan" {
-                return Ok((Value::Null, Vec::new(), ty));
+                return Ok((null(), Vec::new(), ty));
             }
             if text(&planned, "fault") == Some("fail_with_partial_state@update")
                 && !prior.is_null()
@@ -226,15 +250,23 @@ impl Provider {
             if request.type_name == LEGACY_TYPE {
                 // Like the legacy SDK, this type cannot distinguish null from an empty string.
                 if planned.get("note").is_some_and(Value::is_null) {
-                    set(&mut planned, "note", Value::String(String::new()));
+                    set(&mut planned, "note", Value::string(""));
                 }
             } else if prior.is_null() || !config.get("password").is_none_or(Value::is_null) {
-                set(&mut planned, "password_length", Value::Unknown);
+                set(&mut planned, "password_length", Value::dynamic());
             }
             if request.type_name == THING {
-                set(&mut planned, "password", Value::Null);
+                set(&mut planned, "password", null());
             }
             plan_computed(&mut planned, &config, prior.is_null());
+            if let Some(comment) = default_comment(request.provider_meta.as_ref())
+                && planned.part("comment").is_unknown()
+            {
+                set(&mut planned, "comment", comment);
+            }
+            if mode() == "rename_in_plan" {
+                set(&mut planned, "name", Value::string("another"));
+            }
             Ok((
                 planned,
                 if replaces {
@@ -308,7 +340,7 @@ impl Provider {
             }
             Some(Fault::FailWithPartialState) => {
                 let mut partial = prior.clone();
-                set(&mut partial, "secret", Value::Null);
+                set(&mut partial, "secret", null());
                 return Ok((
                     encode(&partial, &ty),
                     error_diagnostic("rehearsed: upload failed", None),
@@ -319,15 +351,15 @@ impl Provider {
         }
         let id = self.apply_to_cloud(operation, &prior, object).await?;
         if operation != Operation::Delete {
-            set(&mut state, "id", Value::String(id));
-            if let Some(Value::String(password)) = config.get("password") {
+            set(&mut state, "id", Value::string(id));
+            if let Some(password) = text(&config, "password") {
                 set(
                     &mut state,
                     "password_length",
-                    number_value(password.len() as u64),
+                    Value::number(password.len() as u64),
                 );
             }
-            resolve_unknowns(&mut state, &ty);
+            state = resolve_unknowns(&state);
         }
         let mut diagnostics = Vec::new();
         match fault {
@@ -336,10 +368,10 @@ impl Provider {
             Some(Fault::FailAfter) => {
                 diagnostics = error_diagnostic("rehearsed: it was done", None)
             }
-            Some(Fault::LeaveUnknown) => set(&mut state, "comment", Value::Unknown),
-            Some(Fault::ReturnNull) => state = Value::Null,
+            Some(Fault::LeaveUnknown) => set(&mut state, "comment", Value::dynamic()),
+            Some(Fault::ReturnNull) => state = null(),
             Some(Fault::Inconsistent) => {
-                set(&mut state, "name", Value::String("another".to_owned()));
+                set(&mut state, "name", Value::string("another"));
             }
             _ => {}
         }
@@ -388,10 +420,10 @@ impl Provider {
                 let part = |name: &str| {
                     (
                         name.to_owned(),
-                        state.get(name).cloned().unwrap_or(Value::Null),
+                        state.get(name).cloned().unwrap_or_else(null),
                     )
                 };
-                let identity = Value::Map(["name", "stack"].map(part).into());
+                let identity = Value::object(["name", "stack"].map(part));
                 ListResourceEvent {
                     identity: Some(ResourceIdentityData {
                         identity_data: encode(&identity, &identity_type()),
@@ -424,8 +456,8 @@ impl Provider {
             }
             Some(identity) => self.resolve_identity(identity).await,
             None if std::env::var("REHEARSAL_IDENTITY").is_ok_and(|setting| setting == "name") => {
-                let named = [("name".to_owned(), Value::String(request.id))];
-                self.find_id(&Value::Map(named.into())).await
+                let named = [("name".to_owned(), Value::string(request.id))];
+                self.find_id(&Value::object(named)).await
             }
             None => Ok(request.id),
         };
@@ -436,7 +468,7 @@ impl Provider {
             },
             Ok((id, (schema, ty))) => {
                 let mut state = schema.block.empty();
-                set(&mut state, "id", Value::String(id));
+                set(&mut state, "id", Value::string(id));
                 let found = ImportedResource {
                     type_name: request.type_name,
                     state: encode(&state, &ty),
@@ -466,7 +498,7 @@ impl Provider {
             set(
                 &mut found,
                 "value",
-                value.unwrap_or_else(|| number_value(0)),
+                value.unwrap_or_else(|| Value::number(0)),
             );
             Ok(encode(&found, &ty))
         };
@@ -487,7 +519,7 @@ impl Provider {
 /// unknown until apply, while a port's `protocol` gets its default.
 fn plan_computed(planned: &mut Value, config: &Value, is_new: bool) {
     if is_new {
-        set(planned, "id", Value::Unknown);
+        set(planned, "id", Value::dynamic());
     }
     let is_configured = |name: &str| {
         config
@@ -495,29 +527,24 @@ fn plan_computed(planned: &mut Value, config: &Value, is_new: bool) {
             .is_some_and(|configured| !configured.is_null())
     };
     if is_new && planned.get("comment").is_some() && !is_configured("comment") {
-        set(planned, "comment", Value::Unknown);
+        set(planned, "comment", Value::dynamic());
     }
-    let Value::Map(values) = planned else {
-        return;
-    };
-    if let Some(disk) = values.get_mut("disk").filter(|disk| !disk.is_null())
-        && disk.get("kind").is_some_and(Value::is_null)
-    {
-        set(disk, "kind", Value::Unknown);
-    }
-    if let Some(Value::List(ports)) = values.get_mut("port") {
-        for port in ports {
-            if port.get("protocol").is_some_and(Value::is_null) {
-                set(port, "protocol", Value::String("tcp".to_owned()));
-            }
+    for (name, unset) in [("disk", "kind"), ("address", "code")] {
+        let mut object = planned.part(name).clone();
+        if object.get(unset).is_some_and(Value::is_null) {
+            set(&mut object, unset, Value::unknown(Type::String));
+            set(planned, name, object);
         }
     }
-    if let Some(address) = values
-        .get_mut("address")
-        .filter(|address| !address.is_null())
-        && address.get("code").is_some_and(Value::is_null)
-    {
-        set(address, "code", Value::Unknown);
+    if let Some(ports) = planned.get("port") {
+        let ports = ports.map_children(|_, port| {
+            let mut port = port.clone();
+            if port.get("protocol").is_some_and(Value::is_null) {
+                set(&mut port, "protocol", Value::string("tcp"));
+            }
+            port
+        });
+        set(planned, "port", ports);
     }
 }
 
@@ -526,9 +553,5 @@ fn is_legacy(type_name: &str) -> bool {
 }
 
 fn identity_type() -> Type {
-    Type::Object(
-        ["name", "stack"]
-            .map(|name| (name.to_owned(), Type::String))
-            .into(),
-    )
+    Type::object(["name", "stack"].map(|name| (name, Type::String)))
 }

@@ -11,13 +11,14 @@
 //! | `REHEARSAL_TYPES` | number of extra resource types, to simulate the schemas of the largest providers |
 //! | `REHEARSAL_CREDENTIALS` | file read at configuration; once its contents change, calls fail to authenticate |
 //! | `REHEARSAL_LEGACY` | if set, plans and results claim to come from the legacy SDK |
-//! | `REHEARSAL_MODE` | file read on every call: `null_plan`, `defer_read`, `null_upgrade`, `reject_import`, or `account=ID` for the account in ARNs |
+//! | `REHEARSAL_MODE` | file read on every call: `null_plan`, `rename_in_plan`, `defer_read`, `null_upgrade`, `reject_import`, or `account=ID` for the account in ARNs |
 //! | `REHEARSAL_SCHEMA_VERSION` | schema version of `rehearsal_thing`; 1 by default |
 //! | `REHEARSAL_CALLS` | file to which each call appends the process ID and method name |
 //!
 //! The provider depends on Anneal only through the crate that encodes and decodes Terraform values.
 
 mod cloud;
+mod extensions;
 mod fault;
 mod lifecycle;
 mod objects;

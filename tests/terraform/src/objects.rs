@@ -1,89 +1,52 @@
 //! Helpers that read and write attributes of Terraform values and fill in computed values.
 
-use anneal_terraform::value::{Type, Value};
+use anneal_terraform::value::{Type, Value, ValueExt as _};
 
 /// Returns a string attribute, or `None` if the attribute is null or unknown.
 pub(crate) fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
-    match object.get(name)? {
-        Value::String(text) => Some(text),
-        _ => None,
-    }
+    object.get(name)?.as_str()
 }
 
 /// Returns an integer attribute, or `None` if the attribute is null or unknown.
 pub(crate) fn number(object: &Value, name: &str) -> Option<u64> {
-    match object.get(name)? {
-        Value::Number(number) => number.parse().ok(),
-        _ => None,
-    }
+    object.get(name)?.as_number()?.to_u64()
 }
 
 /// Returns the known strings in a list attribute.
 pub(crate) fn texts(object: &Value, name: &str) -> Vec<String> {
-    match object.get(name) {
-        Some(Value::List(items)) => items
-            .iter()
-            .filter_map(|item| match item {
-                Value::String(text) => Some(text.clone()),
-                _ => None,
-            })
-            .collect(),
-        _ => Vec::new(),
-    }
+    let items = object.part(name).items().iter();
+    items
+        .filter_map(|item| Some(item.as_str()?.to_owned()))
+        .collect()
 }
 
 /// Returns the known integers in a list attribute.
 pub(crate) fn numbers(object: &Value, name: &str) -> Vec<u64> {
-    match object.get(name) {
-        Some(Value::List(items)) => items
-            .iter()
-            .filter_map(|item| match item {
-                Value::Number(number) => number.parse().ok(),
-                _ => None,
-            })
-            .collect(),
-        _ => Vec::new(),
-    }
+    let items = object.part(name).items().iter();
+    items
+        .filter_map(|item| item.as_number()?.to_u64())
+        .collect()
 }
 
-/// Sets the attribute `name`, if `object` is a map.
+/// Sets the attribute `name`, if `object` is a known object.
 pub(crate) fn set(object: &mut Value, name: &str, value: Value) {
-    if let Value::Map(values) = object {
-        values.insert(name.to_owned(), value);
+    if let Some(values) = object.as_entries() {
+        *object = Value::object(values.clone().into_iter().chain([(name.into(), value)]));
     }
 }
 
-/// Converts an integer to a Terraform number.
-pub(crate) fn number_value(number: u64) -> Value {
-    Value::Number(number.to_string())
+/// Returns a null that can be encoded as any type.
+pub(crate) fn null() -> Value {
+    Value::null(Type::Dynamic)
 }
 
 /// Recursively replaces every unknown value with a placeholder of the matching type.
-pub(crate) fn resolve_unknowns(value: &mut Value, ty: &Type) {
-    match (value, ty) {
-        (value @ Value::Unknown, ty) => {
-            *value = match ty {
-                Type::Bool => Value::Bool(true),
-                Type::Number => number_value(1),
-                Type::String => Value::String("given by the provider".to_owned()),
-                _ => Value::Null,
-            }
-        }
-        (Value::List(items), Type::List(ty) | Type::Set(ty)) => {
-            items.iter_mut().for_each(|item| resolve_unknowns(item, ty));
-        }
-        (Value::Map(values), Type::Map(ty)) => {
-            values
-                .values_mut()
-                .for_each(|value| resolve_unknowns(value, ty));
-        }
-        (Value::Map(values), Type::Object(types)) => {
-            for (name, value) in values {
-                if let Some(ty) = types.get(name) {
-                    resolve_unknowns(value, ty);
-                }
-            }
-        }
-        _ => {}
+pub(crate) fn resolve_unknowns(value: &Value) -> Value {
+    match value.ty() {
+        _ if value.is_known() => value.map_children(|_, child| resolve_unknowns(child)),
+        Type::Bool => Value::bool(true),
+        Type::Number => Value::number(1),
+        Type::String => Value::string("given by the provider"),
+        ty => Value::null(ty.clone()),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anneal_terraform::schema::{
     Attribute, AttributeKind, Block, NestedBlock, Nesting, ProviderSchema, Schema,
 };
-use anneal_terraform::value::Type;
+use anneal_terraform::value::{Type, TypeExt as _};
 use anneal_terraform::wire::{IdentityAttribute, IdentitySchema, IdentitySchemasResponse};
 
 /// Resource type with every kind of attribute and every block nesting mode.
@@ -44,6 +44,7 @@ fn typed_attribute(of: Type, source: ValueSource) -> Attribute {
         ),
         sensitive: false,
         write_only: false,
+        deprecated: false,
     }
 }
 
@@ -79,15 +80,15 @@ fn thing(protocol: u32) -> Schema {
         ("value", number(ValueSource::Optional)),
         (
             "refs",
-            typed_attribute(Type::List(Box::new(Type::String)), ValueSource::Optional),
+            typed_attribute(Type::list(Type::String), ValueSource::Optional),
         ),
         (
             "saw",
-            typed_attribute(Type::List(Box::new(Type::Number)), ValueSource::Optional),
+            typed_attribute(Type::list(Type::Number), ValueSource::Optional),
         ),
         (
             "tags",
-            typed_attribute(Type::Map(Box::new(Type::String)), ValueSource::Optional),
+            typed_attribute(Type::map(Type::String), ValueSource::Optional),
         ),
         ("place", text(ValueSource::Optional)),
         ("comment", text(ValueSource::OptionalComputed)),
@@ -181,6 +182,18 @@ fn flat_schema<const N: usize>(attributes: [(&str, Attribute); N]) -> Schema {
         ..Block::default()
     };
     Schema { version: 0, block }
+}
+
+pub(crate) fn meta_schema() -> Schema {
+    flat_schema([("comment", text(ValueSource::Optional))])
+}
+
+/// Returns the schema of the ephemeral resource type `rehearsal_token`.
+pub(crate) fn token_schema() -> Schema {
+    flat_schema([
+        ("name", text(ValueSource::Required)),
+        ("value", text(ValueSource::Computed)),
+    ])
 }
 
 fn generated_schema() -> Schema {

@@ -23,6 +23,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_prost::ProstCodec;
 
+use crate::extensions::{call_function, open_token};
 use crate::lifecycle::Provider;
 use crate::schemas::{identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
@@ -124,12 +125,18 @@ async fn handle(
             call!(request, async |Empty {}| identity_schemas())
         }
         "ListResource" => list(provider, request).await,
-        "ValidateDataSourceConfig" | "ValidateDataResourceConfig" => {
+        "ValidateDataSourceConfig"
+        | "ValidateDataResourceConfig"
+        | "ValidateEphemeralResourceConfig" => {
             call!(request, async |_: ValidateConfigRequest| {
                 DiagnosticsResponse::default()
             })
         }
         "ReadDataSource" => call!(request, async |message| provider.read_data(message).await),
+        "MoveResourceState" => call!(request, async |message| provider.move_state(message)),
+        "CallFunction" => call!(request, async |message| call_function(&message)),
+        "OpenEphemeralResource" => call!(request, async |message| open_token(&message)),
+        "CloseEphemeralResource" => call!(request, async |Empty {}| DiagnosticsResponse::default()),
         "Stop" | "StopProvider" => call!(request, async |Empty {}| StopResponse::default()),
         _ => Status::unimplemented(path).into_http(),
     };

@@ -1,8 +1,8 @@
 //! Converts schemas to their protobuf representation.
 
-use anneal_terraform::schema::{Attribute, AttributeKind};
-use anneal_terraform::value::Type;
-use anneal_terraform::wire::{v5, v6};
+use anneal_terraform::schema::{Attribute, AttributeKind, Nesting};
+use anneal_terraform::value::{Type, TypeExt as _};
+use anneal_terraform::wire::{self, v5, v6};
 
 macro_rules! schemas {
     ($name:ident, $version:ident, $attribute:path) => {
@@ -21,7 +21,15 @@ macro_rules! schemas {
                     server_capabilities: Some(ServerCapabilities {
                         plan_destroy: all.plans_deletions,
                         get_provider_schema_optional: true,
+                        move_resource_state: true,
                     }),
+                    provider_meta: Some(schema(&crate::schemas::meta_schema())),
+                    functions: crate::extensions::functions(),
+                    ephemeral_resource_schemas: [(
+                        "rehearsal_token".to_owned(),
+                        schema(&crate::schemas::token_schema()),
+                    )]
+                    .into(),
                 }
             }
 
@@ -37,7 +45,7 @@ macro_rules! schemas {
                 let blocks = of.blocks.iter().map(|(name, nested)| wire::NestedBlock {
                     type_name: name.clone(),
                     block: Some(block(&nested.block)),
-                    nesting: nested.nesting.into(),
+                    nesting: super::nesting_number(nested.nesting),
                     min_items: nested.min_items.try_into().unwrap_or_default(),
                     max_items: nested.max_items.try_into().unwrap_or_default(),
                 });
@@ -54,6 +62,16 @@ macro_rules! schemas {
 
 schemas!(in_v5, v5, super::attribute_in_v5);
 schemas!(in_v6, v6, super::attribute_in_v6);
+
+fn nesting_number(nesting: Nesting) -> i32 {
+    i32::from(match nesting {
+        Nesting::Single => wire::Nesting::Single,
+        Nesting::List => wire::Nesting::List,
+        Nesting::Set => wire::Nesting::Set,
+        Nesting::Map => wire::Nesting::Map,
+        Nesting::Group => wire::Nesting::Group,
+    })
+}
 
 fn json(ty: &Type) -> bytes::Bytes {
     ty.to_json().to_string().into()
@@ -73,7 +91,7 @@ fn attribute_in_v5(name: &str, attribute: &Attribute) -> v5::Attribute {
         optional: attribute.optional,
         computed: attribute.computed,
         sensitive: attribute.sensitive,
-        deprecated: false,
+        deprecated: attribute.deprecated,
         write_only: attribute.write_only,
     }
 }
@@ -90,7 +108,7 @@ fn attribute_in_v6(name: &str, attribute: &Attribute) -> v6::Attribute {
                 attributes: attributes
                     .map(|(name, attribute)| attribute_in_v6(name, attribute))
                     .collect(),
-                nesting: (*nesting).into(),
+                nesting: nesting_number(*nesting),
             };
             (bytes::Bytes::new(), Some(nested))
         }
@@ -103,7 +121,7 @@ fn attribute_in_v6(name: &str, attribute: &Attribute) -> v6::Attribute {
         optional: attribute.optional,
         computed: attribute.computed,
         sensitive: attribute.sensitive,
-        deprecated: false,
+        deprecated: attribute.deprecated,
         nested_type: nested,
         write_only: attribute.write_only,
     }

@@ -10,6 +10,8 @@ use super::error::Error;
 
 /// The registry used when an address has no host.
 pub(super) const DEFAULT_HOST: &str = "registry.terraform.io";
+/// OpenTofu's registry, which serves the same providers as [`DEFAULT_HOST`].
+const OPENTOFU_HOST: &str = "registry.opentofu.org";
 /// The namespace used when an address has only a type.
 const DEFAULT_NAMESPACE: &str = "hashicorp";
 /// Maximum length of each part of an address. Each part is used as a directory name, and file
@@ -41,6 +43,20 @@ impl Address {
     /// type names.
     pub fn kind(&self) -> &str {
         &self.kind
+    }
+
+    /// Returns the same provider's address in the other public registry, if this address is in
+    /// Terraform's or OpenTofu's registry.
+    pub fn counterpart(&self) -> Option<Self> {
+        let host = match self.host.as_str() {
+            DEFAULT_HOST => OPENTOFU_HOST,
+            OPENTOFU_HOST => DEFAULT_HOST,
+            _ => return None,
+        };
+        Some(Self {
+            host: host.to_owned(),
+            ..self.clone()
+        })
     }
 
     /// Returns the provider's path relative to a plugin directory.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use reqwest::header::{AUTHORIZATION, LOCATION};
+use reqwest::header::{AUTHORIZATION, HeaderMap, LOCATION};
 use reqwest::{Response, StatusCode, Url};
 use ring::digest::{Context, SHA256};
 use tokio::fs::File;
@@ -52,6 +52,7 @@ fn is_safe(url: &Url) -> bool {
 /// this URL.
 pub(super) struct Document {
     pub(super) url: Url,
+    pub(super) headers: HeaderMap,
     pub(super) text: Vec<u8>,
 }
 
@@ -93,7 +94,8 @@ pub(super) async fn document(url: &Url, token: Option<&Token>) -> Result<Option<
         }
     }
     let url = response.url().clone();
-    Ok(Some(Document { url, text }))
+    let headers = response.headers().clone();
+    Ok(Some(Document { url, headers, text }))
 }
 
 /// Downloads `url` into the file `to` and returns the file's SHA-256 digest.

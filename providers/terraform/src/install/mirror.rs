@@ -87,6 +87,7 @@ pub(super) async fn archive(
         })?,
         url,
         signed_by: None,
+        signed_digests: Vec::new(),
     }))
 }
 

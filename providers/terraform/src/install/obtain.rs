@@ -12,6 +12,7 @@ use super::error::Error;
 use super::fetch::{download, parse_secure_url, redacted_url};
 use super::folder::{self, Package, PackageFormat};
 use super::no_match::{no_matching_version, not_in_directory, to_offers};
+use super::provenance::Provenance;
 use super::select::{SelectedProvider, run_blocking};
 use super::server::{self, Archive, ExpectedDigests, Offer};
 use super::settings::InstallMethod;
@@ -429,6 +430,7 @@ async fn fetch(
             verify_digest(&archive, &archive.expected.contents, &staged.contents)?;
         }
         drop(staging);
+        Provenance::record(&places, &staged.contents, sha256, &archive.signed_digests);
         commit_staged(&places, &request, &version, staged)
     });
     Ok(Installed {

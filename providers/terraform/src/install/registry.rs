@@ -107,7 +107,8 @@ pub(super) async fn archive(
         return Ok(None);
     };
     let package: Package = found.json()?;
-    let signed_by = verify_signature(&found, &package, token(services, source)).await?;
+    let signed = verify_signature(&found, &package, token(services, source)).await?;
+    let (signed_by, signed_digests) = signed.unzip();
     let url = found.resolve_link(&package.download_url)?;
     Ok(Some(Archive {
         token: token(services, source)
@@ -119,11 +120,12 @@ pub(super) async fn archive(
             contents: Vec::new(),
         },
         signed_by,
+        signed_digests: signed_digests.unwrap_or_default(),
     }))
 }
 
 /// Verifies that the checksum file is correctly signed and lists this package. Returns the id of
-/// the signing key.
+/// the signing key and all listed digests.
 ///
 /// Returns `None` if the registry supplies no keys, in which case only its TLS certificate
 /// authenticates the package.
@@ -131,7 +133,7 @@ async fn verify_signature(
     found: &Document,
     package: &Package,
     token: Option<&Token>,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<(String, Vec<String>)>, Error> {
     let keys = &package.signing_keys.gpg_public_keys;
     if keys.is_empty() {
         return Ok(None);
@@ -140,14 +142,18 @@ async fn verify_signature(
     let signature = fetch_linked(found, &package.shasums_signature_url, token).await?;
     let keys: Vec<&str> = keys.iter().map(|key| key.ascii_armor.as_str()).collect();
     let key = signing_key(&list, &signature, &keys)?;
-    let is_listed = String::from_utf8_lossy(&list.text).lines().any(|line| {
+    let text = String::from_utf8_lossy(&list.text);
+    let is_listed = text.lines().any(|line| {
         let mut words = line.split_whitespace();
         let sha256 = words.next().unwrap_or_default();
         let name = words.next().map(|name| name.trim_start_matches('*'));
         sha256.eq_ignore_ascii_case(&package.shasum) && name == Some(&package.filename)
     });
     if is_listed {
-        return Ok(Some(key));
+        let digests = text
+            .lines()
+            .filter_map(|line| line.split_whitespace().next());
+        return Ok(Some((key, digests.map(str::to_lowercase).collect())));
     }
     let message = format!(
         "{} does not list {} with the digest {}",
@@ -216,19 +222,25 @@ async fn service(services: &Services, source: &Address) -> Result<Url, Error> {
     if let Some(url) = services.providers.get(host) {
         return Ok(url.clone());
     }
+    discover(host, PROVIDERS_SERVICE, "provider", token(services, source)).await
+}
+
+/// Asks `host` for the base URL of the service `id`. `noun` is `provider` or `module`.
+pub(super) async fn discover(
+    host: &str,
+    id: &str,
+    noun: &str,
+    token: Option<&Token>,
+) -> Result<Url, Error> {
     let text = format!("https://{host}/.well-known/terraform.json");
     let not_a_registry = || {
-        let message = format!("{host} is not a provider registry");
-        Error::permanent(message, "check the provider's address")
+        let message = format!("{host} is not a {noun} registry");
+        Error::permanent(message, format!("check the {noun}'s address"))
     };
     let url = Url::parse(&text).map_err(|_| not_a_registry())?;
-    let found = document(&url, token(services, source))
-        .await?
-        .ok_or_else(not_a_registry)?;
+    let found = document(&url, token).await?.ok_or_else(not_a_registry)?;
     let offered: serde_json::Value = found.json()?;
-    let service = offered[PROVIDERS_SERVICE]
-        .as_str()
-        .ok_or_else(not_a_registry)?;
+    let service = offered[id].as_str().ok_or_else(not_a_registry)?;
     found.resolve_link(service)
 }
 

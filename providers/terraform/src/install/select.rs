@@ -18,7 +18,7 @@ use super::sources::ProviderSources;
 
 /// Serializes downloads, so that concurrent requests for the same provider find the installed copy
 /// and do not download again.
-static FETCHING: Mutex<()> = Mutex::const_new(());
+pub(super) static FETCHING: Mutex<()> = Mutex::const_new(());
 
 /// A pinned provider build. All hosts use this exact build until another is selected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +109,7 @@ fn dev_version() -> Version {
 
 /// Returns the provider's `dev_overrides` executable and its current digest, if an override is
 /// configured.
-async fn dev_override(
+pub(super) async fn dev_override(
     places: &ProviderSources,
     source: &Address,
 ) -> Result<Option<(PathBuf, SelectedProvider)>, Error> {

@@ -25,6 +25,8 @@ pub(super) struct Archive {
     pub(super) expected: ExpectedDigests,
     /// The id of the key that signed the archive's checksum.
     pub(super) signed_by: Option<String>,
+    /// Hex SHA-256 digests of all files of this version, from the signed checksum list.
+    pub(super) signed_digests: Vec<String>,
 }
 
 /// The acceptable digests of an archive. A single match is sufficient.

@@ -23,6 +23,8 @@ const CACHE_VARIABLE: &str = "TF_PLUGIN_CACHE_DIR";
 const TOKEN_PREFIX: &str = "TF_TOKEN_";
 /// The service discovery id of the provider registry API.
 pub(super) const PROVIDERS_SERVICE: &str = "providers.v1";
+/// The service discovery id of the module registry API.
+pub(super) const MODULES_SERVICE: &str = "modules.v1";
 
 /// Environment variables by name.
 pub(super) type Variables = BTreeMap<OsString, OsString>;
@@ -58,6 +60,8 @@ pub(super) enum InstallMethod {
 pub(super) struct Services {
     /// Base URLs of the provider API by host. An entry bypasses service discovery.
     pub(super) providers: BTreeMap<String, Url>,
+    /// Base URLs of the module API by host. An entry bypasses service discovery.
+    pub(super) modules: BTreeMap<String, Url>,
     /// API tokens by host.
     pub(super) tokens: BTreeMap<String, Token>,
 }
@@ -168,9 +172,19 @@ impl Settings {
 
     fn add_host(&mut self, host: &Item) -> Result<(), Error> {
         for services in blocks(host)?.filter(|entry| entry.name == "services") {
-            for service in blocks(services)?.filter(|entry| entry.name == PROVIDERS_SERVICE) {
-                let url = url(service)?;
-                self.services.providers.insert(host_name(host)?, url);
+            for service in blocks(services)? {
+                match service.name.as_str() {
+                    PROVIDERS_SERVICE => {
+                        let url = url(service)?;
+                        self.services.providers.insert(host_name(host)?, url);
+                    }
+                    // An unusable module URL must not prevent the installation of providers.
+                    MODULES_SERVICE => {
+                        let entry = host_name(host).ok().zip(url(service).ok());
+                        self.services.modules.extend(entry);
+                    }
+                    _ => {}
+                }
             }
         }
         Ok(())

@@ -120,6 +120,18 @@ impl ProviderSources {
         }
     }
 
+    /// Adds a directory that is searched directly after Anneal's plugin directory, such as
+    /// `.terraform/providers`.
+    #[must_use]
+    pub fn with_folder(mut self, folder: PathBuf) -> Self {
+        self.folders.insert(1, (folder, ProviderFilter::default()));
+        self
+    }
+
+    pub(super) fn host_dir(&self) -> &Path {
+        &self.host_dir
+    }
+
     pub(super) fn peers(&self) -> &Peers {
         &self.peers
     }

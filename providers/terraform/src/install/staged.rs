@@ -23,9 +23,9 @@ use super::folder::{find_executable, is_program_name};
 /// Maximum unpacked size of a package. The largest known package is 700 MB.
 pub(super) const PACKAGE_MAX_BYTES: u64 = 4 * 1024 * 1024 * 1024;
 /// Maximum number of files in a package. Known packages have fewer than ten.
-const PACKAGE_MAX_FILES: usize = 1_000;
+pub(super) const PACKAGE_MAX_FILES: usize = 1_000;
 /// Maximum directory depth within a package.
-const PACKAGE_MAX_DEPTH: usize = 16;
+pub(super) const PACKAGE_MAX_DEPTH: usize = 16;
 const BLOCK_BYTES: usize = 256 * 1024;
 /// Name prefix of staging directories.
 const STAGING_PREFIX: &str = ".new-";
@@ -366,7 +366,7 @@ impl PackageWriter {
 }
 
 /// Computes Go's `h1:` directory hash: the SHA-256 of a sorted list of file digests and names.
-fn contents_digest(files: &BTreeMap<String, String>) -> String {
+pub(super) fn contents_digest(files: &BTreeMap<String, String>) -> String {
     let lines: String = files
         .iter()
         .map(|(name, sha256)| format!("{sha256}  {name}\n"))

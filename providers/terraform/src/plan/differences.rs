@@ -3,12 +3,12 @@
 use anneal_provider::PropertyPath;
 
 use crate::schema::Block;
-use crate::value::{Type, Value};
+use crate::value::{Type, Value, ValueExt as _, null, stored_order};
 
 /// Returns each path at which `from` and `to` differ, with both values.
 ///
 /// A value present on only one side is null on the other. Sets are compared as a whole, because
-/// their elements have no paths. Secrets are not redacted, so check [`Block::is_secret`] before
+/// their elements have no paths. Secrets are not redacted, so check the schema before
 /// displaying a value.
 pub fn differences(block: &Block, from: &Value, to: &Value) -> Vec<(PropertyPath, Value, Value)> {
     let mut found = Vec::new();
@@ -23,8 +23,9 @@ fn compare(found: &mut DifferenceList, at: &PropertyPath, of: &Type, from: &Valu
     if from.is_same(to) {
         return;
     }
-    match (from.bare(), to.bare()) {
-        (Value::Map(one), Value::Map(other)) => {
+    let are_sequences = from.as_slice().is_some() && to.as_slice().is_some();
+    match (from.as_entries(), to.as_entries()) {
+        (Some(one), Some(other)) => {
             let added = other.keys().filter(|name| !one.contains_key(*name));
             for name in one.keys().chain(added) {
                 let of = match of {
@@ -35,14 +36,15 @@ fn compare(found: &mut DifferenceList, at: &PropertyPath, of: &Type, from: &Valu
                 compare(found, &at.name(name), of, from.part(name), to.part(name));
             }
         }
-        (Value::List(one), Value::List(other)) if !matches!(of, Type::Set(_)) => {
+        _ if are_sequences && !matches!(of, Type::Set(_)) => {
+            let (one, other) = (stored_order(from), stored_order(to));
             for position in 0..one.len().max(other.len()) {
                 let of = match of {
                     Type::List(item) => item,
                     _ => &Type::Dynamic,
                 };
-                let item = |items: &[Value]| items.get(position).cloned().unwrap_or(Value::Null);
-                compare(found, &at.index(position), of, &item(one), &item(other));
+                let item = |items: &[Value]| items.get(position).unwrap_or(null()).clone();
+                compare(found, &at.index(position), of, &item(&one), &item(&other));
             }
         }
         _ => found.push((at.clone(), from.clone(), to.clone())),
@@ -62,8 +64,8 @@ mod tests {
         let schema = block(
             [
                 ("name", text()),
-                ("ports", of(Type::Set(Box::new(Type::Number)))),
-                ("tags", of(Type::Map(Box::new(Type::String)))),
+                ("ports", of(Type::set(Type::Number))),
+                ("tags", of(Type::map(Type::String))),
             ],
             [("rule", nested(Nesting::List, block([("a", text())], [])))],
         );
@@ -91,6 +93,6 @@ mod tests {
             ]
         );
         assert!(differences(&schema, &from, &from).is_empty());
-        assert_eq!(differences(&schema, &Value::Null, &to).len(), 1);
+        assert_eq!(differences(&schema, null(), &to).len(), 1);
     }
 }

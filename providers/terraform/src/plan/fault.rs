@@ -2,22 +2,30 @@
 
 use anneal_provider::PropertyPath;
 
-use crate::schema::Block;
-use crate::value::Value;
+use crate::schema::{Block, is_secret};
+use crate::value::{Value, ValueExt as _};
 
 /// Maximum number of characters of a value quoted in a message.
 const EXCERPT_CHARS: usize = 80;
 
 /// The violations found so far.
 pub(super) struct Violations<'s> {
-    schema: &'s Block,
+    /// The schema that identifies secrets, or `None` if every value is a secret.
+    schema: Option<&'s Block>,
     pub(super) found: Vec<String>,
 }
 
 impl<'s> Violations<'s> {
     pub(super) fn new(schema: &'s Block) -> Self {
         Self {
-            schema,
+            schema: Some(schema),
+            found: Vec::new(),
+        }
+    }
+
+    pub(super) fn redacted() -> Self {
+        Self {
+            schema: None,
             found: Vec::new(),
         }
     }
@@ -36,7 +44,7 @@ impl<'s> Violations<'s> {
         if value.is_unknown() {
             return "an unknown value".to_owned();
         }
-        if self.schema.is_secret(at) && !value.is_null() {
+        if self.schema.is_none_or(|schema| is_secret(schema, at)) && !value.is_null() {
             return "a secret value".to_owned();
         }
         let text = value.to_json().to_string();

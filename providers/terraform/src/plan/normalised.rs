@@ -1,54 +1,45 @@
 //! Normalises values from legacy SDK providers, which may return a null or unknown value in place
 //! of a block collection.
 
+use super::collection::{map_objects, with_items};
 use crate::schema::{Block, NestedBlock, Nesting};
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _};
 
 /// Replaces null and unknown nested blocks in `value` with their canonical form. Valid blocks are
 /// unchanged.
 pub fn normalised(block: &Block, value: &Value) -> Value {
-    let Value::Map(values) = value else {
+    let Some(values) = value.as_entries().filter(|_| !block.blocks.is_empty()) else {
         return value.clone();
     };
     let mut values = values.clone();
     for (name, nested) in &block.blocks {
-        let right = blocks(nested, value.part(name));
-        values.insert(name.clone(), right);
+        values.insert(name.as_str().into(), blocks(nested, value.part(name)));
     }
-    Value::Map(values)
+    Value::object_like(value.ty(), values)
 }
 
 fn blocks(nested: &NestedBlock, value: &Value) -> Value {
-    let block = &nested.block;
-    match (nested.nesting, value.bare()) {
-        (_, Value::Null) => nested.empty(),
-        (_, Value::Unknown) => unknown(nested),
-        (Nesting::List, Value::List(items)) => {
-            Value::List(items.iter().map(|item| normalised(block, item)).collect())
-        }
-        (Nesting::Set, Value::List(items)) => {
-            Value::set(items.iter().map(|item| normalised(block, item)).collect())
-        }
-        (Nesting::Map, Value::Map(values)) => {
-            let right = |(name, item): (&String, &Value)| (name.clone(), normalised(block, item));
-            Value::Map(values.iter().map(right).collect())
-        }
-        (_, bare) => normalised(block, bare),
+    match value {
+        _ if value.is_null() => nested.empty(),
+        _ if value.is_unknown() => unknown(nested),
+        _ => map_objects(nested.nesting, value, |item| {
+            normalised(&nested.block, item)
+        }),
     }
 }
 
 /// Returns a placeholder for unknown blocks. The real count is unknown, so a single block with
 /// unknown attributes represents a whole list or set.
 fn unknown(nested: &NestedBlock) -> Value {
-    let Value::Map(mut values) = nested.block.filled(|_| Value::Unknown) else {
-        return Value::Unknown;
-    };
-    let inner = nested.block.blocks.iter();
-    values.extend(inner.map(|(name, nested)| (name.clone(), unknown(nested))));
+    let attributes = nested.block.attributes.iter();
+    let attributes = attributes.map(|(name, it)| (&**name, Value::unknown(it.implied_type())));
+    let blocks = nested.block.blocks.iter();
+    let blocks = blocks.map(|(name, nested)| (&**name, unknown(nested)));
+    let item = Value::object(attributes.chain(blocks));
     match nested.nesting {
-        Nesting::List | Nesting::Set => Value::List(vec![Value::Map(values)]),
+        Nesting::List | Nesting::Set => with_items(nested.nesting, &nested.empty(), vec![item]),
         Nesting::Map => nested.empty(),
-        Nesting::Invalid | Nesting::Single | Nesting::Group => Value::Map(values),
+        Nesting::Single | Nesting::Group => item,
     }
 }
 
@@ -56,6 +47,7 @@ fn unknown(nested: &NestedBlock) -> Value {
 mod tests {
     use super::super::super::schema::examples::{block, nested, text};
     use super::*;
+    use crate::value::{Type, null};
 
     fn value(json: &serde_json::Value) -> Value {
         Value::from_json(json).expect("a value")
@@ -84,9 +76,9 @@ mod tests {
             "name": "x", "group": {"a": null, "deep": []}, "list": [{"a": "y", "deep": []}],
             "map": {}, "set": [], "single": null,
         }));
-        assert_eq!(normalised(&schema, &before), after);
-        assert_eq!(normalised(&schema, &after), after);
-        assert_eq!(normalised(&schema, &Value::Null), Value::Null);
+        assert_eq!(normalised(&schema, &before).to_json(), after.to_json());
+        assert_eq!(normalised(&schema, &after).to_json(), after.to_json());
+        assert_eq!(normalised(&schema, null()), *null());
     }
 
     #[test]
@@ -94,11 +86,12 @@ mod tests {
         let deep = nested(Nesting::Set, block([("b", text())], []));
         let inner = block([("a", text())], [("deep", deep)]);
         let schema = block([], [("set", nested(Nesting::Set, inner))]);
-        let before = Value::Map([("set".to_owned(), Value::Unknown)].into());
+        let before = Value::object([("set", Value::dynamic())]);
         let after = normalised(&schema, &before);
         let one = &after.part("set").items()[0];
         assert_eq!(after.part("set").items().len(), 1);
         let deep = one.part("deep").items()[0].part("b");
-        assert_eq!((one.part("a"), deep), (&Value::Unknown, &Value::Unknown));
+        let unknown = Value::unknown(Type::String);
+        assert_eq!((one.part("a"), deep), (&unknown, &unknown));
     }
 }

@@ -5,12 +5,31 @@ use anneal_provider::PropertyPath;
 
 use super::fault::Violations;
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _, null};
 
 /// Returns every way in which `planned` violates the configuration. Callers should tolerate
 /// violations from legacy SDK providers.
 pub fn plan_faults(block: &Block, prior: &Value, config: &Value, planned: &Value) -> Vec<String> {
-    let mut faults = Violations::new(block);
+    check(Violations::new(block), block, prior, config, planned)
+}
+
+/// Like [`plan_faults`], but treats every value as a secret.
+pub fn redacted_plan_faults(
+    block: &Block,
+    prior: &Value,
+    config: &Value,
+    planned: &Value,
+) -> Vec<String> {
+    check(Violations::redacted(), block, prior, config, planned)
+}
+
+fn check(
+    mut faults: Violations<'_>,
+    block: &Block,
+    prior: &Value,
+    config: &Value,
+    planned: &Value,
+) -> Vec<String> {
     let at = PropertyPath::default();
     match (config.is_null(), planned.is_null()) {
         (true, true) => {}
@@ -53,7 +72,7 @@ impl<'v> PlanValues<'v> {
     }
 
     fn item(self, position: usize) -> Self {
-        let item = |value: &'v Value| value.items().get(position).unwrap_or(&Value::Null);
+        let item = |value: &'v Value| value.items().get(position).unwrap_or(null());
         Self {
             prior: item(self.prior),
             config: item(self.config),
@@ -129,7 +148,7 @@ impl Violations<'_> {
             Nesting::Set => {
                 self.count(at, step);
             }
-            Nesting::Invalid | Nesting::Single | Nesting::Group => self.members(at, of, step),
+            Nesting::Single | Nesting::Group => self.members(at, of, step),
         }
     }
 
@@ -143,7 +162,7 @@ impl Violations<'_> {
         if config.is_unknown() || planned.is_unknown() {
             return self.report_mismatch(at, step);
         }
-        let one = matches!(nested.nesting, Nesting::Single | Nesting::Invalid);
+        let one = nested.nesting == Nesting::Single;
         match (config.is_null(), planned.is_null()) {
             (_, true) => return self.report_mismatch(at, step),
             (true, false) if one => return self.report_mismatch(at, step),
@@ -160,7 +179,7 @@ impl Violations<'_> {
                     self.report(at, "the plan contains an unknown block");
                 }
             }
-            Nesting::Invalid | Nesting::Single | Nesting::Group => self.members(at, of, step),
+            Nesting::Single | Nesting::Group => self.members(at, of, step),
         }
     }
 

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use super::collection::{map_entries, with_items};
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _, null, stored_order};
 
 /// Merges `config` with `prior` into the proposed new state.
 ///
@@ -28,13 +29,13 @@ fn item(of: Members<'_>, prior: &Value, config: &Value) -> Value {
 fn members(of: Members<'_>, prior: &Value, config: &Value) -> Value {
     let attributes = of.attributes.iter().map(|(name, schema)| {
         let value = attribute(schema, prior.part(name), config.part(name));
-        (name.clone(), value)
+        (name.as_str(), value)
     });
     let blocks = of.blocks.iter().map(|(name, nested)| {
         let value = blocks(nested, prior.part(name), config.part(name));
-        (name.clone(), value)
+        (name.as_str(), value)
     });
-    Value::Map(attributes.chain(blocks).collect())
+    Value::object_like(config.ty(), attributes.chain(blocks))
 }
 
 fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
@@ -44,16 +45,33 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
     } = &schema.kind
     else {
         let keeps_prior = schema.computed && config.is_null();
-        return if keeps_prior { prior } else { config }.clone();
+        return if keeps_prior {
+            prior_value(schema, prior)
+        } else {
+            config.clone()
+        };
     };
     if config.is_null() {
         // A prior value with non-computed parts must have come from the configuration, so the user
         // has since removed the attribute. Drop its computed parts too.
         let was_configured = schema.optional && has_configured_values(*nesting, attributes, prior);
         let keeps_prior = schema.computed && !was_configured;
-        return if keeps_prior { prior } else { config }.clone();
+        return if keeps_prior {
+            prior_value(schema, prior)
+        } else {
+            config.clone()
+        };
     }
     merge_collection(*nesting, attributes.into(), prior, config)
+}
+
+/// Gives the attribute's type to a prior value that stands for a part of a null or unknown object.
+fn prior_value(schema: &Attribute, prior: &Value) -> Value {
+    match (prior.ty().is_dynamic(), prior.is_null()) {
+        (false, _) => prior.clone(),
+        (true, true) => Value::null(schema.implied_type()),
+        (true, false) => Value::unknown(schema.implied_type()),
+    }
 }
 
 /// Returns `true` if `value` contains a non-null attribute that only a configuration can set.
@@ -82,7 +100,7 @@ fn has_configured_values(
     match nesting {
         Nesting::List | Nesting::Set => value.items().iter().any(in_one),
         Nesting::Map => value.entries().values().any(in_one),
-        Nesting::Invalid | Nesting::Single | Nesting::Group => in_one(value),
+        Nesting::Single | Nesting::Group => in_one(value),
     }
 }
 
@@ -96,26 +114,25 @@ fn blocks(nested: &NestedBlock, prior: &Value, config: &Value) -> Value {
 
 /// Merges each configured element of a collection with the corresponding prior element.
 fn merge_collection(nesting: Nesting, of: Members<'_>, prior: &Value, config: &Value) -> Value {
-    match (nesting, config.bare()) {
-        (_, Value::Null | Value::Unknown) => config.clone(),
-        (Nesting::List, Value::List(items)) => {
-            let before = |position| match prior.bare() {
-                Value::Unknown => &Value::Unknown,
-                prior => prior.items().get(position).unwrap_or(&Value::Null),
-            };
-            let items = items.iter().enumerate();
-            let merged = items.map(|(position, config)| item(of, before(position), config));
-            Value::List(merged.collect())
+    match (nesting, config.as_slice(), config.as_entries()) {
+        (_, None, None) => config.clone(),
+        (Nesting::List | Nesting::Set, Some(items), _) if prior.is_unknown() => {
+            let merged = items.iter().map(|config| item(of, prior, config));
+            with_items(nesting, config, merged.collect())
         }
-        (Nesting::Set, Value::List(items)) if prior.is_unknown() => {
-            Value::set(items.iter().map(|config| item(of, prior, config)).collect())
+        (Nesting::List, Some(items), _) => {
+            let before = prior.items().iter().chain(std::iter::repeat(null()));
+            let merged = before
+                .zip(items)
+                .map(|(prior, config)| item(of, prior, config));
+            with_items(nesting, config, merged.collect())
         }
-        (Nesting::Set, Value::List(items)) => set(of, prior.items(), items),
-        (Nesting::Map, Value::Map(values)) => {
-            let merged = values
-                .iter()
-                .map(|(name, config)| (name.clone(), item(of, prior.part(name), config)));
-            Value::Map(merged.collect())
+        (Nesting::Set, Some(_), _) => {
+            let merged = set(of, &stored_order(prior), &stored_order(config));
+            with_items(nesting, config, merged)
+        }
+        (Nesting::Map, _, Some(_)) => {
+            map_entries(config, |name, config| item(of, prior.part(name), config))
         }
         _ => item(of, prior, config),
     }
@@ -123,16 +140,16 @@ fn merge_collection(nesting: Nesting, of: Members<'_>, prior: &Value, config: &V
 
 /// Merges set elements. Each configured element is paired with the first compatible prior element
 /// that is still unpaired.
-fn set(of: Members<'_>, prior: &[Value], config: &[Value]) -> Value {
+fn set(of: Members<'_>, prior: &[Value], config: &[Value]) -> Vec<Value> {
     let mut left: Vec<&Value> = prior.iter().collect();
     let merged = config.iter().map(|config| {
         let found = left
             .iter()
             .position(|prior| derives_from(of, prior, config));
-        let prior = found.map_or(&Value::Null, |position| left.remove(position));
+        let prior = found.map_or(null(), |position| left.remove(position));
         item(of, prior, config)
     });
-    Value::set(merged.collect())
+    merged.collect()
 }
 
 /// Returns `true` if `prior` equals `config`, ignoring computed attributes that `config` leaves
@@ -161,21 +178,22 @@ fn derives_from(of: Members<'_>, prior: &Value, config: &Value) -> bool {
 }
 
 fn all_derive_from(nesting: Nesting, of: Members<'_>, prior: &Value, config: &Value) -> bool {
-    match (nesting, prior.bare(), config.bare()) {
-        (Nesting::List, Value::List(prior), Value::List(config)) => {
+    let lists = prior.as_slice().zip(config.as_slice());
+    match (nesting, lists, prior.as_entries().zip(config.as_entries())) {
+        (Nesting::List, Some((prior, config)), _) => {
             let mut pairs = prior.iter().zip(config);
             prior.len() == config.len()
                 && pairs.all(|(prior, config)| derives_from(of, prior, config))
         }
-        (Nesting::Map, Value::Map(prior), Value::Map(config)) => {
+        (Nesting::Map, _, Some((prior, config))) => {
             prior.len() == config.len()
                 && config.iter().all(|(name, config)| {
                     let prior = prior.get(name);
                     prior.is_some_and(|prior| derives_from(of, prior, config))
                 })
         }
-        (Nesting::Single | Nesting::Group, prior, config) => derives_from(of, prior, config),
-        (_, prior, config) => prior.is_same(config),
+        (Nesting::Single | Nesting::Group, ..) => derives_from(of, prior, config),
+        _ => prior.is_same(config),
     }
 }
 

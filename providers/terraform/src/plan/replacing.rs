@@ -3,7 +3,7 @@
 use anneal_provider::{PropertyPath, Step};
 
 use crate::schema::{Block, Members};
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _, null, stored_order};
 use crate::wire::{AttributePath, Selector};
 
 /// Returns the paths in `requires_replace` whose values differ or are still unknown. Write-only
@@ -19,7 +19,7 @@ pub fn replacement_paths(
         let (before, after) = (value_at(prior, &path), value_at(planned, &path));
         let attribute = Members::from(block).find(&path);
         let write_only = attribute.is_some_and(|attribute| attribute.write_only);
-        let differs = !before.is_same(after) || !after.is_wholly_known();
+        let differs = !before.is_same(&after) || !after.is_wholly_known();
         if (differs || write_only) && !changed.contains(&path) {
             changed.push(path);
         }
@@ -40,11 +40,14 @@ pub fn property_path(path: &AttributePath) -> PropertyPath {
     PropertyPath(steps.collect())
 }
 
-fn value_at<'v>(value: &'v Value, path: &PropertyPath) -> &'v Value {
-    path.0.iter().fold(value, |value, step| match step {
-        Step::Name(name) => value.part(name),
+fn value_at(value: &Value, path: &PropertyPath) -> Value {
+    path.0.iter().fold(value.clone(), |value, step| match step {
+        Step::Name(name) => value.part(name).clone(),
         Step::Index(_) if value.is_unknown() => value,
-        Step::Index(position) => value.items().get(*position).unwrap_or(&Value::Null),
+        Step::Index(position) => stored_order(&value)
+            .get(*position)
+            .unwrap_or(null())
+            .clone(),
     })
 }
 
@@ -80,10 +83,10 @@ mod tests {
         let value = |json| Value::from_json(&json).expect("a value");
         let prior = value(json!({"a": "1", "b": "1", "c": "1", "password": null}));
         let mut planned = prior.entries().clone();
-        planned.insert("b".to_owned(), Value::text("2"));
-        planned.insert("c".to_owned(), Value::Unknown);
+        planned.insert("b".into(), Value::string("2"));
+        planned.insert("c".into(), Value::dynamic());
         let asked = ["a", "b", "b", "c", "password", "nothing"].map(path);
-        let changed = replacement_paths(&schema, &prior, &Value::Map(planned), &asked);
+        let changed = replacement_paths(&schema, &prior, &Value::object(planned), &asked);
         assert_eq!(changed, ["b", "c", "password"].map(PropertyPath::property));
     }
 }

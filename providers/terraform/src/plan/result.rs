@@ -1,12 +1,10 @@
 //! Checks that a result matches its plan: only values that were unknown in the plan may change.
 
-use std::collections::BTreeMap;
-
 use anneal_provider::PropertyPath;
 
 use super::fault::Violations;
 use crate::schema::Block;
-use crate::value::{Type, Value};
+use crate::value::{Entries, Type, Value, ValueExt as _, stored_order};
 
 /// Returns every way in which `actual` deviates from `planned`. `actual` is an apply result, or a
 /// later plan with more known values.
@@ -26,27 +24,29 @@ impl Violations<'_> {
         if planned.is_unknown() || planned.is_same(actual) {
             return;
         }
-        match (of, planned.bare(), actual.bare()) {
-            (Type::Dynamic, _, _) => match planned.natural_type() {
+        let maps = planned.as_entries().zip(actual.as_entries());
+        match (of, maps, planned.as_slice().zip(actual.as_slice())) {
+            (Type::Dynamic, ..) => match planned.ty() {
                 // The plan did not fix the value's type either, so any value is accepted.
                 Type::Dynamic => {}
-                of => self.compare(at, &of, planned, actual),
+                of => self.compare(at, of, planned, actual),
             },
-            (Type::Object(types), Value::Map(_), Value::Map(_)) => {
-                for (name, of) in types {
+            (Type::Object(types), Some(_), _) => {
+                for (name, of) in types.iter() {
                     self.compare(&at.name(name), of, planned.part(name), actual.part(name));
                 }
             }
-            (Type::Map(of), Value::Map(planned), Value::Map(actual)) => {
+            (Type::Map(of), Some((planned, actual)), _) => {
                 self.compare_map(at, of, planned, actual);
             }
-            (Type::Set(of), Value::List(wanted), Value::List(found)) => {
+            (Type::Set(of), _, Some((wanted, found))) => {
                 if !is_set_as_planned(of, wanted, found) {
                     self.not_as_planned(at, planned, actual);
                 }
             }
-            (_, Value::List(planned), Value::List(actual)) if planned.len() == actual.len() => {
-                for (position, (planned, actual)) in planned.iter().zip(actual).enumerate() {
+            (_, _, Some((wanted, found))) if wanted.len() == found.len() => {
+                let (planned, actual) = (stored_order(planned), stored_order(actual));
+                for (position, (planned, actual)) in planned.iter().zip(actual.iter()).enumerate() {
                     self.compare(
                         &at.index(position),
                         item_type(of, position),
@@ -59,13 +59,7 @@ impl Violations<'_> {
         }
     }
 
-    fn compare_map(
-        &mut self,
-        at: &PropertyPath,
-        of: &Type,
-        planned: &BTreeMap<String, Value>,
-        actual: &BTreeMap<String, Value>,
-    ) {
+    fn compare_map(&mut self, at: &PropertyPath, of: &Type, planned: &Entries, actual: &Entries) {
         for name in actual.keys().filter(|name| !planned.contains_key(*name)) {
             self.report(
                 &at.name(name),

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::schema::examples::{block, computed, nested, objects, text, text_or_computed};
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _, null};
 
 /// Builds a schema with blocks of every nesting mode, `depth` levels deep.
 fn schema(depth: usize) -> Block {
@@ -54,6 +54,16 @@ impl ValueGenerator<'_> {
         self.bytes.next().copied().unwrap_or(0)
     }
 
+    /// Returns a value of the block's implied type.
+    fn typed(&mut self, block: &Block) -> Value {
+        let of = block.implied_type();
+        let wire = self
+            .members(block.into())
+            .to_wire(&of)
+            .expect("a value of the type");
+        Value::from_wire(Some(&wire), &of).expect("a value of the type")
+    }
+
     fn members(&mut self, of: Members<'_>) -> Value {
         let mut values = BTreeMap::new();
         for (name, attribute) in of.attributes {
@@ -62,14 +72,14 @@ impl ValueGenerator<'_> {
         for (name, nested) in of.blocks {
             values.insert(name.clone(), self.blocks(nested));
         }
-        Value::Map(values)
+        Value::object(values)
     }
 
     fn attribute(&mut self, attribute: &Attribute) -> Value {
         let dice = self.next();
         match &attribute.kind {
-            _ if attribute.is_read_only() && !self.is_state || dice < 80 => Value::Null,
-            AttributeKind::Value(_) => Value::text(&(dice % 4).to_string()),
+            _ if attribute.is_read_only() && !self.is_state || dice < 80 => null().clone(),
+            AttributeKind::Value(_) => Value::string((dice % 4).to_string()),
             AttributeKind::Nested {
                 nesting,
                 attributes,
@@ -79,7 +89,7 @@ impl ValueGenerator<'_> {
 
     fn blocks(&mut self, nested: &NestedBlock) -> Value {
         if nested.nesting == Nesting::Single && self.next() < 128 {
-            return Value::Null;
+            return null().clone();
         }
         self.many(nested.nesting, (&nested.block).into())
     }
@@ -87,13 +97,12 @@ impl ValueGenerator<'_> {
     fn many(&mut self, nesting: Nesting, of: Members<'_>) -> Value {
         let count = self.next() % 3;
         match nesting {
-            Nesting::List => Value::List((0..count).map(|_| self.members(of)).collect()),
-            Nesting::Set => Value::set((0..count).map(|_| self.members(of)).collect()),
+            Nesting::List | Nesting::Set => Value::tuple((0..count).map(|_| self.members(of))),
             Nesting::Map => {
                 let one = |_| (self.next().to_string(), self.members(of));
-                Value::Map((0..count).map(one).collect())
+                Value::object((0..count).map(one))
             }
-            Nesting::Invalid | Nesting::Single | Nesting::Group => self.members(of),
+            Nesting::Single | Nesting::Group => self.members(of),
         }
     }
 }
@@ -105,8 +114,8 @@ proptest! {
     fn proposed_state_is_a_valid_plan(thrown in proptest::collection::vec(any::<u8>(), 1..200)) {
         let schema = schema(2);
         let dice = |is_state| ValueGenerator { bytes: thrown.iter().cycle(), is_state };
-        let config = dice(false).members((&schema).into());
-        for prior in [Value::Null, dice(true).members((&schema).into())] {
+        let config = dice(false).typed(&schema);
+        for prior in [null().clone(), dice(true).typed(&schema)] {
             let planned = proposed(&schema, &prior, &config);
             let none: [&str; 0] = [];
             prop_assert_eq!(plan_faults(&schema, &prior, &config, &planned), none);

@@ -8,7 +8,7 @@
 //! attribute in which the two states differ.
 
 use crate::schema::Block;
-use crate::value::{Type, Value};
+use crate::value::{Type, Value, ValueExt as _, list_of};
 
 /// The states involved in an update that returned an error.
 pub(crate) struct FailedUpdate<'a> {
@@ -41,7 +41,7 @@ impl FailedUpdate<'_> {
             state.insert(name.clone(), stored.clone());
             unconfirmed.insert(name.clone(), other.clone());
         }
-        distinct(Value::Map(state), Value::Map(unconfirmed))
+        distinct(Value::object(state), Value::object(unconfirmed))
     }
 
     /// Returns `true` if the provider claims to have applied a planned change to this attribute.
@@ -76,7 +76,7 @@ pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> 
             *value = refreshed[1].part(name).clone();
         }
     }
-    distinct(refreshed[0].clone(), Value::Map(unconfirmed)).1
+    distinct(refreshed[0].clone(), Value::object(unconfirmed)).1
 }
 
 /// Builds a prior state that makes the next plan write every unconfirmed value again. Takes values
@@ -90,20 +90,26 @@ pub(crate) fn prior_for_retry(
     if state.is_same(planned) {
         return unconfirmed.clone();
     }
-    match (of, state, unconfirmed, planned) {
-        (Type::Object(types), Value::Map(_), Value::Map(_), Value::Map(_)) => {
+    let all = [state, unconfirmed, planned];
+    match of {
+        Type::Object(types) if all.iter().all(|it| it.as_entries().is_some()) => {
             let attributes = types.iter().map(|(name, of)| {
-                let [state, other, planned] = [state, unconfirmed, planned].map(|it| it.part(name));
+                let [state, other, planned] = all.map(|it| it.part(name));
                 (name.clone(), prior_for_retry(of, state, other, planned))
             });
-            Value::Map(attributes.collect())
+            Value::object_like(of, attributes)
         }
-        (Type::List(of), Value::List(items), Value::List(others), Value::List(planned))
-            if items.len() == others.len() && items.len() == planned.len() =>
+        Type::List(of)
+            if all.iter().all(|it| it.as_slice().is_some())
+                && all.iter().all(|it| it.items().len() == state.items().len()) =>
         {
-            let items = items.iter().zip(others).zip(planned);
+            let items = state
+                .items()
+                .iter()
+                .zip(unconfirmed.items())
+                .zip(planned.items());
             let items = items.map(|((it, other), planned)| prior_for_retry(of, it, other, planned));
-            Value::List(items.collect())
+            list_of(of, items.collect())
         }
         _ => state.clone(),
     }
@@ -130,11 +136,11 @@ mod tests {
     fn failed_update_keeps_generated_values_and_doubts_planned_ones() {
         let prior = value(json!({"id": "1", "hash": "a", "key": "k1", "token": "t"}));
         let mut planned = prior.entries().clone();
-        planned.insert("hash".to_owned(), Value::text("b"));
-        planned.extend(["key", "token"].map(|name| (name.to_owned(), Value::Unknown)));
+        planned.insert("hash".into(), Value::string("b"));
+        planned.extend(["key", "token"].map(|name| (name.into(), Value::dynamic())));
         let update = FailedUpdate {
             prior: &prior,
-            planned: Some(&Value::Map(planned)),
+            planned: Some(&Value::object(planned)),
             returned: &value(json!({"id": "2", "hash": "b", "key": "k2", "token": null})),
             earlier: None,
         };
@@ -166,6 +172,6 @@ mod tests {
         let (state, unconfirmed) = (with("ann", "old"), with("ann", "new"));
         let planned = with("bob", "old");
         let prior = prior_for_retry(&schema.implied_type(), &state, &unconfirmed, &planned);
-        assert_eq!(prior, unconfirmed);
+        assert_eq!(prior.to_json(), unconfirmed.to_json());
     }
 }

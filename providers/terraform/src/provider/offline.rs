@@ -21,7 +21,7 @@ use crate::resource::CLIENT_CAPABILITIES;
 use crate::schema::Schema;
 use crate::session::{CallEnvironment, Sessions};
 use crate::typed::{configuration, type_schema};
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _};
 use crate::wire::{RawState, UpgradeResourceStateRequest, ValidateConfigRequest};
 
 /// Timeout for validating the properties of a single resource.
@@ -44,7 +44,7 @@ impl PluginTypes {
         let defaults = hosted.schemas()[0].clone();
         let (mut schemas, mut types) = (Vec::new(), Vec::new());
         for name in names {
-            let schema = program.schema(name).await?;
+            let schema = program.schema(name)?;
             let schema = schema.ok_or_else(|| {
                 Failure::refused(format!("provider {} has no type {name}", program.name))
             })?;
@@ -122,7 +122,7 @@ pub(crate) async fn upgrade_foreign_state(
     known: &PortableState,
 ) -> Result<Values, Failure> {
     let refused = |reason: String| Failure::refused(format!("{}: {reason}", program.name));
-    let schema = program.schema(type_name).await?;
+    let schema = program.schema(type_name)?;
     let schema = schema.ok_or_else(|| refused(format!("the provider has no type {type_name}")))?;
     if known.schema_version > schema.version {
         return Err(refused(

@@ -11,6 +11,7 @@ use super::{ExistingObject, Resource};
 use crate::plan::differences;
 use crate::schema::{AttributeKind, Members, Nesting};
 use crate::stored::StoredObject;
+use crate::value::ValueExt as _;
 
 impl Resource<'_> {
     pub(crate) async fn accept(

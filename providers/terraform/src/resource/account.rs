@@ -6,7 +6,6 @@
 use anneal_provider::{Failure, FailureClass};
 
 use super::{ExistingObject, Resource};
-use crate::value::Value;
 
 /// The position of the account in `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`.
 const ARN_ACCOUNT_FIELD: usize = 4;
@@ -14,9 +13,7 @@ const ARN_ACCOUNT_FIELD: usize = 4;
 impl ExistingObject {
     /// Returns the account in the object's ARN. Some ARNs, such as S3 bucket ARNs, have no account.
     pub(super) fn account(&self) -> Option<&str> {
-        let Value::String(arn) = self.state.get("arn")? else {
-            return None;
-        };
+        let arn = self.state.get("arn")?.as_str()?;
         let account = arn.split(':').nth(ARN_ACCOUNT_FIELD);
         account.filter(|it| !it.is_empty())
     }

@@ -10,7 +10,7 @@ use crate::diagnostics::{
 use crate::plan::differences;
 use crate::portable::UNIQUE_ATTRIBUTES;
 use crate::stored::StoredObject;
-use crate::value::Value;
+use crate::value::ValueExt as _;
 use crate::wire::{ImportResourceStateRequest, ResourceIdentityData};
 
 impl Resource<'_> {
@@ -34,7 +34,7 @@ impl Resource<'_> {
         let Ok(found) = self.verify_same_object(object).await? else {
             return Ok(false);
         };
-        let is_set = |name| matches!(known.get(name), Some(Value::String(it)) if !it.is_empty());
+        let is_set = |name| known.part(name).as_str().is_some_and(|it| !it.is_empty());
         let mut changes = differences(&self.schema.block, &known, &found.state).into_iter();
         // The first read after a create fills in many null attributes, so ignore those changes.
         Ok(UNIQUE_ATTRIBUTES.into_iter().any(is_set) || changes.all(|(_, was, _)| was.is_null()))

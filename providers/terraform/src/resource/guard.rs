@@ -10,7 +10,7 @@ use anneal_provider::Failure;
 use super::{ExistingObject, Resource};
 use crate::digest::digest;
 use crate::stored::ReplaceGuard;
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _};
 
 /// The reason shown to the operator when a replacement is blocked after a failed or inconsistent
 /// update.

@@ -5,9 +5,9 @@ use anneal_provider::{Failure, Values};
 
 use super::{ExistingObject, Resource};
 use crate::diagnostics::error_summary;
-use crate::installed::list_schema_name;
+use crate::schema_cache::SchemaKind;
 use crate::typed::configuration;
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _};
 use crate::wire::ListResourceRequest;
 
 /// Maximum number of objects to list, because a provider may read each of them. If there are more,
@@ -26,8 +26,7 @@ impl Resource<'_> {
         let schema = self
             .session
             .program
-            .schema(&list_schema_name(self.type_name))
-            .await?;
+            .schema_of(SchemaKind::List, self.type_name)?;
         let (Some(schema), Some(name)) = (schema, name_of(config)) else {
             return Ok(None);
         };
@@ -53,7 +52,7 @@ impl Resource<'_> {
         }
         all.retain(|it| {
             let state = self.read_wire(it.resource_object.as_ref());
-            state.is_ok_and(|state| name_of(&state) == Some(name))
+            state.is_ok_and(|state| name_of(&state).is_some_and(|it| it.is_same(name)))
         });
         match all.as_slice() {
             [only] => self.find("", only.identity.clone()).await,

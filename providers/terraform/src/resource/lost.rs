@@ -14,7 +14,7 @@ use crate::client::Outcome;
 use crate::diagnostics::{error_summary, is_authentication_error};
 use crate::plan::{differences, storable};
 use crate::schema::ID;
-use crate::value::{Type, Value};
+use crate::value::{Type, TypeExt as _, Value, ValueExt as _, null};
 use crate::wire::{ApplyResourceChangeResponse, IdentityAttribute, ResourceIdentityData};
 
 /// Properties to try as the import id if a type has no resource identity. The first declared
@@ -154,10 +154,7 @@ impl Resource<'_> {
             SearchResult::Denied(failure) => return Err(failure),
             SearchResult::Absent | SearchResult::Inconclusive(_) => return Ok(None),
         };
-        Ok(match object.state.get(ID) {
-            Some(Value::String(id)) => Some(id.clone()),
-            _ => None,
-        })
+        Ok(object.state.part(ID).as_str().map(str::to_owned))
     }
 
     /// Searches for the object of a create with an unknown outcome. `why` explains why the outcome
@@ -292,11 +289,11 @@ fn identity_of(attributes: &[IdentityAttribute], config: &Value) -> Option<(Type
             attribute.name.clone(),
             Type::from_json(&attribute.r#type).ok()?,
         );
-        let value = value.cloned().unwrap_or(Value::Null);
+        let value = value.unwrap_or(null()).clone();
         values.insert(attribute.name.clone(), value);
     }
     let has_value = values.values().any(|value| !value.is_null());
-    has_value.then_some((Type::Object(types), Value::Map(values)))
+    has_value.then_some((Type::object(types), Value::object(values)))
 }
 
 #[cfg(test)]
@@ -323,7 +320,7 @@ mod tests {
             Some(json!({"bucket": "logs", "region": null}))
         );
         assert_eq!(identity(json!({"bucket": null, "region": "eu"})), None);
-        let empty_identity = identity_of(&[], &Value::Map(BTreeMap::new()));
+        let empty_identity = identity_of(&[], &Value::object(crate::value::Entries::new()));
         assert!(
             empty_identity.is_none(),
             "an identity without attributes identifies no object"

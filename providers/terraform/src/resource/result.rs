@@ -107,7 +107,7 @@ impl Resource<'_> {
         if !state.is_wholly_known() {
             let mut attributes = state.entries().iter();
             let unknown = attributes.find(|(_, value)| !value.is_wholly_known());
-            let name = unknown.map_or("the state", |(name, _)| name.as_str());
+            let name = unknown.map_or("the state", |(name, _)| &**name);
             return Some(self.inconsistent(&format!("{name} is still unknown")));
         }
         let planned = planned.filter(|_| !response.legacy_type_system)?;

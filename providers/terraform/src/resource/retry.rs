@@ -9,7 +9,7 @@ use super::{ExistingObject, Resource, ResourcePlan};
 use crate::diagnostics::error_summary;
 use crate::plan::{FailedUpdate, prior_for_retry, still_unconfirmed};
 use crate::stored::StoredObject;
-use crate::value::Value;
+use crate::value::{Value, ValueExt as _, null};
 use crate::wire::ApplyResourceChangeResponse;
 
 impl ExistingObject {
@@ -48,7 +48,7 @@ impl Resource<'_> {
         config: Value,
     ) -> Result<ResourcePlan, Failure> {
         let Some(object) = object else {
-            return self.plan_from(&Value::Null, &[], config).await;
+            return self.plan_from(null(), &[], config).await;
         };
         let planned = self
             .plan_from(&object.state, &object.private, config)

@@ -13,6 +13,7 @@ pub(crate) fn attribute(kind: AttributeKind) -> Attribute {
         computed: false,
         sensitive: false,
         write_only: false,
+        deprecated: false,
     }
 }
 

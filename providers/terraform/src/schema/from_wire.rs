@@ -3,25 +3,31 @@
 use std::collections::BTreeMap;
 
 use super::{Attribute, AttributeKind, Block, NestedBlock, Nesting, ProviderSchema, Schema};
-use crate::value::{Malformed, Type};
-use crate::wire::{v5, v6};
+use super::{FunctionSchema, Parameter};
+use crate::value::{Malformed, Type, TypeExt as _};
+use crate::wire::{self, v5, v6};
+
+/// Conversion from a schema message of the plugin protocol.
+pub trait FromWire<M>: Sized {
+    /// Converts `message`. Fails if a type or nesting mode is invalid.
+    fn from_wire(message: &M) -> Result<Self, Malformed>;
+}
 
 /// Implements the conversions that both versions share. `$kind` is the version-specific function
 /// that reads an attribute's kind.
 macro_rules! read {
     ($version:ident, $kind:ident) => {
-        impl TryFrom<&$version::GetProviderSchemaResponse> for ProviderSchema {
-            type Error = Malformed;
-
-            fn try_from(answer: &$version::GetProviderSchemaResponse) -> Result<Self, Malformed> {
+        impl FromWire<$version::GetProviderSchemaResponse> for ProviderSchema {
+            fn from_wire(answer: &$version::GetProviderSchemaResponse) -> Result<Self, Malformed> {
                 let all = |schemas: &BTreeMap<String, $version::Schema>| {
                     let read = schemas.iter().map(|(name, schema)| {
-                        let schema = Schema::try_from(schema).map_err(|error| error.under(name))?;
+                        let schema =
+                            Schema::from_wire(schema).map_err(|error| error.under(name))?;
                         Ok((name.clone(), schema))
                     });
                     read.collect::<Result<_, Malformed>>()
                 };
-                let config = answer.provider.as_ref().map(Schema::try_from);
+                let config = answer.provider.as_ref().map(Schema::from_wire);
                 let capabilities = answer.server_capabilities.unwrap_or_default();
                 Ok(Self {
                     config: config.transpose()?.unwrap_or_default(),
@@ -32,11 +38,9 @@ macro_rules! read {
             }
         }
 
-        impl TryFrom<&$version::Schema> for Schema {
-            type Error = Malformed;
-
-            fn try_from(schema: &$version::Schema) -> Result<Self, Malformed> {
-                let block = schema.block.as_ref().map(Block::try_from);
+        impl FromWire<$version::Schema> for Schema {
+            fn from_wire(schema: &$version::Schema) -> Result<Self, Malformed> {
+                let block = schema.block.as_ref().map(Block::from_wire);
                 Ok(Self {
                     version: schema.version,
                     block: block.transpose()?.unwrap_or_default(),
@@ -44,13 +48,11 @@ macro_rules! read {
             }
         }
 
-        impl TryFrom<&$version::Block> for Block {
-            type Error = Malformed;
-
-            fn try_from(block: &$version::Block) -> Result<Self, Malformed> {
+        impl FromWire<$version::Block> for Block {
+            fn from_wire(block: &$version::Block) -> Result<Self, Malformed> {
                 let nested = block.block_types.iter().map(|nested| {
                     let name = &nested.type_name;
-                    let inner = nested.block.as_ref().map(Self::try_from).transpose();
+                    let inner = nested.block.as_ref().map(Self::from_wire).transpose();
                     let read = NestedBlock {
                         nesting: nesting(nested.nesting).map_err(|error| error.under(name))?,
                         block: inner
@@ -83,6 +85,7 @@ macro_rules! read {
                     computed: self.computed,
                     sensitive: self.sensitive,
                     write_only: self.write_only,
+                    deprecated: self.deprecated,
                 })
             }
         }
@@ -130,11 +133,38 @@ fn kind_of_6(attribute: &v6::Attribute) -> Result<AttributeKind, Malformed> {
 }
 
 fn nesting(number: i32) -> Result<Nesting, Malformed> {
-    match Nesting::try_from(number) {
-        Ok(Nesting::Invalid) | Err(_) => {
-            let message = format!("unknown nesting mode {number}");
-            Err(Malformed::new(message))
+    match wire::Nesting::try_from(number) {
+        Ok(wire::Nesting::Single) => Ok(Nesting::Single),
+        Ok(wire::Nesting::List) => Ok(Nesting::List),
+        Ok(wire::Nesting::Set) => Ok(Nesting::Set),
+        Ok(wire::Nesting::Map) => Ok(Nesting::Map),
+        Ok(wire::Nesting::Group) => Ok(Nesting::Group),
+        Ok(wire::Nesting::Invalid) | Err(_) => {
+            Err(Malformed::new(format!("unknown nesting mode {number}")))
         }
-        Ok(nesting) => Ok(nesting),
+    }
+}
+
+impl FromWire<wire::Function> for FunctionSchema {
+    fn from_wire(function: &wire::Function) -> Result<Self, Malformed> {
+        let parameter = |parameter: &wire::FunctionParameter| {
+            Ok(Parameter {
+                name: parameter.name.clone(),
+                ty: Type::from_json(&parameter.r#type).map_err(|it| it.under(&parameter.name))?,
+                allow_null: parameter.allow_null_value,
+                allow_unknown: parameter.allow_unknown_values,
+            })
+        };
+        let parameters = function.parameters.iter().map(parameter);
+        let returns = function.r#return.clone().unwrap_or_default();
+        Ok(Self {
+            parameters: parameters.collect::<Result<_, Malformed>>()?,
+            variadic: function
+                .variadic_parameter
+                .as_ref()
+                .map(parameter)
+                .transpose()?,
+            returns: Type::from_json(&returns.r#type)?,
+        })
     }
 }

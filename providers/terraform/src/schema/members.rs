@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anneal_provider::{PropertyPath, Step};
 
 use super::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use crate::value::Type;
 
 /// The attributes and nested blocks of an object.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +35,19 @@ impl<'s> From<&'s BTreeMap<String, Attribute>> for Members<'s> {
 }
 
 impl<'s> Members<'s> {
+    /// Returns the type of an object with these members.
+    pub(crate) fn implied_type(self) -> Type {
+        let attributes = self
+            .attributes
+            .iter()
+            .map(|(name, it)| (&**name, it.implied_type()));
+        let blocks = self
+            .blocks
+            .iter()
+            .map(|(name, it)| (&**name, it.implied_type()));
+        Type::object(attributes.chain(blocks))
+    }
+
     /// Returns the attribute at `path`, or the innermost attribute that contains the path.
     pub(crate) fn find(self, path: &PropertyPath) -> Option<&'s Attribute> {
         self.find_by(&path.0)
@@ -64,6 +78,6 @@ impl<'s> Members<'s> {
 pub(super) fn into_item(nesting: Nesting, steps: &[Step]) -> &[Step] {
     match nesting {
         Nesting::List | Nesting::Set | Nesting::Map => steps.get(1..).unwrap_or(&[]),
-        Nesting::Invalid | Nesting::Single | Nesting::Group => steps,
+        Nesting::Single | Nesting::Group => steps,
     }
 }

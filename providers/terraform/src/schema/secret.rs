@@ -5,65 +5,40 @@ use anneal_provider::{PropertyPath, Step};
 use super::members::into_item;
 use super::{Attribute, AttributeKind, Block};
 
-impl Block {
-    /// Returns `true` if the value at `path` is a secret, is part of a secret, or contains a
-    /// secret. Paths outside the schema are not secret.
-    pub fn is_secret(&self, path: &PropertyPath) -> bool {
-        self.hides(&path.0)
-    }
-
-    fn hides(&self, steps: &[Step]) -> bool {
-        let (name, rest) = match steps {
-            [] => return self.has_secrets(),
-            [Step::Index(_), ..] => return false,
-            [Step::Name(name), rest @ ..] => (name, rest),
-        };
-        if let Some(attribute) = self.attributes.get(name) {
-            return attribute.hides(rest);
-        }
-        let nested = self.blocks.get(name);
-        nested.is_some_and(|nested| nested.block.hides(into_item(nested.nesting, rest)))
-    }
-
-    /// Returns `true` if any attribute in the block is secret, at any depth.
-    pub fn has_secrets(&self) -> bool {
-        let blocks = &self.blocks;
-        self.attributes.values().any(Attribute::has_secrets)
-            || blocks.values().any(|nested| nested.block.has_secrets())
-    }
+/// Returns `true` if the value at `path` is a secret, is part of a secret, or contains a secret.
+/// Paths outside the schema are not secret.
+pub(crate) fn is_secret(block: &Block, path: &PropertyPath) -> bool {
+    block_hides(block, &path.0)
 }
 
-impl Attribute {
-    /// Returns `true` if this attribute or any nested attribute is sensitive or write-only.
-    pub fn has_secrets(&self) -> bool {
-        self.is_hidden()
-            || match &self.kind {
-                AttributeKind::Value(_) => false,
-                AttributeKind::Nested { attributes, .. } => {
-                    attributes.values().any(Self::has_secrets)
-                }
-            }
+fn block_hides(block: &Block, steps: &[Step]) -> bool {
+    let (name, rest) = match steps {
+        [] => return block.has_secrets(),
+        [Step::Index(_), ..] => return false,
+        [Step::Name(name), rest @ ..] => (name, rest),
+    };
+    if let Some(attribute) = block.attributes.get(name) {
+        return attribute_hides(attribute, rest);
     }
+    let nested = block.blocks.get(name);
+    nested.is_some_and(|nested| block_hides(&nested.block, into_item(nested.nesting, rest)))
+}
 
-    fn is_hidden(&self) -> bool {
-        self.sensitive || self.write_only
-    }
-
-    fn hides(&self, steps: &[Step]) -> bool {
-        let AttributeKind::Nested {
-            nesting,
-            attributes,
-        } = &self.kind
-        else {
-            return self.is_hidden();
-        };
-        let inner = match into_item(*nesting, steps) {
-            [] => return self.has_secrets(),
-            [Step::Name(name), rest @ ..] => attributes.get(name).map(|inner| (inner, rest)),
-            [Step::Index(_), ..] => None,
-        };
-        self.is_hidden() || inner.is_some_and(|(inner, rest)| inner.hides(rest))
-    }
+fn attribute_hides(attribute: &Attribute, steps: &[Step]) -> bool {
+    let is_hidden = attribute.sensitive || attribute.write_only;
+    let AttributeKind::Nested {
+        nesting,
+        attributes,
+    } = &attribute.kind
+    else {
+        return is_hidden;
+    };
+    let inner = match into_item(*nesting, steps) {
+        [] => return attribute.has_secrets(),
+        [Step::Name(name), rest @ ..] => attributes.get(name).map(|inner| (inner, rest)),
+        [Step::Index(_), ..] => None,
+    };
+    is_hidden || inner.is_some_and(|(inner, rest)| attribute_hides(inner, rest))
 }
 
 #[cfg(test)]
@@ -96,7 +71,7 @@ mod tests {
             top("user").name("eve").name("password"),
             PropertyPath::default(),
         ] {
-            assert!(block.is_secret(&secret), "{secret}");
+            assert!(is_secret(&block, &secret), "{secret}");
         }
         for open in [
             top("login").name("name"),
@@ -104,7 +79,7 @@ mod tests {
             top("other"),
             PropertyPath::default().index(0),
         ] {
-            assert!(!block.is_secret(&open), "{open}");
+            assert!(!is_secret(&block, &open), "{open}");
         }
     }
 }

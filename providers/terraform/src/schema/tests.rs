@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::examples::{block, nested, of, text};
 use super::*;
-use crate::value::Value;
-use crate::wire::{ServerCapabilities, v5, v6};
+use crate::value::{Entries, Type, TypeExt as _, Value};
+use crate::wire::{self, ServerCapabilities, v5, v6};
 
 fn attribute_5(name: &str, of: &str) -> v5::Attribute {
     v5::Attribute {
@@ -33,7 +33,7 @@ fn converts_protocol_5_schema() {
     let timeouts = v5::NestedBlock {
         type_name: "timeouts".to_owned(),
         block: schema_5(vec![attribute_5("create", r#""string""#)], vec![]).block,
-        nesting: Nesting::List as i32,
+        nesting: wire::Nesting::List as i32,
         min_items: 0,
         max_items: 1,
     };
@@ -42,11 +42,11 @@ fn converts_protocol_5_schema() {
         resource_schemas: BTreeMap::from([("thing".to_owned(), thing)]),
         server_capabilities: Some(ServerCapabilities {
             plan_destroy: true,
-            get_provider_schema_optional: false,
+            ..ServerCapabilities::default()
         }),
         ..v5::GetProviderSchemaResponse::default()
     };
-    let read = ProviderSchema::try_from(&response).expect("a schema");
+    let read = ProviderSchema::from_wire(&response).expect("a schema");
     let mut timeouts = nested(Nesting::List, block([("create", text())], []));
     timeouts.max_items = 1;
     let thing = Schema {
@@ -71,13 +71,13 @@ fn converts_protocol_6_nested_attributes() {
         name: "listeners".to_owned(),
         nested_type: Some(v6::Object {
             attributes: vec![inner],
-            nesting: Nesting::Set as i32,
+            nesting: wire::Nesting::Set as i32,
         }),
         write_only: true,
         ..v6::Attribute::default()
     };
     let read = |attribute: &v6::Attribute| {
-        Block::try_from(&v6::Block {
+        Block::from_wire(&v6::Block {
             attributes: vec![attribute.clone()],
             ..v6::Block::default()
         })
@@ -88,7 +88,7 @@ fn converts_protocol_6_nested_attributes() {
     let wanted = r#"["object",{"listeners":["set",["object",{"port":"number"}]]}]"#;
     assert_eq!(text, wanted);
     if let Some(object) = &mut outer.nested_type {
-        object.nesting = Nesting::Group as i32;
+        object.nesting = wire::Nesting::Group as i32;
     }
     assert!(read(&outer).is_err());
 }
@@ -102,13 +102,13 @@ fn invalid_schema_error_includes_path() {
         )]),
         ..v5::GetProviderSchemaResponse::default()
     };
-    let error = ProviderSchema::try_from(&response).expect_err("`word` is not a valid type");
+    let error = ProviderSchema::from_wire(&response).expect_err("`word` is not a valid type");
     assert_eq!(error.to_string(), r#"thing.name: "word" is not a type"#);
     let no_nesting = v5::NestedBlock {
         type_name: "rule".to_owned(),
         ..v5::NestedBlock::default()
     };
-    let error = Schema::try_from(&schema_5(vec![], vec![no_nesting]))
+    let error = Schema::from_wire(&schema_5(vec![], vec![no_nesting]))
         .expect_err("the nesting mode is missing");
     assert_eq!(error.path.to_string(), "rule");
 }
@@ -117,16 +117,24 @@ fn invalid_schema_error_includes_path() {
 fn each_nesting_mode_has_type_and_empty_value() {
     let inner = || block([("a", text())], []);
     let of_text = r#"["object",{"a":"string"}]"#;
-    let list = || Value::List(Vec::new());
+    let item = || inner().implied_type();
     for (nesting, of, empty) in [
-        (Nesting::Single, of_text.to_owned(), Value::Null),
+        (Nesting::Single, of_text.to_owned(), Value::null(item())),
         (Nesting::Group, of_text.to_owned(), inner().empty()),
-        (Nesting::List, format!(r#"["list",{of_text}]"#), list()),
-        (Nesting::Set, format!(r#"["set",{of_text}]"#), list()),
+        (
+            Nesting::List,
+            format!(r#"["list",{of_text}]"#),
+            Value::list(item(), []),
+        ),
+        (
+            Nesting::Set,
+            format!(r#"["set",{of_text}]"#),
+            Value::set(item(), []),
+        ),
         (
             Nesting::Map,
             format!(r#"["map",{of_text}]"#),
-            Value::Map(BTreeMap::new()),
+            Value::map(item(), Entries::new()),
         ),
     ] {
         let nested = nested(nesting, inner());

@@ -114,10 +114,10 @@ fn is_foreign_executable(executable: &Path) -> bool {
 }
 
 /// A plugin process that has completed its handshake. The process may have exited since.
-pub(super) struct PluginProcess {
-    pub(super) version: u32,
+pub(crate) struct PluginProcess {
+    pub(crate) version: u32,
     name: String,
-    channel: Channel,
+    pub(crate) channel: Channel,
     printed: PluginOutput,
     child: MonitoredChild,
 }
@@ -126,12 +126,20 @@ impl PluginProcess {
     /// Starts a plugin that listens in the directory `sockets`. The path must be valid in both this
     /// process and the plugin.
     pub(super) async fn start(spec: &PluginSpec, sockets: &Path) -> Result<Self, StartError> {
+        Self::spawn(spec, command(Path::new("/proc/self/exe"), spec, sockets)).await
+    }
+
+    /// Runs a [`command`] and completes the handshake.
+    pub(crate) async fn spawn(
+        spec: &PluginSpec,
+        mut command: tokio::process::Command,
+    ) -> Result<Self, StartError> {
         let name = &spec.name;
         let spawn_error = |error: io::Error| {
             let message = format!("provider {name}: cannot spawn the plugin process: {error}");
             StartError::new(StartProblem::Supervisor, message)
         };
-        let mut child = command(spec, sockets).spawn().map_err(spawn_error)?;
+        let mut child = command.spawn().map_err(spawn_error)?;
         let printed = PluginOutput::default();
         if let Some(stderr) = child.stderr.take() {
             tokio::spawn(capture_pipe(stderr, printed.clone()));
@@ -184,15 +192,18 @@ impl PluginProcess {
             Ok(response) => Ok(response.into_inner()),
             // A status without a source error came from the plugin, not from the transport.
             Err(status) if status.source().is_none() => Err(status),
-            Err(status) => Err(self.transport_failure(&status).await),
+            Err(status) => Err(super::serve::unavailable_status(
+                self.describe_failure(status.message()).await,
+                true,
+            )),
         }
     }
 
-    async fn transport_failure(&self, status: &Status) -> Status {
+    /// Explains a transport error, with the exit status and last output of a crashed plugin.
+    pub(crate) async fn describe_failure(&self, error: &str) -> String {
         let name = &self.name;
         if self.is_responsive().await {
-            let message = format!("provider {name} aborted the call: {}", status.message());
-            return super::serve::unavailable_status(message, true);
+            return format!("provider {name} aborted the call: {error}");
         }
         // The connection closes slightly before the process exits.
         let exit = match tokio::time::timeout(SHUTDOWN_TIMEOUT, self.child.wait()).await {
@@ -201,11 +212,10 @@ impl PluginProcess {
                 // The plugin is alive but unreachable. Kill the process so that the next call
                 // restarts it.
                 self.child.kill().await;
-                format!("the plugin closed its connection: {}", status.message())
+                format!("the plugin closed its connection: {error}")
             }
         };
-        let message = format!("provider {name}: {exit}{}", output_suffix(&self.printed));
-        super::serve::unavailable_status(message, true)
+        format!("provider {name}: {exit}{}", output_suffix(&self.printed))
     }
 
     /// Returns `true` if the plugin responds to a health check, even with an error such as
@@ -218,7 +228,7 @@ impl PluginProcess {
     }
 
     /// Shuts the plugin down gracefully, and kills the process if that takes too long.
-    pub(super) async fn stop(&self) {
+    pub(crate) async fn stop(&self) {
         let shutdown = call(
             &self.channel,
             "/plugin.GRPCController/Shutdown",
@@ -231,8 +241,14 @@ impl PluginProcess {
     }
 }
 
-fn command(spec: &PluginSpec, sockets: &Path) -> tokio::process::Command {
-    let mut command = tokio::process::Command::new("/proc/self/exe");
+/// Builds the command that runs a plugin through `companion`. The plugin is killed when the thread
+/// that spawns the command exits.
+pub(crate) fn command(
+    companion: &Path,
+    spec: &PluginSpec,
+    sockets: &Path,
+) -> tokio::process::Command {
+    let mut command = tokio::process::Command::new(companion);
     command
         .arg(START_SUBCOMMAND)
         .arg(std::process::id().to_string())

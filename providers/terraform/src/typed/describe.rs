@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_hcl_value::Name;
 use anneal_provider::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, ReadOnly, Reference, TypeSchema, When,
 };
@@ -102,9 +103,7 @@ fn objects(
             Some(Nested::ListOfKeys(keys())),
         ),
         Nesting::Map => (vec![Kind::Map], Some(Nested::EachOf(vec![Kind::Map]))),
-        Nesting::Invalid | Nesting::Single | Nesting::Group => {
-            (vec![Kind::Map], Some(Nested::Keys(keys())))
-        }
+        Nesting::Single | Nesting::Group => (vec![Kind::Map], Some(Nested::Keys(keys()))),
     }
 }
 
@@ -133,7 +132,7 @@ fn kind(of: &Type) -> Kind {
 }
 
 fn nested_schema(of: &Type) -> Option<Nested> {
-    let keys = |attributes: &BTreeMap<String, Type>| {
+    let keys = |attributes: &BTreeMap<Name, Type>| {
         let keys = attributes.iter().map(|(name, of)| {
             let mut key = PropertySchema::new(name, &kinds(of), "").on_change(OnChange::Depends);
             key.nested = nested_schema(of);

@@ -8,7 +8,7 @@ use crate::schema::Schema;
 use crate::schema::examples::{
     block, computed, nested, objects, of, required, text, text_or_computed,
 };
-use crate::value::Type;
+use crate::value::ValueExt as _;
 
 fn schema() -> Block {
     let rule = || block([("id", computed()), ("port", required())], []);
@@ -30,8 +30,8 @@ fn schema() -> Block {
                 ),
             ),
             ("name", required()),
-            ("tags", of(Type::Map(Box::new(Type::String)))),
-            ("zones", of(Type::Set(Box::new(Type::String)))),
+            ("tags", of(Type::map(Type::String))),
+            ("zones", of(Type::set(Type::String))),
             ("zone", text_or_computed()),
         ],
         [
@@ -82,7 +82,10 @@ fn values_are_coerced_to_schema_types() {
         "rule": [{"id": null, "port": "1"}, {"id": null, "port": "2"}], "timeouts": {"create": "1m"},
     });
     assert_eq!(config.to_json(), wanted);
-    assert_eq!(config.part("count"), &Value::Number("0.1".to_owned()));
+    assert_eq!(
+        config.part("count"),
+        &Value::decimal("0.1").expect("a number")
+    );
     let wire = config
         .to_wire(&schema().implied_type())
         .expect("the value should match its type");
@@ -145,10 +148,13 @@ fn unresolved_properties_become_unknown() {
         ("few[0].port", config.part("few").items()[0].part("port")),
         ("named.x.port", config.part("named").part("x").part("port")),
     ] {
-        assert_eq!(value, &Value::Unknown, "{place}");
+        assert!(value.is_unknown(), "{place}");
     }
-    assert_eq!(config.part("tags").part("b"), &Value::text("1"));
-    assert_eq!(config.part("few").items()[0].part("id"), &Value::Null);
+    assert_eq!(config.part("tags").part("b"), &Value::string("1"));
+    assert_eq!(
+        config.part("few").items()[0].part("id"),
+        &Value::null(Type::String)
+    );
     assert!(read(&json!({"name": "n"}), &[top("arn")]).is_err());
 }
 

@@ -1,21 +1,20 @@
 //! Decodes MessagePack values from providers, guided by the expected type. Errors include the path
 //! of the invalid value.
 
+use anneal_hcl_value::{Name, Number};
 use anneal_provider::Step;
 use rmp::Marker;
 use rmp::decode;
 
-use super::{Malformed, Type, Value, number, to_nfc};
+use super::{Entries, Malformed, Type, TypeExt as _, Value};
+use super::{list_of, map_of, number, refinement, set_of};
 
 /// Maximum nesting depth, greater than that of any real schema. Without a limit, a dynamic value
 /// could overflow the stack.
 const DEPTH_MAX: usize = 128;
 
 pub(super) fn value(bytes: &[u8], of: &Type) -> Result<Value, Malformed> {
-    let mut reader = Reader {
-        rest: bytes,
-        depth: 0,
-    };
+    let mut reader = Reader::new(bytes);
     let value = reader.value(of)?;
     if reader.rest.is_empty() {
         Ok(value)
@@ -24,24 +23,35 @@ pub(super) fn value(bytes: &[u8], of: &Type) -> Result<Value, Malformed> {
     }
 }
 
-struct Reader<'a> {
-    rest: &'a [u8],
+pub(super) struct Reader<'a> {
+    pub(super) rest: &'a [u8],
     depth: usize,
 }
 
 impl<'a> Reader<'a> {
+    pub(super) fn new(bytes: &'a [u8]) -> Self {
+        Self {
+            rest: bytes,
+            depth: 0,
+        }
+    }
+
     fn value(&mut self, of: &Type) -> Result<Value, Malformed> {
         match self.marker()? {
             Marker::Null => {
                 self.take(1)?;
-                Ok(Value::Null)
+                Ok(Value::null(of.clone()))
             }
-            // MessagePack extension types encode unknown values. Any refinements in the payload are
-            // ignored.
+            // Every MessagePack extension type encodes an unknown value.
             marker if is_extension(marker) => {
                 let meta = decode::read_ext_meta(&mut self.rest).map_err(|_| truncated())?;
-                self.take(meta.size as usize)?;
-                Ok(Value::Unknown)
+                let payload = self.take(meta.size as usize)?;
+                Ok(match meta.typeid {
+                    refinement::EXTENSION => {
+                        Value::unknown_with(of.clone(), refinement::read(payload))
+                    }
+                    _ => Value::unknown(of.clone()),
+                })
             }
             marker => self.known(marker, of),
         }
@@ -54,39 +64,45 @@ impl<'a> Reader<'a> {
         self.depth += 1;
         let value = match of {
             Type::Bool => decode::read_bool(&mut self.rest)
-                .map(Value::Bool)
+                .map(Value::bool)
                 .map_err(|_| unexpected(marker, "a boolean")),
-            Type::Number => self.number(marker).map(Value::Number),
-            Type::String => self.text("text").map(|text| Value::String(to_nfc(text))),
-            Type::List(item) => self.items(item).map(Value::List),
-            Type::Set(item) => self.items(item).map(Value::set),
+            Type::Number => self.number().map(Value::number),
+            Type::String => self.text("text").map(Value::string),
+            Type::List(item) => self.items(item).map(|items| list_of(item, items)),
+            Type::Set(item) => self.items(item).map(|items| set_of(item, items)),
             Type::Tuple(items) => self.tuple(items),
             Type::Map(item) => self.map(item),
-            Type::Object(attributes) => self.object(attributes),
+            Type::Object(attributes) => self
+                .object(attributes)
+                .map(|values| Value::object_like(of, values)),
             Type::Dynamic => self.dynamic(),
         };
         self.depth -= 1;
         value
     }
 
-    fn number(&mut self, marker: Marker) -> Result<String, Malformed> {
+    pub(super) fn number(&mut self) -> Result<Number, Malformed> {
+        let marker = self.marker()?;
         let not_a_number = || unexpected(marker, "a number");
         let float = match marker {
             Marker::F32 => f64::from(decode::read_f32(&mut self.rest).map_err(|_| truncated())?),
             Marker::F64 => decode::read_f64(&mut self.rest).map_err(|_| truncated())?,
             marker if is_text(marker) => {
                 let text = self.text("a number")?;
-                return number::canonical(text).ok_or_else(not_a_number);
+                return number::parse(text).ok_or_else(not_a_number);
             }
             _ => {
                 let whole: i128 = decode::read_int(&mut self.rest).map_err(|_| not_a_number())?;
-                return Ok(whole.to_string());
+                let signed = i64::try_from(whole).map(Number::from);
+                let number = signed.or_else(|_| u64::try_from(whole).map(Number::from));
+                return number.map_err(|_| not_a_number());
             }
         };
-        number::from_float(float).ok_or_else(|| Malformed::new("the number is infinite"))
+        let number = number::from_float(float).and_then(|text| number::parse(&text));
+        number.ok_or_else(|| Malformed::new("the number is infinite"))
     }
 
-    fn text(&mut self, wanted: &str) -> Result<&'a str, Malformed> {
+    pub(super) fn text(&mut self, wanted: &str) -> Result<&'a str, Malformed> {
         let marker = self.marker()?;
         let bytes = self.bytes(wanted)?;
         std::str::from_utf8(bytes)
@@ -121,7 +137,7 @@ impl<'a> Reader<'a> {
         }
         let items = items.iter().enumerate();
         let read = items.map(|(position, of)| self.item(position, of));
-        read.collect::<Result<_, _>>().map(Value::List)
+        read.collect::<Result<Vec<_>, _>>().map(Value::tuple)
     }
 
     fn item(&mut self, position: usize, of: &Type) -> Result<Value, Malformed> {
@@ -130,31 +146,30 @@ impl<'a> Reader<'a> {
     }
 
     fn map(&mut self, of: &Type) -> Result<Value, Malformed> {
-        let mut values = std::collections::BTreeMap::new();
+        let mut values = Vec::new();
         for _ in 0..self.map_length()? {
-            let name = to_nfc(self.text("a name")?);
-            let value = self.value(of).map_err(|error| error.under(&name))?;
-            values.insert(name, value);
+            let name = self.text("a name")?;
+            values.push((name, self.value(of).map_err(|error| error.under(name))?));
         }
-        Ok(Value::Map(values))
+        Ok(map_of(of, values))
     }
 
     fn object(
         &mut self,
-        attributes: &std::collections::BTreeMap<String, Type>,
-    ) -> Result<Value, Malformed> {
-        let mut values = std::collections::BTreeMap::new();
+        attributes: &std::collections::BTreeMap<Name, Type>,
+    ) -> Result<Entries, Malformed> {
+        let mut values = Entries::new();
         for _ in 0..self.map_length()? {
             let name = self.text("a name")?;
-            let of = attributes
-                .get(name)
+            let (name, of) = attributes
+                .get_key_value(name)
                 .ok_or_else(|| Malformed::new("the attribute is not in the schema").under(name))?;
             let value = self.value(of).map_err(|error| error.under(name))?;
-            values.insert(name.to_owned(), value);
+            values.insert(name.clone(), value);
         }
         match attributes.keys().find(|name| !values.contains_key(*name)) {
             Some(missing) => Err(Malformed::new("the attribute is missing").under(missing)),
-            None => Ok(Value::Map(values)),
+            None => Ok(values),
         }
     }
 
@@ -166,8 +181,7 @@ impl<'a> Reader<'a> {
             ));
         }
         let of = Type::from_json(self.bytes("a type")?)?;
-        let value = self.value(&of)?;
-        Ok(Value::Dynamic(Box::new((of, value))))
+        self.value(&of)
     }
 
     fn array_length(&mut self) -> Result<usize, Malformed> {

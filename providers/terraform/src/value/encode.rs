@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use anneal_hcl_value::{Name, Number, Refinement};
 use anneal_provider::Step;
 use rmp::encode;
 
-use super::{Malformed, Type, Value, number};
+use super::{Data, Entries, Malformed, Type, TypeExt as _, Value};
+use super::{null, number, number_text, refinement, stored_order};
 
 /// The encoding of an unknown value: extension type 0 with a single ignored payload byte.
 const UNKNOWN: [u8; 3] = [0xd4, 0, 0];
@@ -17,52 +19,61 @@ pub(super) fn value(value: &Value, of: &Type) -> Result<Vec<u8>, Malformed> {
 }
 
 fn write(out: &mut Vec<u8>, value: &Value, of: &Type) -> Result<(), Malformed> {
-    match (of, value) {
-        (_, Value::Null) => done(encode::write_nil(out)),
-        (_, Value::Unknown) => {
-            out.extend_from_slice(&UNKNOWN);
-            Ok(())
+    match (of, value.data(), value.as_slice(), value.as_entries()) {
+        (Type::Dynamic, ..) if !value.ty().is_dynamic() => dynamic(out, value),
+        (_, Data::Null, ..) => done(encode::write_nil(out)),
+        (_, Data::Unknown(refinement), ..) => write_unknown(out, refinement),
+        (Type::Bool, Data::Bool(flag), ..) => done(encode::write_bool(out, *flag)),
+        (Type::Number, Data::Number(number), ..) => write_number(out, number),
+        (Type::String, Data::String(text), ..) => done(encode::write_str(out, text)),
+        (Type::List(item) | Type::Set(item), _, Some(_), _) => {
+            list(out, &stored_order(value), std::iter::repeat(&**item))
         }
-        (Type::Dynamic, value) => dynamic(out, value),
-        (of, Value::Dynamic(typed)) => write(out, &typed.1, of),
-        (Type::Bool, Value::Bool(flag)) => done(encode::write_bool(out, *flag)),
-        (Type::Number, Value::Number(text)) => write_number(out, text),
-        (Type::String, Value::String(text)) => done(encode::write_str(out, text)),
-        (Type::List(item) | Type::Set(item), Value::List(items)) => {
-            list(out, items, std::iter::repeat(&**item))
-        }
-        (Type::Tuple(types), Value::List(items)) if types.len() == items.len() => {
+        (Type::Tuple(types), _, Some(items), _) if types.len() == items.len() => {
             list(out, items, types.iter())
         }
-        (Type::Map(item), Value::Map(values)) => map(out, values, item),
-        (Type::Object(attributes), Value::Map(values)) => object(out, values, attributes),
-        (of, _) => Err(Malformed::new(format!(
+        (Type::Map(item), _, _, Some(values)) => map(out, values, item),
+        (Type::Object(attributes), _, _, Some(values)) => object(out, values, attributes),
+        _ => Err(Malformed::new(format!(
             "the value does not match the type {}",
             of.to_json()
         ))),
     }
 }
 
-fn write_number(out: &mut Vec<u8>, text: &str) -> Result<(), Malformed> {
-    if let Ok(whole) = text.parse::<i64>() {
-        done(encode::write_sint(out, whole))
-    } else if let Some(float) = number::exact_float(text) {
-        done(encode::write_f64(out, float))
-    } else {
+fn write_unknown(out: &mut Vec<u8>, refinement: &Refinement) -> Result<(), Malformed> {
+    match refinement::write(refinement)? {
+        None => out.extend_from_slice(&UNKNOWN),
+        Some(payload) => {
+            let length = length(payload.len())?;
+            done(encode::write_ext_meta(out, length, refinement::EXTENSION))?;
+            out.extend_from_slice(&payload);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn write_number(out: &mut Vec<u8>, number: &Number) -> Result<(), Malformed> {
+    if let Some(whole) = number.to_i64() {
+        return done(encode::write_sint(out, whole));
+    }
+    if number.is_infinite() {
+        return done(encode::write_f64(out, number.to_f64()));
+    }
+    let text = number_text(number);
+    match number::exact_float(&text) {
+        Some(float) => done(encode::write_f64(out, float)),
         // A float would round this number, so send a string, which providers parse at full
         // precision.
-        done(encode::write_str(out, text))
+        None => done(encode::write_str(out, &text)),
     }
 }
 
 fn dynamic(out: &mut Vec<u8>, value: &Value) -> Result<(), Malformed> {
-    let of = value.natural_type();
-    if of == Type::Dynamic {
-        return write(out, value.bare(), &of);
-    }
+    let of = value.ty();
     done(encode::write_array_len(out, 2))?;
     done(encode::write_bin(out, of.to_json().to_string().as_bytes()))?;
-    write(out, value, &of)
+    write(out, value, of)
 }
 
 fn list<'a>(
@@ -77,7 +88,7 @@ fn list<'a>(
     Ok(())
 }
 
-fn map(out: &mut Vec<u8>, values: &BTreeMap<String, Value>, of: &Type) -> Result<(), Malformed> {
+fn map(out: &mut Vec<u8>, values: &Entries, of: &Type) -> Result<(), Malformed> {
     done(encode::write_map_len(out, length(values.len())?))?;
     for (name, value) in values {
         done(encode::write_str(out, name))?;
@@ -89,8 +100,8 @@ fn map(out: &mut Vec<u8>, values: &BTreeMap<String, Value>, of: &Type) -> Result
 /// Writes every attribute of the object type, using null for attributes missing from `values`.
 fn object(
     out: &mut Vec<u8>,
-    values: &BTreeMap<String, Value>,
-    attributes: &BTreeMap<String, Type>,
+    values: &Entries,
+    attributes: &BTreeMap<Name, Type>,
 ) -> Result<(), Malformed> {
     if let Some(name) = values.keys().find(|name| !attributes.contains_key(*name)) {
         return Err(Malformed::new("the attribute is not in the schema").under(name));
@@ -98,7 +109,7 @@ fn object(
     done(encode::write_map_len(out, length(attributes.len())?))?;
     for (name, of) in attributes {
         done(encode::write_str(out, name))?;
-        let value = values.get(name).unwrap_or(&Value::Null);
+        let value = values.get(name).unwrap_or(null());
         write(out, value, of).map_err(|error| error.under(name))?;
     }
     Ok(())
@@ -111,7 +122,7 @@ fn length(length: usize) -> Result<u32, Malformed> {
 
 /// Converts an encoder result. Writing to a `Vec` cannot fail, but the encoder's signature still
 /// returns a `Result`.
-fn done<T, E>(written: Result<T, E>) -> Result<(), Malformed> {
+pub(super) fn done<T, E>(written: Result<T, E>) -> Result<(), Malformed> {
     written
         .map(drop)
         .map_err(|_| Malformed::new("cannot encode the value"))

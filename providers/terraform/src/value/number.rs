@@ -1,13 +1,28 @@
-//! Arbitrary-precision numbers represented as decimal strings, independent of any encoding.
+//! Converts numbers to and from the decimal text that providers and stored states use.
 
 use std::cmp::Ordering;
+
+use anneal_hcl_value::Number;
 
 /// Maximum number of digits. Without a limit, expanding `1e999999999` would exhaust memory.
 const DIGITS_MAX: i64 = 2000;
 
+/// Parses a decimal number with an optional exponent.
+pub(super) fn parse(text: &str) -> Option<Number> {
+    match text.parse::<i64>() {
+        Ok(whole) => Some(whole.into()),
+        Err(_) => Number::parse(&canonical(text)?),
+    }
+}
+
+/// Returns the shortest decimal form without an exponent. Zero has no sign.
+pub(crate) fn number_text(number: &Number) -> String {
+    (number.to_i64()).map_or_else(|| number.to_string(), |whole| whole.to_string())
+}
+
 /// Returns the shortest decimal form of a number without an exponent, or `None` if `text` is
 /// invalid or too long.
-pub(super) fn canonical(text: &str) -> Option<String> {
+fn canonical(text: &str) -> Option<String> {
     let (negative, text) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
         b'+' => (false, &text[1..]),
@@ -54,20 +69,15 @@ fn with_point(digits: &str, point: i64) -> Option<String> {
     })
 }
 
-/// Compares two canonical numbers by value.
-pub(super) fn compare(one: &str, other: &str) -> Ordering {
-    match (one.strip_prefix('-'), other.strip_prefix('-')) {
-        (None, None) => compare_magnitudes(one, other),
-        (Some(one), Some(other)) => compare_magnitudes(other, one),
-        (Some(_), None) => Ordering::Less,
-        (None, Some(_)) => Ordering::Greater,
+/// Compares numbers by value. Numbers of different precision are equal if their text is equal,
+/// because the text is all that is sent and stored.
+pub(super) fn compare(one: &Number, other: &Number) -> Ordering {
+    let order = one.cmp(other);
+    let may_be_rounded = || one.to_i64().is_none() && one.to_f64() == other.to_f64();
+    match order.is_ne() && may_be_rounded() && number_text(one) == number_text(other) {
+        true => Ordering::Equal,
+        false => order,
     }
-}
-
-fn compare_magnitudes(one: &str, other: &str) -> Ordering {
-    let (whole, fraction) = one.split_once('.').unwrap_or((one, ""));
-    let (others_whole, others_fraction) = other.split_once('.').unwrap_or((other, ""));
-    (whole.len(), whole, fraction).cmp(&(others_whole.len(), others_whole, others_fraction))
 }
 
 /// Returns the shortest decimal string that round-trips to `float`, so that 0.1 becomes `0.1`.
@@ -114,7 +124,8 @@ mod tests {
                 "123456789012345678901234567890.5",
             ),
         ] {
-            assert_eq!(canonical(written).as_deref(), Some(text), "{written}");
+            let parsed = parse(written).map(|number| number_text(&number));
+            assert_eq!(parsed.as_deref(), Some(text), "{written}");
         }
     }
 
@@ -139,7 +150,7 @@ mod tests {
             "1.2.3",
             "٣",
         ] {
-            assert_eq!(canonical(wrong), None, "{wrong}");
+            assert_eq!(parse(wrong), None, "{wrong}");
         }
     }
 
@@ -147,10 +158,11 @@ mod tests {
     fn numbers_are_ordered_by_value() {
         let ordered = [
             "-10", "-9.5", "-9", "0", "0.05", "0.5", "0.55", "2", "10", "10.1",
-        ];
+        ]
+        .map(|text| parse(text).expect("a number"));
         for pair in ordered.windows(2) {
-            assert_eq!(compare(pair[0], pair[1]), Ordering::Less, "{pair:?}");
-            assert_eq!(compare(pair[1], pair[0]), Ordering::Greater, "{pair:?}");
+            assert_eq!(compare(&pair[0], &pair[1]), Ordering::Less, "{pair:?}");
+            assert_eq!(compare(&pair[1], &pair[0]), Ordering::Greater, "{pair:?}");
         }
     }
 

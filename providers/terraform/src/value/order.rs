@@ -1,35 +1,42 @@
-//! The canonical order of set elements: strings lexicographically, and numbers by value.
+//! The order of set elements in stored states and attributes: strings lexicographically, numbers by
+//! value, and objects attribute by attribute.
+//!
+//! Fingerprints depend on this order, so the order must never change. The configuration language
+//! iterates over sets of objects in a different order.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use super::{Value, number};
+use super::{Data, Value, number};
 
-/// Sorts and deduplicates set elements. Partly unknown elements are never merged, because they may
-/// turn out to differ.
-pub(super) fn canonical(mut items: Vec<Value>) -> Vec<Value> {
-    items.sort_by(compare);
-    items.dedup_by(|later, earlier| later == earlier && later.is_wholly_known());
-    items
+/// Returns the elements of a list or tuple, or the elements of a set in stored order.
+pub(crate) fn stored_order(value: &Value) -> Cow<'_, [Value]> {
+    match value.data() {
+        Data::Set(items) if items.len() > 1 => {
+            let mut items = items.clone();
+            items.sort_by(compare);
+            Cow::Owned(items)
+        }
+        _ => Cow::Borrowed(value.items()),
+    }
+}
+
+pub(super) fn is_same(one: &Value, other: &Value) -> bool {
+    one.items().len() == other.items().len() && (one == other || compare(one, other).is_eq())
 }
 
 fn compare(one: &Value, other: &Value) -> Ordering {
-    match (one, other) {
-        (Value::Bool(one), Value::Bool(other)) => one.cmp(other),
-        (Value::Number(one), Value::Number(other)) => number::compare(one, other),
-        (Value::String(one), Value::String(other)) => one.cmp(other),
-        (Value::List(one), Value::List(other)) => compare_all(one.iter(), other.iter()),
-        (Value::Map(one), Value::Map(other)) => one
+    let by_content = || match (one.data(), other.data()) {
+        (Data::Bool(one), Data::Bool(other)) => one.cmp(other),
+        (Data::Number(one), Data::Number(other)) => number::compare(one, other),
+        (Data::String(one), Data::String(other)) => one.cmp(other),
+        (Data::Map(one) | Data::Object(one), Data::Map(other) | Data::Object(other)) => one
             .keys()
             .cmp(other.keys())
             .then_with(|| compare_all(one.values(), other.values())),
-        (Value::Dynamic(one), Value::Dynamic(other)) => compare(&one.1, &other.1).then_with(|| {
-            one.0
-                .to_json()
-                .to_string()
-                .cmp(&other.0.to_json().to_string())
-        }),
-        _ => rank(one).cmp(&rank(other)),
-    }
+        _ => compare_all(stored_order(one).iter(), stored_order(other).iter()),
+    };
+    rank(one).cmp(&rank(other)).then_with(by_content)
 }
 
 fn compare_all<'a>(
@@ -48,36 +55,41 @@ fn compare_all<'a>(
     other.next().map_or(Ordering::Equal, |_| Ordering::Less)
 }
 
-/// Orders values of different variants. Set elements share a type, so in practice this only sorts
-/// null and unknown values last.
+/// Orders values of different kinds. Set elements share a type, so in practice this only sorts null
+/// and unknown values last.
 fn rank(value: &Value) -> u8 {
-    match value {
-        Value::Bool(_) => 0,
-        Value::Number(_) => 1,
-        Value::String(_) => 2,
-        Value::List(_) => 3,
-        Value::Map(_) => 4,
-        Value::Dynamic(_) => 5,
-        Value::Null => 6,
-        Value::Unknown => 7,
+    match value.data() {
+        Data::Bool(_) => 0,
+        Data::Number(_) => 1,
+        Data::String(_) => 2,
+        Data::List(_) | Data::Set(_) | Data::Tuple(_) => 3,
+        Data::Map(_) | Data::Object(_) => 4,
+        Data::Null => 5,
+        Data::Unknown(_) => 6,
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::Type;
     use super::*;
 
     #[test]
     fn set_elements_are_sorted_and_deduplicated() {
-        let number = |text: &str| Value::Number(text.to_owned());
-        let one = canonical(vec![number("443"), number("80"), number("443")]);
-        assert_eq!(one, [number("80"), number("443")]);
-        assert_eq!(one, canonical(vec![number("80"), number("443")]));
+        let set =
+            |items: &[i32]| Value::set(Type::Number, items.iter().map(|it| Value::number(*it)));
+        let one = set(&[443, 80, 443]);
+        assert_eq!(*stored_order(&one), [Value::number(80), Value::number(443)]);
+        assert_eq!(one, set(&[80, 443]));
     }
 
     #[test]
     fn unknown_elements_are_not_deduplicated() {
-        let items = canonical(vec![Value::Unknown, Value::text("a"), Value::Unknown]);
-        assert_eq!(items, [Value::text("a"), Value::Unknown, Value::Unknown]);
+        let unknown = || Value::unknown(Type::String);
+        let items = Value::set(Type::String, [unknown(), Value::string("a"), unknown()]);
+        assert_eq!(
+            *stored_order(&items),
+            [Value::string("a"), unknown(), unknown()]
+        );
     }
 }

@@ -3,20 +3,26 @@
 use anneal_provider::Step;
 use serde_json::{Number, Value as Json};
 
-use super::{Malformed, Value, number, to_nfc};
+use super::{Data, Malformed, Value, ValueExt as _, null, number, number_text, stored_order};
 
 pub(super) fn json(value: &Value) -> Json {
-    match value {
-        Value::Null | Value::Unknown => Json::Null,
-        Value::Bool(flag) => Json::Bool(*flag),
-        Value::Number(text) => json_number(text).map_or_else(|| text.as_str().into(), Json::Number),
-        Value::String(text) => text.as_str().into(),
-        Value::List(items) => items.iter().map(json).collect(),
-        Value::Map(values) => {
-            let plain = |(name, value): (&String, &Value)| (name.clone(), json(value));
-            Json::Object(values.iter().map(plain).collect())
+    match value.data() {
+        Data::Null | Data::Unknown(_) => Json::Null,
+        Data::Bool(flag) => Json::Bool(*flag),
+        Data::Number(number) => {
+            let text = number_text(number);
+            json_number(&text).map_or(Json::String(text), Json::Number)
         }
-        Value::Dynamic(typed) => json(&typed.1),
+        Data::String(text) => text.as_str().into(),
+        Data::List(_) | Data::Set(_) | Data::Tuple(_) => {
+            stored_order(value).iter().map(json).collect()
+        }
+        Data::Map(values) | Data::Object(values) => {
+            let plain = values
+                .iter()
+                .map(|(name, value)| (name.to_string(), json(value)));
+            Json::Object(plain.collect())
+        }
     }
 }
 
@@ -36,28 +42,28 @@ fn json_number(text: &str) -> Option<Number> {
 
 pub(super) fn value(json: &Json) -> Result<Value, Malformed> {
     Ok(match json {
-        Json::Null => Value::Null,
-        Json::Bool(flag) => Value::Bool(*flag),
-        Json::Number(number) => Value::number(&number.to_string())
+        Json::Null => null().clone(),
+        Json::Bool(flag) => Value::bool(*flag),
+        Json::Number(number) => Value::decimal(&number.to_string())
             .ok_or_else(|| Malformed::new(format!("the number {number} is out of range")))?,
-        Json::String(text) => Value::text(text),
-        Json::Array(items) => Value::List(
+        Json::String(text) => Value::string(text),
+        Json::Array(items) => Value::tuple(
             items
                 .iter()
                 .enumerate()
                 .map(|(position, item)| {
                     value(item).map_err(|error| error.within(Step::Index(position)))
                 })
-                .collect::<Result<_, _>>()?,
+                .collect::<Result<Vec<_>, _>>()?,
         ),
-        Json::Object(values) => Value::Map(
+        Json::Object(values) => Value::object(
             values
                 .iter()
                 .map(|(name, json)| {
                     let value = value(json).map_err(|error| error.under(name))?;
-                    Ok((to_nfc(name), value))
+                    Ok((name.as_str(), value))
                 })
-                .collect::<Result<_, _>>()?,
+                .collect::<Result<Vec<_>, _>>()?,
         ),
     })
 }

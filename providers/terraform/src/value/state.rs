@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use anneal_hcl_value::Name;
 use anneal_provider::Step;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{Malformed, Type, Value, to_nfc};
+use super::{Data, Entries, Malformed, Type, TypeExt as _, Value, ValueExt as _};
+use super::{list_of, map_of, null, number_text, parse_type, set_of, stored_order};
 
 /// Maximum nesting depth, greater than that of any real schema. Without a limit, a dynamic value
 /// could overflow the stack.
@@ -38,23 +40,23 @@ fn parse<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Malformed> {
 fn value(json: &RawValue, of: &Type, depth: usize) -> Result<Value, Malformed> {
     let text = json.get();
     if text == "null" {
-        return Ok(Value::Null);
+        return Ok(Value::null(of.clone()));
     }
     if depth == DEPTH_MAX {
         return Err(Malformed::new("the value is nested too deeply"));
     }
     Ok(match of {
         Type::Bool => match scalar(text)?.as_str() {
-            "true" => Value::Bool(true),
-            "false" => Value::Bool(false),
+            "true" => Value::bool(true),
+            "false" => Value::bool(false),
             _ => return Err(Malformed::new("expected a boolean")),
         },
         Type::Number => {
-            Value::number(&scalar(text)?).ok_or_else(|| Malformed::new("expected a number"))?
+            Value::decimal(&scalar(text)?).ok_or_else(|| Malformed::new("expected a number"))?
         }
-        Type::String => Value::text(&scalar(text)?),
-        Type::List(of) => Value::List(items(text, std::iter::repeat(&**of), depth)?),
-        Type::Set(of) => Value::set(items(text, std::iter::repeat(&**of), depth)?),
+        Type::String => Value::string(scalar(text)?),
+        Type::List(of) => list_of(of, items(text, std::iter::repeat(&**of), depth)?),
+        Type::Set(of) => set_of(of, items(text, std::iter::repeat(&**of), depth)?),
         Type::Tuple(types) => {
             let items = items(text, types.iter(), depth)?;
             if items.len() != types.len() {
@@ -62,15 +64,13 @@ fn value(json: &RawValue, of: &Type, depth: usize) -> Result<Value, Malformed> {
                 let message = format!("expected {wanted} elements, found {length}");
                 return Err(Malformed::new(message));
             }
-            Value::List(items)
+            Value::tuple(items)
         }
         Type::Map(of) => map(text, of, depth)?,
-        Type::Object(attributes) => object(text, attributes, depth)?,
+        Type::Object(attributes) => Value::object_like(of, object(text, attributes, depth)?),
         Type::Dynamic => {
             let typed: Typed<'_> = parse(text)?;
-            let of = super::type_json::read(&typed.of)?;
-            let value = value(typed.value, &of, depth + 1)?;
-            Value::Dynamic(Box::new((of, value)))
+            value(typed.value, &parse_type(&typed.of)?, depth + 1)?
         }
     })
 }
@@ -104,28 +104,31 @@ fn map(text: &str, of: &Type, depth: usize) -> Result<Value, Malformed> {
     let values: BTreeMap<String, &RawValue> = parse(text)?;
     let typed = values.iter().map(|(name, json)| {
         let value = value(json, of, depth + 1).map_err(|error| error.under(name))?;
-        Ok((to_nfc(name), value))
+        Ok((name.as_str(), value))
     });
-    typed.collect::<Result<_, _>>().map(Value::Map)
+    Ok(map_of(of, typed.collect::<Result<_, Malformed>>()?))
 }
 
 fn object(
     text: &str,
-    attributes: &BTreeMap<String, Type>,
+    attributes: &BTreeMap<Name, Type>,
     depth: usize,
-) -> Result<Value, Malformed> {
+) -> Result<Entries, Malformed> {
     let values: BTreeMap<String, &RawValue> = parse(text)?;
-    if let Some(name) = values.keys().find(|name| !attributes.contains_key(*name)) {
+    if let Some(name) = values
+        .keys()
+        .find(|name| !attributes.contains_key(name.as_str()))
+    {
         return Err(Malformed::new("the attribute is not in the schema").under(name));
     }
     let typed = attributes.iter().map(|(name, of)| {
-        let value = match values.get(name) {
+        let value = match values.get(&**name) {
             Some(json) => value(json, of, depth + 1).map_err(|error| error.under(name))?,
-            None => Value::Null,
+            None => Value::null(of.clone()),
         };
         Ok((name.clone(), value))
     });
-    typed.collect::<Result<_, _>>().map(Value::Map)
+    typed.collect()
 }
 
 pub(super) fn write(value: &Value, of: &Type) -> Result<String, Malformed> {
@@ -135,43 +138,43 @@ pub(super) fn write(value: &Value, of: &Type) -> Result<String, Malformed> {
 }
 
 fn write_value(out: &mut String, value: &Value, of: &Type) -> Result<(), Malformed> {
-    match (of, value) {
-        (_, Value::Null) => out.push_str("null"),
-        (_, Value::Unknown) => return Err(Malformed::new("an unknown value cannot be stored")),
-        (Type::Dynamic, value) => {
-            let of = value.natural_type();
-            if of == Type::Dynamic {
-                return write_value(out, value.bare(), &of);
-            }
-            let _ = write!(out, r#"{{"type":{},"value":"#, of.to_json());
-            write_value(out, value, &of)?;
+    match (of, value.data(), value.as_slice(), value.as_entries()) {
+        (_, Data::Unknown(_), ..) => {
+            return Err(Malformed::new("an unknown value cannot be stored"));
+        }
+        (Type::Dynamic, ..) if !value.ty().is_dynamic() => {
+            let _ = write!(out, r#"{{"type":{},"value":"#, value.ty().to_json());
+            write_value(out, value, value.ty())?;
             out.push('}');
         }
-        (of, Value::Dynamic(typed)) => return write_value(out, &typed.1, of),
-        (Type::Bool, Value::Bool(flag)) => out.push_str(if *flag { "true" } else { "false" }),
-        (Type::Number, Value::Number(text)) => out.push_str(text),
-        (Type::String, Value::String(text)) => push_text(out, text),
-        (Type::List(item) | Type::Set(item), Value::List(items)) => {
-            write_items(out, items, std::iter::repeat(&**item))?;
+        (_, Data::Null, ..) => out.push_str("null"),
+        (Type::Bool, Data::Bool(flag), ..) => out.push_str(if *flag { "true" } else { "false" }),
+        (Type::Number, Data::Number(number), ..) if number.is_infinite() => {
+            return Err(Malformed::new("an infinite number cannot be stored"));
         }
-        (Type::Tuple(types), Value::List(items)) if types.len() == items.len() => {
+        (Type::Number, Data::Number(number), ..) => out.push_str(&number_text(number)),
+        (Type::String, Data::String(text), ..) => push_text(out, text),
+        (Type::List(item) | Type::Set(item), _, Some(_), _) => {
+            write_items(out, &stored_order(value), std::iter::repeat(&**item))?;
+        }
+        (Type::Tuple(types), _, Some(items), _) if types.len() == items.len() => {
             write_items(out, items, types.iter())?;
         }
-        (Type::Map(item), Value::Map(values)) => {
+        (Type::Map(item), _, _, Some(values)) => {
             write_values(
                 out,
                 values.iter().map(|(name, value)| (name, value, &**item)),
             )?;
         }
-        (Type::Object(attributes), Value::Map(values)) => {
+        (Type::Object(attributes), _, _, Some(values)) => {
             if let Some(name) = values.keys().find(|name| !attributes.contains_key(*name)) {
                 return Err(Malformed::new("the attribute is not in the schema").under(name));
             }
             let all = attributes.iter();
-            let all = all.map(|(name, of)| (name, values.get(name).unwrap_or(&Value::Null), of));
+            let all = all.map(|(name, of)| (name, values.get(name).unwrap_or(null()), of));
             write_values(out, all)?;
         }
-        (of, _) => {
+        _ => {
             return Err(Malformed::new(format!(
                 "the value does not match the type {}",
                 of.to_json()
@@ -203,7 +206,7 @@ fn write_items<'t>(
 
 fn write_values<'v>(
     out: &mut String,
-    values: impl Iterator<Item = (&'v String, &'v Value, &'v Type)>,
+    values: impl Iterator<Item = (&'v Name, &'v Value, &'v Type)>,
 ) -> Result<(), Malformed> {
     out.push('{');
     for (position, (name, value, of)) in values.enumerate() {

@@ -14,23 +14,17 @@ fn read(bytes: &[u8], of: &Type) -> Result<Value, Malformed> {
 }
 
 fn number(text: &str) -> Value {
-    Value::number(text).expect("a number")
+    Value::decimal(text).expect("a number")
 }
 
 #[test]
 fn encoding_matches_terraform_wire_format() {
     let object = of(r#"["object",{"a":"string","b":"number"}]"#);
-    let value = Value::Map(
-        [
-            ("a".to_owned(), Value::text("x")),
-            ("b".to_owned(), number("7")),
-        ]
-        .into(),
-    );
+    let value = Value::object([("a", Value::string("x")), ("b", number("7"))]);
     for (value, of, bytes) in [
-        (Value::Null, Type::Dynamic, &b"\xc0"[..]),
-        (Value::Unknown, Type::Dynamic, b"\xd4\x00\x00"),
-        (Value::Bool(true), Type::Bool, b"\xc3"),
+        (null().clone(), Type::Dynamic, &b"\xc0"[..]),
+        (Value::dynamic(), Type::Dynamic, b"\xd4\x00\x00"),
+        (Value::bool(true), Type::Bool, b"\xc3"),
         (number("-1"), Type::Number, b"\xff"),
         (
             number("0.5"),
@@ -45,7 +39,7 @@ fn encoding_matches_terraform_wire_format() {
         ),
         (value, object, b"\x82\xa1a\xa1x\xa1b\x07"),
         (
-            Value::text("x"),
+            Value::string("x"),
             Type::Dynamic,
             b"\x92\xc4\x08\"string\"\xa1x",
         ),
@@ -78,17 +72,17 @@ fn decodes_every_valid_encoding() {
     // An unknown value with a "not null" refinement.
     assert_eq!(
         read(b"\xc7\x03\x0c\x81\x01\xc2", &Type::String),
-        Ok(Value::Unknown)
+        Ok(Value::unknown_not_null(Type::String))
     );
-    assert_eq!(read(b"\xc4\x01x", &Type::String), Ok(Value::text("x")));
+    assert_eq!(read(b"\xc4\x01x", &Type::String), Ok(Value::string("x")));
 }
 
 #[test]
 fn strings_are_normalized_to_nfc() {
-    assert_eq!(Value::text("e\u{301}"), Value::String("\u{e9}".to_owned()));
+    assert_eq!(Value::string("e\u{301}").as_str(), Some("\u{e9}"));
     assert_eq!(
         read(b"\xa3e\xcc\x81", &Type::String),
-        Ok(Value::text("\u{e9}"))
+        Ok(Value::string("\u{e9}"))
     );
 }
 
@@ -137,7 +131,7 @@ fn excessive_nesting_is_an_error() {
 #[test]
 fn value_of_wrong_type_cannot_be_encoded() {
     let list = of(r#"["list","number"]"#);
-    let value = Value::List(vec![number("1"), Value::text("x")]);
+    let value = Value::tuple([number("1"), Value::string("x")]);
     let error = value
         .to_wire(&list)
         .expect_err("a string should not encode as a number");
@@ -146,7 +140,7 @@ fn value_of_wrong_type_cannot_be_encoded() {
         r#"[1]: the value does not match the type "number""#
     );
     assert!(value.to_state(&list).is_err());
-    assert!(Value::Unknown.to_state(&list).is_err());
+    assert!(Value::dynamic().to_state(&list).is_err());
 }
 
 #[test]
@@ -174,17 +168,161 @@ fn to_json_produces_plain_values() {
         json!("0.1234567890123456789")
     );
     assert_eq!(number("1e20").to_json(), json!(1e20));
-    assert_eq!(Value::Unknown.to_json(), json!(null));
+    assert_eq!(Value::dynamic().to_json(), json!(null));
 }
 
 #[test]
 fn missing_wire_value_decodes_as_null() {
-    assert_eq!(Value::from_wire(None, &Type::String), Ok(Value::Null));
+    assert_eq!(
+        Value::from_wire(None, &Type::String),
+        Ok(Value::null(Type::String))
+    );
     let empty = DynamicValue::default();
     assert_eq!(
         Value::from_wire(Some(&empty), &Type::String),
-        Ok(Value::Null)
+        Ok(Value::null(Type::String))
     );
+}
+
+#[test]
+fn types_round_trip_through_json() {
+    for text in [
+        r#""bool""#,
+        r#""number""#,
+        r#""string""#,
+        r#""dynamic""#,
+        r#"["list","string"]"#,
+        r#"["set",["map","number"]]"#,
+        r#"["tuple",["string","bool"]]"#,
+        r#"["tuple",[]]"#,
+        r#"["object",{"a":["list","dynamic"],"b":"bool"}]"#,
+    ] {
+        let read = Type::from_json(text.as_bytes());
+        let written = read.map(|of| of.to_json().to_string());
+        assert_eq!(written.as_deref(), Ok(text));
+    }
+    let optional = Type::from_json(br#"["object",{"a":"bool"},["a"]]"#);
+    assert_eq!(optional, Type::from_json(br#"["object",{"a":"bool"}]"#));
+}
+
+#[test]
+fn invalid_type_is_an_error() {
+    let deep = format!("{}\"bool\"{}", r#"["list","#.repeat(5000), "]".repeat(5000));
+    for wrong in [
+        "",
+        "{}",
+        "7",
+        r#""text""#,
+        "[]",
+        r#"["list"]"#,
+        r#"["tuple","bool"]"#,
+        r#"["object",[]]"#,
+        r#"["list","bool",[]]"#,
+        r#"["heap","bool"]"#,
+        &deep,
+    ] {
+        assert!(Type::from_json(wrong.as_bytes()).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn refinements_round_trip() {
+    use anneal_hcl_value::{Bound, Refinement};
+    let refined = |ty, refinement| Value::unknown_with(ty, refinement);
+    let none = Refinement::default;
+    for (value, bytes) in [
+        (
+            Value::unknown_not_null(Type::Bool),
+            &b"\xc7\x03\x0c\x81\x01\xc2"[..],
+        ),
+        (
+            refined(
+                Type::String,
+                Refinement {
+                    prefix: "a-".to_owned(),
+                    ..none()
+                },
+            ),
+            b"\xc7\x05\x0c\x81\x02\xa2a-",
+        ),
+        (
+            refined(
+                Type::Number,
+                Refinement {
+                    min: Some(Bound::inclusive(1)),
+                    ..none()
+                },
+            ),
+            b"\xc7\x05\x0c\x81\x03\x92\x01\xc3",
+        ),
+        (
+            refined(
+                Type::list(Type::Bool),
+                Refinement {
+                    min_length: 1,
+                    max_length: Some(2),
+                    ..none()
+                },
+            ),
+            b"\xc7\x05\x0c\x82\x05\x01\x06\x02",
+        ),
+    ] {
+        assert_eq!(encode::value(&value, value.ty()).as_deref(), Ok(bytes));
+        assert_eq!(read(bytes, value.ty()).as_ref(), Ok(&value));
+    }
+    let unsupported = read(b"\xc7\x05\x0c\x82\x01\xc2\x63\x00", &Type::Bool);
+    assert_eq!(unsupported, Ok(Value::unknown_not_null(Type::Bool)));
+    let long = refined(
+        Type::String,
+        Refinement {
+            prefix: "\u{e9}".repeat(2000),
+            ..none()
+        },
+    );
+    assert!(encode::value(&long, &Type::String).is_ok_and(|bytes| bytes.len() < 300));
+}
+
+/// The expected strings are durable: stored states and fingerprints contain them.
+#[test]
+fn stored_encodings_are_stable() {
+    for (ty, given, state, attribute) in [
+        (
+            r#"["set",["object",{"n":"number","s":["set","string"]}]]"#,
+            r#"[{"n":100,"s":[]},{"n":null,"s":[]},{"n":9,"s":["b","B"]},{"n":10,"s":null},{"n":9,"s":["a"]}]"#,
+            r#"[{"n":9,"s":["B","b"]},{"n":9,"s":["a"]},{"n":10,"s":null},{"n":100,"s":[]},{"n":null,"s":[]}]"#,
+            None,
+        ),
+        (
+            r#"["list","number"]"#,
+            "[-0.0,1e21,1.50,1e-7,0.30000000000000004,-9223372036854775809]",
+            "[0,1000000000000000000000,1.5,0.0000001,0.30000000000000004,-9223372036854775809]",
+            Some(json!([
+                0,
+                1e21,
+                1.5,
+                1e-7,
+                0.300_000_000_000_000_04,
+                "-9223372036854775809"
+            ])),
+        ),
+        (
+            r#""string""#,
+            r#""<\u0026>\u2028""#,
+            "\"<&>\u{2028}\"",
+            None,
+        ),
+        (
+            r#"["list","dynamic"]"#,
+            r#"[{"value":null,"type":"bool"},null,{"value":1,"type":"number"}]"#,
+            r#"[{"type":"bool","value":null},null,{"type":"number","value":1}]"#,
+            Some(json!([null, null, 1])),
+        ),
+    ] {
+        let value = Value::from_state(given.as_bytes(), &of(ty)).expect("a state");
+        assert_eq!(value.to_state(&of(ty)).as_deref(), Ok(state));
+        let attribute = attribute.unwrap_or_else(|| serde_json::from_str(state).expect("JSON"));
+        assert_eq!(value.to_json(), attribute);
+    }
 }
 
 fn any_number() -> impl Strategy<Value = Value> {
@@ -193,41 +331,38 @@ fn any_number() -> impl Strategy<Value = Value> {
         any::<f64>().prop_map(|float| float.to_string()),
         "-?[0-9]{1,30}(\\.[0-9]{1,30})?(e-?[0-9]{1,2})?",
     ];
-    wild.prop_filter_map("infinite", |text| Value::number(&text))
+    wild.prop_filter_map("infinite", |text| Value::decimal(&text))
 }
 
 /// Generates a type together with a value of that type.
 fn typed() -> impl Strategy<Value = (Type, Value)> {
     let leaf = prop_oneof![
-        any::<bool>().prop_map(|flag| (Type::Bool, Value::Bool(flag))),
+        any::<bool>().prop_map(|flag| (Type::Bool, Value::bool(flag))),
         any_number().prop_map(|number| (Type::Number, number)),
-        ".{0,8}".prop_map(|text| (Type::String, Value::text(&text))),
-        Just((Type::String, Value::Null)),
+        ".{0,8}".prop_map(|text| (Type::String, Value::string(&text))),
+        Just((Type::String, Value::null(Type::String))),
     ];
     leaf.prop_recursive(4, 24, 4, |inner| {
         let name = "[a-z]{1,3}";
         prop_oneof![
             (inner.clone(), 0..4_usize).prop_map(|((of, value), count)| {
-                (Type::List(Box::new(of)), Value::List(vec![value; count]))
+                (Type::list(of.clone()), list_of(&of, vec![value; count]))
             }),
             proptest::collection::vec(any_number(), 0..4)
-                .prop_map(|items| (Type::Set(Box::new(Type::Number)), Value::set(items))),
+                .prop_map(|items| (Type::set(Type::Number), Value::set(Type::Number, items))),
             proptest::collection::vec(inner.clone(), 0..4).prop_map(|typed| {
-                let (types, values) = typed.into_iter().unzip();
-                (Type::Tuple(types), Value::List(values))
+                let (types, values): (Vec<_>, Vec<_>) = typed.into_iter().unzip();
+                (Type::tuple(types), Value::tuple(values))
             }),
             proptest::collection::btree_map(name, inner.clone(), 0..4).prop_map(|typed| {
                 let types = typed
                     .iter()
                     .map(|(name, (of, _))| (name.clone(), of.clone()));
-                let types = types.collect();
+                let of = Type::object(types);
                 let values = typed.into_iter().map(|(name, (_, value))| (name, value));
-                (Type::Object(types), Value::Map(values.collect()))
+                (of, Value::object(values))
             }),
-            inner.prop_map(|(of, value)| match value {
-                Value::Null | Value::Dynamic(_) => (Type::Dynamic, Value::Null),
-                value => (Type::Dynamic, Value::Dynamic(Box::new((of, value)))),
-            }),
+            inner.prop_map(|(_, value)| (Type::Dynamic, value)),
         ]
     })
 }

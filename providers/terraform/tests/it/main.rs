@@ -3,6 +3,7 @@
 mod choose;
 mod host;
 mod install;
+mod locked;
 mod peers;
 mod servers;
 mod settings;

@@ -34,7 +34,7 @@ async fn install_error(places: &ProviderSources, source: &str, from: Option<&Ori
         .to_string()
 }
 
-fn sha256(bytes: &[u8]) -> String {
+pub(crate) fn sha256(bytes: &[u8]) -> String {
     let digest = digest(&SHA256, bytes);
     digest
         .as_ref()
@@ -93,7 +93,7 @@ async fn mirror_installs_newest_version_for_this_platform() {
 
 /// Publishes `acme/box` 2.0.0 on a fake registry and returns a CLI configuration that points to the
 /// registry.
-fn registry(site: &FakeServer, signer: Option<&Signer>, sums: Option<&str>) -> String {
+pub(crate) fn registry(site: &FakeServer, signer: Option<&Signer>, sums: Option<&str>) -> String {
     let (zip, name) = (packed("2.0.0", "boxes"), "terraform-provider-box_2.0.0.zip");
     let (os, arch) = (std::env::consts::OS, current_platform());
     let arch = arch.split_once('_').unwrap().1;

@@ -5,4 +5,5 @@ mod cloud;
 mod cluster;
 mod host;
 mod hosts;
+mod plugins;
 mod types;

@@ -149,14 +149,9 @@ fn known_value_cannot_be_planned_as_unknown() {
     let config = value(&with(json!({"list": [{"port": "1"}]})));
     let mut planned = config.entries().clone();
     for name in ["name", "list"] {
-        planned.insert(name.to_owned(), Value::Unknown);
+        planned.insert(name.into(), Value::dynamic());
     }
-    let found = plan_faults(
-        &schema(),
-        &Value::Null,
-        &config,
-        &Value::Map(planned.clone()),
-    );
+    let found = plan_faults(&schema(), null(), &config, &Value::object(planned.clone()));
     assert_eq!(
         found,
         [
@@ -164,15 +159,15 @@ fn known_value_cannot_be_planned_as_unknown() {
             r#"list: planned an unknown value, but the configuration has [{"port":"1"}]"#,
         ]
     );
-    let same = Value::Map(planned);
-    assert!(plan_faults(&schema(), &Value::Null, &same, &same).is_empty());
+    let same = Value::object(planned);
+    assert!(plan_faults(&schema(), null(), &same, &same).is_empty());
 }
 
 #[test]
 fn plan_is_null_exactly_when_configuration_is_null() {
     let present = value(&with(json!({})));
     let faults = |config, planned| plan_faults(&schema(), &present, config, planned).len();
-    assert_eq!(faults(&Value::Null, &Value::Null), 0);
-    assert_eq!(faults(&Value::Null, &present), 1);
-    assert_eq!(faults(&present, &Value::Null), 1);
+    assert_eq!(faults(null(), null()), 0);
+    assert_eq!(faults(null(), &present), 1);
+    assert_eq!(faults(&present, null()), 1);
 }

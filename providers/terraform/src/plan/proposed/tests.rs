@@ -4,6 +4,7 @@ use serde_json::{Value as Json, json};
 
 use super::*;
 use crate::schema::examples::{block, computed, nested, objects, text, text_or_computed};
+use crate::value::Type;
 
 fn value(json: &Json) -> Value {
     Value::from_json(json).expect("a value")
@@ -93,21 +94,11 @@ fn prior_set_element_is_matched_at_most_once() {
     let member = block([("id", computed()), ("name", text())], []);
     let schema = block([], [("member", nested(Nesting::Set, member))]);
     let prior = json!({"member": [{"id": "1", "name": "a"}, {"id": "2", "name": "a"}]});
-    let config = Value::Map(
-        [(
-            "member".to_owned(),
-            Value::List(vec![value(&json!({"id": null, "name": "a"})); 3]),
-        )]
-        .into(),
-    );
+    let config = value(&json!({"member": vec![json!({"id": null, "name": "a"}); 3]}));
     let found = proposed(&schema, &value(&prior), &config);
-    let ids: Vec<&Value> = found
-        .part("member")
-        .items()
-        .iter()
-        .map(|one| one.part("id"))
-        .collect();
-    assert_eq!(ids, [&Value::text("1"), &Value::text("2"), &Value::Null]);
+    let members = stored_order(found.part("member"));
+    let ids: Vec<Json> = members.iter().map(|one| one.part("id").to_json()).collect();
+    assert_eq!(ids, [json!("1"), json!("2"), Json::Null]);
 }
 
 #[test]
@@ -136,14 +127,14 @@ fn unread_data_source_has_unknown_computed_values() {
         [("list", rule(Nesting::List)), ("set", rule(Nesting::Set))],
     );
     let config = value(&json!({"name": "x", "list": [{"port": "1"}], "set": [{"port": "1"}]}));
-    let found = proposed(&schema, &Value::Unknown, &config);
-    assert_eq!(found.part("id"), &Value::Unknown);
-    assert_eq!(found.part("name"), &Value::text("x"));
+    let found = proposed(&schema, &Value::dynamic(), &config);
+    assert_eq!(found.part("id"), &Value::unknown(Type::String));
+    assert_eq!(found.part("name"), &Value::string("x"));
     for name in ["list", "set"] {
         let one = &found.part(name).items()[0];
         assert_eq!(
             (one.part("id"), one.part("port")),
-            (&Value::Unknown, &Value::text("1"))
+            (&Value::unknown(Type::String), &Value::string("1"))
         );
     }
 }
@@ -152,8 +143,8 @@ fn unread_data_source_has_unknown_computed_values() {
 fn unknown_configuration_stays_unknown() {
     let rule = nested(Nesting::List, block([("port", text())], []));
     let schema = block([("name", text_or_computed())], [("rule", rule)]);
-    let unknown = ["name", "rule"].map(|name| (name.to_owned(), Value::Unknown));
-    let config = Value::Map(unknown.into());
+    let unknown = ["name", "rule"].map(|name| (name.to_owned(), Value::dynamic()));
+    let config = Value::object(unknown);
     let prior = value(&json!({"name": "x", "rule": [{"port": "1"}]}));
     assert_eq!(proposed(&schema, &prior, &config), config);
 }

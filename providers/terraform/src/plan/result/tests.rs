@@ -10,18 +10,13 @@ const UNKNOWN: &str = "?";
 
 /// Converts JSON to a value, treating the string `?` as unknown.
 fn value(json: &serde_json::Value) -> Value {
-    fn marked(value: Value) -> Value {
-        match value {
-            Value::String(text) if text == UNKNOWN => Value::Unknown,
-            Value::List(items) => Value::List(items.into_iter().map(marked).collect()),
-            Value::Map(values) => {
-                let values = values.into_iter();
-                Value::Map(values.map(|(name, value)| (name, marked(value))).collect())
-            }
-            other => other,
+    fn marked(value: &Value) -> Value {
+        match value.as_str() {
+            Some(UNKNOWN) => Value::dynamic(),
+            _ => value.map_children(|_, child| marked(child)),
         }
     }
-    marked(Value::from_json(json).expect("a value"))
+    marked(&Value::from_json(json).expect("a value"))
 }
 
 fn schema() -> Block {
@@ -30,7 +25,7 @@ fn schema() -> Block {
         [
             ("any", of(Type::Dynamic)),
             ("name", text()),
-            ("tags", of(Type::Map(Box::new(Type::String)))),
+            ("tags", of(Type::map(Type::String))),
         ],
         [
             ("list", nested(Nesting::List, rule())),

@@ -1,7 +1,7 @@
 //! Tests every provider RPC in protocol versions 5 and 6.
 
 use anneal_terraform::Version;
-use anneal_terraform::value::Value;
+use anneal_terraform::value::{Value, ValueExt as _};
 use anneal_terraform::wire::{
     ApplyResourceChangeRequest, ImportResourceStateRequest, PlanResourceChangeRequest, RawState,
     ReadDataSourceRequest, ReadResourceRequest, UpgradeResourceStateRequest, ValidateConfigRequest,
@@ -13,7 +13,7 @@ use super::fixture::{PluginFixture, SchemaCodec, encode};
 const THING: &str = "rehearsal_thing";
 
 fn text(text: &str) -> Value {
-    Value::String(text.to_owned())
+    Value::string(text)
 }
 
 #[tokio::test]
@@ -44,11 +44,8 @@ async fn both_protocol_versions_support_all_calls() {
         client.acknowledge("a").await.unwrap();
         let state = types.decode_thing(created.new_state.as_ref());
         assert!(state.is_wholly_known() && state.get("password").unwrap().is_null());
-        assert_eq!(
-            state.get("password_length"),
-            Some(&Value::Number("9".to_owned()))
-        );
-        let Some(Value::String(id)) = state.get("id").cloned() else {
+        assert_eq!(state.get("password_length"), Some(&Value::number(9)));
+        let Some(id) = state.part("id").as_str().map(str::to_owned) else {
             panic!("no id: {state:?}");
         };
 
@@ -72,6 +69,7 @@ async fn both_protocol_versions_support_all_calls() {
 
         let source = &types.0.data_sources[THING];
         let request = ReadDataSourceRequest {
+            provider_meta: None,
             type_name: THING.to_owned(),
             config: Some(encode(source, &json!({ "name": name }))),
             client_capabilities: None,
@@ -79,7 +77,7 @@ async fn both_protocol_versions_support_all_calls() {
         let data = client.read_data_source(&request);
         let data = data.await.unwrap();
         let data = Value::from_wire(data.state.as_ref(), &source.block.implied_type()).unwrap();
-        assert_eq!(data.get("value"), Some(&Value::Number("7".to_owned())));
+        assert_eq!(data.get("value"), Some(&Value::number(7)));
 
         let request = UpgradeResourceStateRequest {
             type_name: THING.to_owned(),

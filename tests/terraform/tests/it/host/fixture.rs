@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_provider::{Companion, Seals};
-use anneal_terraform::schema::{ProviderSchema, Schema};
-use anneal_terraform::value::Value;
+use anneal_terraform::schema::{FromWire as _, ProviderSchema, Schema};
+use anneal_terraform::value::{Value, ValueExt as _};
 use anneal_terraform::wire::{
     ApplyResourceChangeRequest, ConfigureRequest, DynamicValue, PlanResourceChangeRequest,
 };
@@ -180,8 +180,8 @@ pub(crate) struct SchemaCodec(pub(crate) ProviderSchema);
 impl SchemaCodec {
     pub(crate) async fn fetch(client: &Client) -> Self {
         let schemas = match client.schemas().await.unwrap() {
-            Schemas::V5(schemas) => ProviderSchema::try_from(&schemas),
-            Schemas::V6(schemas) => ProviderSchema::try_from(&schemas),
+            Schemas::V5(schemas) => ProviderSchema::from_wire(&schemas),
+            Schemas::V6(schemas) => ProviderSchema::from_wire(&schemas),
         };
         Self(schemas.unwrap())
     }
@@ -229,9 +229,8 @@ impl SchemaCodec {
 pub(crate) fn encode(schema: &Schema, given: &Json) -> DynamicValue {
     let ty = schema.block.implied_type();
     let given = Value::from_state(given.to_string().as_bytes(), &ty).unwrap();
-    let mut value = schema.block.empty();
-    if let (Value::Map(values), Value::Map(given)) = (&mut value, given) {
-        values.extend(given.into_iter().filter(|(_, value)| !value.is_null()));
-    }
-    value.to_wire(&ty).unwrap()
+    let mut values = schema.block.empty().entries().clone();
+    let given = given.entries().clone().into_iter();
+    values.extend(given.filter(|(_, value)| !value.is_null()));
+    Value::object(values).to_wire(&ty).unwrap()
 }

@@ -6,3 +6,5 @@ mod fixture;
 mod restarts;
 mod startup;
 mod supervision;
+
+pub(crate) use fixture::kill;

@@ -1,0 +1,324 @@
+//! Runs the provider plugins of a configuration for `validate`, `plan` and `console`.
+//!
+//! Starting a large plugin takes seconds, so each plugin is started once, as early as possible, and
+//! the same process serves schemas, validation, functions and the first provider configuration.
+//! Plugins are children of this process and die with it.
+
+mod calls;
+mod install;
+mod lock_file;
+mod plugin;
+mod response;
+mod session;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anneal_hcl_config::VersionConstraints;
+use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
+use anneal_hcl_plan::{
+    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
+    Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
+};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::Value;
+use anneal_hcl_value::schema::{FunctionSchema, Schema};
+use anneal_terraform::SchemaKind;
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use tokio::runtime::Runtime;
+
+use calls::Call;
+use install::Installer;
+pub use install::{InitReport, InstalledProvider, PluginOptions, init};
+pub use lock_file::LOCK_FILE;
+use plugin::Plugin;
+use response::Reporter;
+use session::Session;
+
+/// The providers that a configuration uses, with the versions that it accepts.
+pub type Requirements = BTreeMap<ProviderAddress, VersionConstraints>;
+
+/// The provider plugins of a configuration. Dropping this value stops their processes.
+///
+/// All methods block, and must not be called from an asynchronous task.
+pub struct Plugins {
+    plugins: BTreeMap<ProviderAddress, Arc<Plugin>>,
+    instances: Mutex<BTreeMap<ProviderInstance, Arc<Session>>>,
+    warnings: Diagnostics,
+    parallelism: usize,
+    /// `None` only while dropping.
+    runtime: Option<Runtime>,
+}
+
+impl Plugins {
+    /// Reads the lock file and the CLI configuration. Each plugin is installed and started on first
+    /// use, and a failure to do so is reported by the call that needs the plugin.
+    ///
+    /// # Errors
+    ///
+    /// Returns diagnostics if the lock file or the CLI configuration is invalid.
+    pub fn new(requirements: &Requirements, options: &PluginOptions) -> Result<Self, Diagnostics> {
+        let installer = Installer::new(options)?;
+        let mut plugins = BTreeMap::new();
+        for (address, requirement) in installer.requirements(requirements, false)? {
+            let plugin = Plugin::new(requirement, installer.sources.clone(), options.clone());
+            plugins.insert(address, Arc::new(plugin));
+        }
+        Ok(Self {
+            plugins,
+            instances: Mutex::default(),
+            warnings: installer.warnings(),
+            parallelism: options.parallelism.max(1),
+            runtime: Some(new_runtime()?),
+        })
+    }
+
+    /// Starts all plugins in the background, and returns immediately.
+    pub fn start_all(&self) {
+        for plugin in self.plugins.values().map(Arc::clone) {
+            // A failure is remembered, and reported by the first call that needs the plugin.
+            self.runtime()
+                .spawn(async move { drop(plugin.loaded().await) });
+        }
+    }
+
+    /// Returns warnings about the CLI configuration.
+    pub fn warnings(&self) -> &[Diagnostic] {
+        &self.warnings
+    }
+
+    fn runtime(&self) -> &Runtime {
+        self.runtime
+            .as_ref()
+            .expect("the runtime exists until the drop")
+    }
+
+    fn plugin(&self, provider: &ProviderAddress) -> Result<&Arc<Plugin>, String> {
+        let plugin = self.plugins.get(provider);
+        plugin.ok_or_else(|| format!("the configuration does not require the provider {provider}"))
+    }
+
+    fn schema(
+        &self,
+        provider: &ProviderAddress,
+        kind: SchemaKind,
+        name: &str,
+    ) -> Result<Option<Arc<Schema>>, String> {
+        let schemas = self.runtime().block_on(self.plugin(provider)?.schemas())?;
+        Ok(schemas
+            .get(kind, name)?
+            .map(|typed| Arc::clone(&typed.schema)))
+    }
+
+    /// Runs `call` for each request concurrently, and returns the responses in request order.
+    fn batch<R, T>(
+        &self,
+        requests: &[R],
+        call: impl AsyncFn(&R, &mut Reporter) -> Result<T, String>,
+    ) -> Vec<Response<T>> {
+        let call = &call;
+        let calls = requests
+            .iter()
+            .enumerate()
+            .map(|(position, request)| async move {
+                let mut reporter = Reporter::default();
+                let result = call(request, &mut reporter).await;
+                (position, reporter.finish(result))
+            });
+        let responses = stream::iter(calls).buffer_unordered(self.parallelism);
+        let responses: BTreeMap<_, _> = self.runtime().block_on(responses.collect());
+        responses.into_values().collect()
+    }
+
+    fn single<T>(&self, call: impl AsyncFnOnce(&mut Reporter) -> Result<T, String>) -> Response<T> {
+        let mut reporter = Reporter::default();
+        let result = self.runtime().block_on(call(&mut reporter));
+        reporter.finish(result)
+    }
+
+    /// Prepares a call that needs no provider configuration.
+    async fn unconfigured(&self, provider: &ProviderAddress) -> Result<Call, String> {
+        let (schemas, session) = self.plugin(provider)?.loaded().await?;
+        Ok(Call { schemas, session })
+    }
+
+    /// Prepares a call to a configured provider instance.
+    async fn configured(&self, instance: &ProviderInstance) -> Result<Call, String> {
+        let session = lock(&self.instances).get(instance).cloned();
+        Ok(Call {
+            session: session.ok_or_else(|| format!("{instance} is not configured"))?,
+            schemas: self.plugin(&instance.config.provider)?.schemas().await?,
+        })
+    }
+}
+
+impl Providers for Plugins {
+    fn provider_schema(&self, provider: &ProviderAddress) -> Result<Arc<Schema>, String> {
+        Ok(self
+            .schema(provider, SchemaKind::Config, "")?
+            .unwrap_or_default())
+    }
+
+    fn meta_schema(&self, provider: &ProviderAddress) -> Result<Option<Arc<Schema>>, String> {
+        self.schema(provider, SchemaKind::Meta, "")
+    }
+
+    fn resource_schema(
+        &self,
+        provider: &ProviderAddress,
+        mode: ResourceMode,
+        type_name: &str,
+    ) -> Result<Option<Arc<Schema>>, String> {
+        self.schema(provider, calls::schema_kind(mode), type_name)
+    }
+
+    fn resource_types(&self, provider: &ProviderAddress, mode: ResourceMode) -> Vec<String> {
+        let plugin = self.plugin(provider);
+        let schemas = plugin.and_then(|plugin| self.runtime().block_on(plugin.schemas()));
+        schemas.map_or_else(
+            |_| Vec::new(),
+            |it| it.cache.names(calls::schema_kind(mode)),
+        )
+    }
+
+    fn validate_provider(&self, provider: &ProviderAddress, config: &Value) -> Response<()> {
+        self.single(async |reporter| {
+            self.unconfigured(provider)
+                .await?
+                .validate_provider(config, reporter)
+                .await
+        })
+    }
+
+    fn configure(&self, instance: &ProviderInstance, config: &Value) -> Response<()> {
+        self.single(async |reporter| {
+            let plugin = self.plugin(&instance.config.provider)?;
+            let schemas = plugin.schemas().await?;
+            let session = plugin.session_for(config).await?;
+            let call = Call { schemas, session };
+            call.configure(config, reporter).await?;
+            lock(&self.instances).insert(instance.clone(), call.session);
+            Ok(())
+        })
+    }
+
+    fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {
+        self.batch(requests, async |request, reporter| {
+            let call = self.unconfigured(&request.provider.config.provider).await?;
+            call.validate(request, reporter).await
+        })
+    }
+
+    fn upgrade(&self, requests: &[UpgradeRequest]) -> Vec<Response<Value>> {
+        self.batch(requests, async |request, reporter| {
+            self.configured(&request.provider)
+                .await?
+                .upgrade(request, reporter)
+                .await
+        })
+    }
+
+    fn refresh(&self, requests: &[RefreshRequest]) -> Vec<Response<ProviderObject>> {
+        self.batch(requests, async |request, reporter| {
+            self.configured(&request.provider)
+                .await?
+                .refresh(request, reporter)
+                .await
+        })
+    }
+
+    fn plan(&self, requests: &[PlanRequest]) -> Vec<Response<PlannedObject>> {
+        self.batch(requests, async |request, reporter| {
+            self.configured(&request.provider)
+                .await?
+                .plan(request, reporter)
+                .await
+        })
+    }
+
+    fn read(&self, requests: &[ReadRequest]) -> Vec<Response<Value>> {
+        self.batch(requests, async |request, reporter| {
+            let call = self.configured(&request.provider).await?;
+            match request.address.resource.mode {
+                ResourceMode::Ephemeral => call.open_ephemeral(request, reporter).await,
+                _ => call.read_data_source(request, reporter).await,
+            }
+        })
+    }
+
+    fn import(&self, requests: &[ImportRequest]) -> Vec<Response<ProviderObject>> {
+        self.batch(requests, async |request, reporter| {
+            self.configured(&request.provider)
+                .await?
+                .import(request, reporter)
+                .await
+        })
+    }
+
+    fn move_state(&self, request: &MoveRequest) -> Response<ProviderObject> {
+        self.single(async |reporter| {
+            self.configured(&request.provider)
+                .await?
+                .move_state(request, reporter)
+                .await
+        })
+    }
+
+    fn function_schema(
+        &self,
+        provider: &ProviderAddress,
+        name: &str,
+    ) -> Result<Option<Arc<FunctionSchema>>, String> {
+        self.runtime()
+            .block_on(self.plugin(provider)?.schemas())?
+            .function(name)
+    }
+
+    fn call_function(
+        &self,
+        provider: &ProviderAddress,
+        name: &str,
+        arguments: &[Value],
+    ) -> Result<Value, String> {
+        self.runtime().block_on(async {
+            self.unconfigured(provider)
+                .await?
+                .call_function(name, arguments)
+                .await
+        })
+    }
+}
+
+impl Drop for Plugins {
+    fn drop(&mut self) {
+        let Some(runtime) = self.runtime.take() else {
+            return;
+        };
+        let sessions: Vec<_> = self.plugins.values().flat_map(|it| it.sessions()).collect();
+        runtime.block_on(async {
+            // An ephemeral resource may hold the credentials that another provider needs to close its
+            // own, so no process stops before all are closed.
+            join_all(sessions.iter().map(|session| session.close_ephemerals())).await;
+            join_all(sessions.iter().map(|session| session.process.stop())).await;
+        });
+        // Kills plugins that are still starting, without waiting for a download or a digest.
+        runtime.shutdown_background();
+    }
+}
+
+/// Creates the runtime for plugins. Its worker thread spawns them, and they die with that thread.
+fn new_runtime() -> Result<Runtime, Diagnostics> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .thread_name("providers")
+        .enable_all()
+        .build();
+    runtime.map_err(|error| {
+        vec![Diagnostic::error("Cannot start providers").with_detail(error.to_string())]
+    })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,463 @@
+//! Translates the planner's requests into plugin calls, and checks the responses.
+
+use std::sync::Arc;
+
+use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
+use anneal_hcl_plan::{
+    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderObject, ReadRequest,
+    RefreshRequest, UpgradeRequest, ValidateRequest,
+};
+use anneal_hcl_value::{Type, Value};
+use anneal_terraform::plan::{normalised, proposed, redacted_plan_faults};
+use anneal_terraform::value::ValueExt as _;
+use anneal_terraform::wire::{self, ClientCapabilities, Deferred, DynamicValue, RawState};
+use anneal_terraform::{Client, SchemaKind, TERRAFORM_VERSION};
+
+use super::lock;
+use super::plugin::{Schemas, TypedSchema};
+use super::response::{Reporter, path};
+use super::session::Session;
+
+const CAPABILITIES: Option<ClientCapabilities> = Some(ClientCapabilities {
+    deferral_allowed: false,
+    write_only_attributes_allowed: true,
+});
+
+pub(super) fn schema_kind(mode: ResourceMode) -> SchemaKind {
+    match mode {
+        ResourceMode::Managed => SchemaKind::Resource,
+        ResourceMode::Data => SchemaKind::DataSource,
+        ResourceMode::Ephemeral => SchemaKind::Ephemeral,
+    }
+}
+
+/// The process that receives a call, and the schemas of its provider.
+pub(super) struct Call {
+    pub(super) schemas: Arc<Schemas>,
+    pub(super) session: Arc<Session>,
+}
+
+impl Call {
+    pub(super) async fn validate_provider(
+        &self,
+        config: &Value,
+        reporter: &mut Reporter,
+    ) -> Result<(), String> {
+        let config = encode(config, &self.schema(SchemaKind::Config, "")?.ty)?;
+        let response = self.client().prepare_config(config).await;
+        reporter.check(&self.session.response(response).await?.diagnostics)
+    }
+
+    pub(super) async fn configure(
+        &self,
+        config: &Value,
+        reporter: &mut Reporter,
+    ) -> Result<(), String> {
+        let request = wire::ConfigureRequest {
+            terraform_version: TERRAFORM_VERSION.to_owned(),
+            config: Some(encode(config, &self.schema(SchemaKind::Config, "")?.ty)?),
+            client_capabilities: CAPABILITIES,
+        };
+        let configure = async || {
+            let response = self
+                .session
+                .response(self.client().configure(&request).await)
+                .await;
+            response.map(|response| response.diagnostics)
+        };
+        reporter.check(
+            self.session
+                .configuration
+                .get_or_try_init(configure)
+                .await?,
+        )
+    }
+
+    pub(super) async fn validate(
+        &self,
+        request: &ValidateRequest,
+        reporter: &mut Reporter,
+    ) -> Result<(), String> {
+        let (type_name, typed) = self.resource(&request.address)?;
+        let message = wire::ValidateConfigRequest {
+            type_name,
+            config: Some(encode(&request.config, &typed.ty)?),
+            client_capabilities: CAPABILITIES,
+        };
+        let response = match request.address.resource.mode {
+            ResourceMode::Managed => self.client().validate_resource(&message).await,
+            ResourceMode::Data => self.client().validate_data_source(&message).await,
+            ResourceMode::Ephemeral => self.client().validate_ephemeral(&message).await,
+        };
+        reporter.check(&self.session.response(response).await?.diagnostics)
+    }
+
+    pub(super) async fn upgrade(
+        &self,
+        request: &UpgradeRequest,
+        reporter: &mut Reporter,
+    ) -> Result<Value, String> {
+        let (type_name, typed) = self.resource(&request.address)?;
+        let (stored, supported) = (request.schema_version, typed.schema.version);
+        if stored > supported {
+            let detail = format!(
+                "The state has schema version {stored}, but the selected provider supports versions \
+                 up to {supported}. Select a newer provider version."
+            );
+            return Err(reporter.error("State from a newer provider version", detail));
+        }
+        let is_current = stored == supported && request.stored.ty().conforms_to(&typed.ty);
+        let ty = if is_current {
+            &typed.ty
+        } else {
+            request.stored.ty()
+        };
+        let message = wire::UpgradeResourceStateRequest {
+            type_name,
+            version: stored,
+            raw_state: Some(raw_state(&request.stored, ty)?),
+        };
+        let response = self
+            .session
+            .response(self.client().upgrade_state(&message).await)
+            .await?;
+        reporter.check(&response.diagnostics)?;
+        let value = state(response.upgraded_state.as_ref(), &typed, reporter)?;
+        // Refreshing a null would wrongly report the object as deleted.
+        present(value, reporter)
+    }
+
+    pub(super) async fn refresh(
+        &self,
+        request: &RefreshRequest,
+        reporter: &mut Reporter,
+    ) -> Result<ProviderObject, String> {
+        let (type_name, typed) = self.resource(&request.address)?;
+        let message = wire::ReadResourceRequest {
+            type_name,
+            current_state: Some(encode(&request.object.value, &typed.ty)?),
+            private: request.object.private.clone().into(),
+            provider_meta: self.meta(request.provider_meta.as_ref())?,
+            client_capabilities: CAPABILITIES,
+            current_identity: None,
+        };
+        let response = self
+            .session
+            .response(self.client().read(&message).await)
+            .await?;
+        reporter.check(&response.diagnostics)?;
+        reject_deferral(response.deferred, reporter)?;
+        Ok(ProviderObject {
+            value: state(response.new_state.as_ref(), &typed, reporter)?,
+            private: response.private.into(),
+        })
+    }
+
+    pub(super) async fn plan(
+        &self,
+        request: &PlanRequest,
+        reporter: &mut Reporter,
+    ) -> Result<PlannedObject, String> {
+        let (type_name, typed) = self.resource(&request.address)?;
+        let (prior, config, block) = (&request.prior.value, &request.config, &typed.schema.block);
+        if config.is_null() && !self.schemas.cache.capabilities().plan_destroy {
+            return Ok(PlannedObject {
+                value: Value::null(typed.ty.clone()),
+                private: request.prior.private.clone(),
+                requires_replace: Vec::new(),
+                legacy_type_system: false,
+            });
+        }
+        let proposed = match config.is_null() {
+            true => config.clone(),
+            false => proposed(block, prior, config),
+        };
+        let message = wire::PlanResourceChangeRequest {
+            type_name,
+            prior_state: Some(encode(prior, &typed.ty)?),
+            proposed_new_state: Some(encode(&proposed, &typed.ty)?),
+            config: Some(encode(config, &typed.ty)?),
+            prior_private: request.prior.private.clone().into(),
+            provider_meta: self.meta(request.provider_meta.as_ref())?,
+            client_capabilities: CAPABILITIES,
+            prior_identity: None,
+        };
+        let response = self
+            .session
+            .response(self.client().plan(&message).await)
+            .await?;
+        reporter.check(&response.diagnostics)?;
+        reject_deferral(response.deferred, reporter)?;
+        let value = decode(response.planned_state.as_ref(), &typed.ty, reporter)?;
+        // The legacy SDK may deviate from the configuration, but not on whether the object exists.
+        if !response.legacy_type_system || value.is_null() != config.is_null() {
+            check_plan(&typed, request, &value, reporter)?;
+        }
+        Ok(PlannedObject {
+            value,
+            private: response.planned_private.into(),
+            requires_replace: response.requires_replace.iter().map(path).collect(),
+            legacy_type_system: response.legacy_type_system,
+        })
+    }
+
+    pub(super) async fn read_data_source(
+        &self,
+        request: &ReadRequest,
+        reporter: &mut Reporter,
+    ) -> Result<Value, String> {
+        let (type_name, typed) = self.resource(&request.address)?;
+        let message = wire::ReadDataSourceRequest {
+            type_name,
+            config: Some(encode(&request.config, &typed.ty)?),
+            provider_meta: self.meta(request.provider_meta.as_ref())?,
+            client_capabilities: CAPABILITIES,
+        };
+        let response = self
+            .session
+            .response(self.client().read_data_source(&message).await)
+            .await?;
+        reporter.check(&response.diagnostics)?;
+        reject_deferral(response.deferred, reporter)?;
+        let value = decode(response.state.as_ref(), &typed.ty, reporter)?;
+        present(known(value, reporter)?, reporter)
+    }
+
+    pub(super) async fn open_ephemeral(
+        &self,
+        request: &ReadRequest,
+        reporter: &mut Reporter,
+    ) -> Result<Value, String> {
+        let (type_name, typed) = self.resource(&request.address)?;
+        let message = wire::OpenEphemeralResourceRequest {
+            type_name,
+            config: Some(encode(&request.config, &typed.ty)?),
+            client_capabilities: CAPABILITIES,
+        };
+        let response = self
+            .session
+            .response(self.client().open_ephemeral(&message).await)
+            .await?;
+        reporter.check(&response.diagnostics)?;
+        reject_deferral(response.deferred, reporter)?;
+        lock(&self.session.ephemerals).push(wire::CloseEphemeralResourceRequest {
+            type_name: message.type_name,
+            private: response.private,
+        });
+        present(
+            decode(response.result.as_ref(), &typed.ty, reporter)?,
+            reporter,
+        )
+    }
+
+    pub(super) async fn import(
+        &self,
+        request: &ImportRequest,
+        reporter: &mut Reporter,
+    ) -> Result<ProviderObject, String> {
+        let (type_name, typed) = self.resource(&request.address)?;
+        let message = wire::ImportResourceStateRequest {
+            type_name,
+            id: request.id.clone(),
+            client_capabilities: CAPABILITIES,
+            identity: None,
+        };
+        let response = self
+            .session
+            .response(self.client().import(&message).await)
+            .await?;
+        reporter.check(&response.diagnostics)?;
+        let found = response.imported_resources;
+        let ([object], true) = (
+            &found[..],
+            found.iter().all(|it| it.type_name == message.type_name),
+        ) else {
+            let detail = format!(
+                "An import must yield exactly one object of the type {}, but the provider returned \
+                 {} object(s) for this id.",
+                message.type_name,
+                found.len()
+            );
+            return Err(reporter.error("Cannot import the object", detail));
+        };
+        Ok(ProviderObject {
+            value: state(object.state.as_ref(), &typed, reporter)?,
+            private: object.private.to_vec(),
+        })
+    }
+
+    pub(super) async fn move_state(
+        &self,
+        request: &MoveRequest,
+        reporter: &mut Reporter,
+    ) -> Result<ProviderObject, String> {
+        let (target_type_name, typed) = self.resource(&request.address)?;
+        if !self.schemas.cache.capabilities().move_resource_state {
+            let detail = format!(
+                "The provider cannot convert an object of the type {} to {target_type_name}. Use a \
+                 `removed` block and an `import` block instead.",
+                request.source_type
+            );
+            return Err(reporter.error("Unsupported move between resource types", detail));
+        }
+        let source = &request.source;
+        let message = wire::MoveResourceStateRequest {
+            source_provider_address: request.source_provider.to_string(),
+            source_type_name: request.source_type.clone(),
+            source_schema_version: request.source_schema_version,
+            source_state: Some(raw_state(&source.value, source.value.ty())?),
+            target_type_name,
+            source_private: source.private.clone().into(),
+        };
+        let response = self
+            .session
+            .response(self.client().move_state(&message).await)
+            .await?;
+        reporter.check(&response.diagnostics)?;
+        let value = state(response.target_state.as_ref(), &typed, reporter)?;
+        Ok(ProviderObject {
+            value: present(value, reporter)?,
+            private: response.target_private.into(),
+        })
+    }
+
+    pub(super) async fn call_function(
+        &self,
+        name: &str,
+        arguments: &[Value],
+    ) -> Result<Value, String> {
+        let schema = self.schemas.function(name)?;
+        let schema = schema.ok_or_else(|| format!("the provider has no function `{name}`"))?;
+        let arguments = arguments.iter().enumerate().map(|(position, argument)| {
+            let parameter = schema.parameter(position).ok_or("too many arguments")?;
+            encode(argument, &parameter.ty)
+        });
+        let message = wire::CallFunctionRequest {
+            name: name.to_owned(),
+            arguments: arguments.collect::<Result<_, _>>()?,
+        };
+        let response = self
+            .session
+            .response(self.client().call_function(&message).await)
+            .await?;
+        if let Some(error) = response.error {
+            let position = error
+                .function_argument
+                .and_then(|it| usize::try_from(it).ok());
+            return Err(
+                match position.and_then(|position| schema.parameter(position)) {
+                    Some(parameter) => {
+                        format!("invalid value for `{}`: {}", parameter.name, error.text)
+                    }
+                    None => error.text,
+                },
+            );
+        }
+        Value::from_wire(response.result.as_ref(), &schema.returns)
+            .map_err(|error| format!("the provider returned an invalid result: {error}"))
+    }
+
+    fn client(&self) -> &Client {
+        self.session.process.client()
+    }
+
+    fn schema(&self, kind: SchemaKind, name: &str) -> Result<Arc<TypedSchema>, String> {
+        let schema = self.schemas.get(kind, name)?;
+        schema.ok_or_else(|| format!("the provider has no type `{name}`"))
+    }
+
+    /// Returns the name and the schema of the resource's type.
+    fn resource(&self, address: &InstanceAddress) -> Result<(String, Arc<TypedSchema>), String> {
+        let resource = &address.resource;
+        let schema = self.schema(schema_kind(resource.mode), &resource.type_name)?;
+        Ok((resource.type_name.to_string(), schema))
+    }
+
+    /// Encodes a `provider_meta` block. A provider that accepts such blocks expects at least a null.
+    fn meta(&self, meta: Option<&Value>) -> Result<Option<DynamicValue>, String> {
+        let Some(typed) = self.schemas.get(SchemaKind::Meta, "")? else {
+            return Ok(None);
+        };
+        encode(meta.unwrap_or(&Value::null(Type::Dynamic)), &typed.ty).map(Some)
+    }
+}
+
+fn encode(value: &Value, ty: &Type) -> Result<DynamicValue, String> {
+    value
+        .to_wire(ty)
+        .map_err(|error| format!("cannot encode the request: {error}"))
+}
+
+fn raw_state(value: &Value, ty: &Type) -> Result<RawState, String> {
+    Ok(RawState {
+        json: value
+            .to_state(ty)
+            .map_err(|error| format!("cannot encode the state: {error}"))?
+            .into(),
+        ..RawState::default()
+    })
+}
+
+fn decode(
+    value: Option<&DynamicValue>,
+    ty: &Type,
+    reporter: &mut Reporter,
+) -> Result<Value, String> {
+    Value::from_wire(value, ty).map_err(|error| {
+        reporter.provider_bug("Invalid response from the provider", &error.to_string())
+    })
+}
+
+/// Decodes the state of a managed object.
+fn state(
+    value: Option<&DynamicValue>,
+    typed: &TypedSchema,
+    reporter: &mut Reporter,
+) -> Result<Value, String> {
+    let value = known(decode(value, &typed.ty, reporter)?, reporter)?;
+    Ok(normalised(&typed.schema.block, &value))
+}
+
+fn known(value: Value, reporter: &mut Reporter) -> Result<Value, String> {
+    if value.is_wholly_known() {
+        return Ok(value);
+    }
+    let detail = "The provider returned unknown values for an existing object.";
+    Err(reporter.provider_bug("Invalid response from the provider", detail))
+}
+
+fn present(value: Value, reporter: &mut Reporter) -> Result<Value, String> {
+    if !value.is_null() {
+        return Ok(value);
+    }
+    let detail = "The provider returned neither an object nor an error.";
+    Err(reporter.provider_bug("Invalid response from the provider", detail))
+}
+
+fn reject_deferral(deferred: Option<Deferred>, reporter: &mut Reporter) -> Result<(), String> {
+    let detail = "The provider needs values that are not known until apply. Use -target to apply the \
+                  resources that supply these values first.";
+    match deferred {
+        Some(_) => Err(reporter.error("The provider deferred the request", detail.to_owned())),
+        None => Ok(()),
+    }
+}
+
+fn check_plan(
+    typed: &TypedSchema,
+    request: &PlanRequest,
+    planned: &Value,
+    reporter: &mut Reporter,
+) -> Result<(), String> {
+    // Values arrive here without their marks, so any value may be sensitive.
+    let faults = redacted_plan_faults(
+        &typed.schema.block,
+        &request.prior.value,
+        &request.config,
+        planned,
+    );
+    match faults.join("\n") {
+        faults if faults.is_empty() => Ok(()),
+        faults => Err(reporter.provider_bug("The provider produced an invalid plan", &faults)),
+    }
+}

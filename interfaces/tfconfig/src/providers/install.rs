@@ -1,0 +1,216 @@
+//! Selects and installs the providers of a configuration, as its lock file allows.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use anneal_hcl_config::address::ProviderAddress;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_provider::{Companion, default_host_dir};
+use anneal_terraform::install::{Address, Error, ProviderSources, Requirement, resolve};
+use futures_util::future::join_all;
+
+use super::lock_file::{LOCK_FILE, LockEntry, LockFile};
+use super::{Requirements, new_runtime};
+
+/// The default number of concurrent provider calls. Matches OpenTofu, and is tolerated by the rate
+/// limits of cloud APIs.
+const PARALLELISM: usize = 10;
+
+/// The locations and environment of a configuration's plugins.
+#[derive(Clone, Debug)]
+pub struct PluginOptions {
+    /// The root module, which holds the lock file and is the working directory of plugins.
+    pub directory: PathBuf,
+    /// The directory for installed providers and cached schemas.
+    pub host_dir: PathBuf,
+    /// The program that launches plugins.
+    pub companion: Companion,
+    /// The environment variables that locate the CLI configuration and the `.terraform` directory.
+    pub variables: BTreeMap<OsString, OsString>,
+    /// The maximum number of concurrent provider calls.
+    pub parallelism: usize,
+    /// Whether [`init`] must leave the lock file unchanged. Every provider then needs an entry.
+    pub read_only_lock_file: bool,
+}
+
+impl PluginOptions {
+    /// Returns the options for the root module `directory`, in this process's environment.
+    pub fn for_directory(directory: &Path) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            host_dir: default_host_dir(),
+            companion: Companion::this_program(),
+            variables: std::env::vars_os().collect(),
+            parallelism: PARALLELISM,
+            read_only_lock_file: false,
+        }
+    }
+
+    fn data_dir(&self) -> PathBuf {
+        let given = self.variables.get(std::ffi::OsStr::new("TF_DATA_DIR"));
+        let given = given.filter(|dir| !dir.is_empty()).map(Path::new);
+        self.directory
+            .join(given.unwrap_or(Path::new(".terraform")))
+    }
+}
+
+/// The result of [`init`].
+#[derive(Clone, Debug)]
+pub struct InitReport {
+    pub providers: Vec<InstalledProvider>,
+    /// Whether the lock file was created or updated.
+    pub lock_file_changed: bool,
+    pub warnings: Diagnostics,
+}
+
+/// A provider that is ready to run.
+#[derive(Clone, Debug)]
+pub struct InstalledProvider {
+    pub address: ProviderAddress,
+    /// The version, or `None` for a build from `dev_overrides`.
+    pub version: Option<String>,
+}
+
+/// Installs the required providers, and records them in the lock file. With `upgrade`, selects the
+/// newest acceptable versions instead of the locked versions.
+///
+/// Blocks, and must not be called from an asynchronous task.
+///
+/// # Errors
+///
+/// Returns a diagnostic for each provider that cannot be installed. The lock file is then unchanged.
+pub fn init(
+    requirements: &Requirements,
+    options: &PluginOptions,
+    upgrade: bool,
+) -> Result<InitReport, Diagnostics> {
+    let installer = Installer::new(options)?;
+    let wanted = installer.requirements(requirements, upgrade)?;
+    let packages = wanted.values().map(|it| resolve(&installer.sources, it));
+    let packages = new_runtime()?.block_on(join_all(packages));
+    let errors = packages.iter().filter_map(|it| it.as_ref().err());
+    let errors: Diagnostics = errors.map(install_error).collect();
+    if !errors.is_empty() {
+        return Err(errors);
+    }
+    let mut lock_file = LockFile::default();
+    let mut providers = Vec::new();
+    for ((address, requirement), package) in wanted.into_iter().zip(packages.into_iter().flatten())
+    {
+        let version = package.locked.as_ref().map(|it| it.version.to_string());
+        // An overridden provider keeps its entry, because other users run the released build.
+        if let Some(locked) = package.locked.or(requirement.locked) {
+            let constraints = requirements[&address].to_string();
+            let entry = LockEntry {
+                locked,
+                constraints,
+            };
+            lock_file.entries.insert(requirement.source, entry);
+        }
+        providers.push(InstalledProvider { address, version });
+    }
+    if options.read_only_lock_file {
+        check_unchanged(&installer.lock_file, &lock_file)?;
+    }
+    let lock_file_changed = !options.read_only_lock_file && lock_file != installer.lock_file;
+    if lock_file_changed {
+        lock_file
+            .write(&options.directory)
+            .map_err(|error| vec![error])?;
+    }
+    Ok(InitReport {
+        providers,
+        lock_file_changed,
+        warnings: installer.warnings(),
+    })
+}
+
+/// Fails if a selected version is not in the existing lock file. New hashes are not required.
+fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagnostics> {
+    let missing = selected.entries.iter().filter_map(|(address, entry)| {
+        let version = &entry.locked.version;
+        let locked = existing.entries.get(address).map(|it| &it.locked.version);
+        (locked != Some(version)).then(|| {
+            Diagnostic::error("The lock file is read-only").with_detail(format!(
+                "{LOCK_FILE} has no entry for {address} {version}. Run `anneal init` without \
+                 -lockfile=readonly to add the entry."
+            ))
+        })
+    });
+    match missing.collect::<Diagnostics>() {
+        missing if missing.is_empty() => Ok(()),
+        missing => Err(missing),
+    }
+}
+
+/// The sources and locked versions of a configuration's providers.
+pub(super) struct Installer {
+    pub(super) sources: ProviderSources,
+    lock_file: LockFile,
+}
+
+impl Installer {
+    pub(super) fn new(options: &PluginOptions) -> Result<Self, Diagnostics> {
+        let sources = ProviderSources::of_environment(&options.host_dir, &options.variables);
+        let sources = sources.map_err(|error| vec![install_error(&error)])?;
+        Ok(Self {
+            sources: sources
+                .with_folder(options.directory.join("terraform.d/plugins"))
+                .with_folder(options.data_dir().join("providers")),
+            lock_file: LockFile::read(&options.directory)?,
+        })
+    }
+
+    pub(super) fn warnings(&self) -> Diagnostics {
+        let warning = self.sources.warning().map(str::to_owned);
+        let warning =
+            warning.map(|it| Diagnostic::warning("Invalid CLI configuration").with_detail(it));
+        warning.into_iter().collect()
+    }
+
+    /// Combines the configuration's constraints with the lock file.
+    pub(super) fn requirements(
+        &self,
+        requirements: &Requirements,
+        upgrade: bool,
+    ) -> Result<BTreeMap<ProviderAddress, Requirement>, Diagnostics> {
+        let plugins = requirements
+            .iter()
+            .filter(|(address, _)| !address.is_builtin());
+        let requirement = |address: &ProviderAddress, constraints: String| {
+            let own: Address = address.to_string().parse()?;
+            let is_required = |name: String| requirements.keys().any(|it| it.to_string() == name);
+            // A lock file from Terraform names its own registry, whose builds have other hashes.
+            let counterpart = own.counterpart().filter(|other| {
+                let entries = &self.lock_file.entries;
+                !entries.contains_key(&own)
+                    && entries.contains_key(other)
+                    && !is_required(other.to_string())
+            });
+            let source = counterpart.unwrap_or(own);
+            Ok::<_, Error>(Requirement {
+                locked: self
+                    .lock_file
+                    .entries
+                    .get(&source)
+                    .map(|it| it.locked.clone()),
+                source,
+                constraint: constraints.parse()?,
+                upgrade,
+            })
+        };
+        let all = plugins.map(|(address, constraints)| {
+            Ok((
+                address.clone(),
+                requirement(address, constraints.to_string())?,
+            ))
+        });
+        let all = all.collect::<Result<_, Error>>();
+        all.map_err(|error| vec![install_error(&error)])
+    }
+}
+
+fn install_error(error: &Error) -> Diagnostic {
+    Diagnostic::error("Cannot install provider").with_detail(error.to_string())
+}

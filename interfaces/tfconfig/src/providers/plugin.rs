@@ -1,0 +1,218 @@
+//! The package, schemas and processes of a provider, each obtained once.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::sync::{Arc, Mutex};
+
+use anneal_hcl_value::schema::{FunctionSchema, Schema};
+use anneal_hcl_value::{Type, Value};
+use anneal_terraform::install::{ProviderPackage, ProviderSources, Requirement, resolve};
+use anneal_terraform::wire::Empty;
+use anneal_terraform::{ChildPlugin, SchemaCache, SchemaKind};
+use tokio::sync::OnceCell;
+
+use super::install::PluginOptions;
+use super::lock;
+use super::session::Session;
+
+/// A value that is computed once. A failure is remembered too, so that it is not retried per call.
+type Lazy<T> = OnceCell<Result<Arc<T>, String>>;
+
+pub(super) struct Plugin {
+    requirement: Requirement,
+    sources: ProviderSources,
+    options: PluginOptions,
+    package: Lazy<ProviderPackage>,
+    schemas: Lazy<Schemas>,
+    /// The process for calls that need no configuration. The first configuration also uses it.
+    first: Lazy<Session>,
+    /// The process of each distinct provider configuration.
+    configured: tokio::sync::Mutex<Vec<(Value, Arc<Session>)>>,
+    /// All processes that have completed their handshake.
+    started: Mutex<Vec<Arc<Session>>>,
+}
+
+impl Plugin {
+    pub(super) fn new(
+        requirement: Requirement,
+        sources: ProviderSources,
+        options: PluginOptions,
+    ) -> Self {
+        Self {
+            requirement,
+            sources,
+            options,
+            package: Lazy::new(),
+            schemas: Lazy::new(),
+            first: Lazy::new(),
+            configured: tokio::sync::Mutex::default(),
+            started: Mutex::default(),
+        }
+    }
+
+    /// Returns the schemas. If they are cached, no process is needed.
+    pub(super) async fn schemas(&self) -> Result<Arc<Schemas>, String> {
+        let load = async || {
+            let (host_dir, package) = (&self.options.host_dir, self.package().await?);
+            if let Some(cache) = SchemaCache::open(host_dir, &package.sha256) {
+                return Ok(Arc::new(Schemas::new(cache)));
+            }
+            let session = self.first().await?;
+            let cache =
+                SchemaCache::fetch(session.process.client(), host_dir, &package.sha256).await;
+            let cache =
+                cache.map_err(|error| format!("provider {}: {error}", self.requirement.source))?;
+            let _ = session.has_sent_schemas.set(());
+            Ok(Arc::new(Schemas::new(cache)))
+        };
+        self.schemas.get_or_init(load).await.clone()
+    }
+
+    /// Returns the schemas, and a process that is ready for calls that need no configuration.
+    pub(super) async fn loaded(&self) -> Result<(Arc<Schemas>, Arc<Session>), String> {
+        let (schemas, session) = (self.schemas().await?, self.first().await?);
+        initialize(&schemas, &session).await?;
+        Ok((schemas, session))
+    }
+
+    /// Returns the process for a provider configuration. A process can be configured only once, so
+    /// each distinct configuration needs its own.
+    pub(super) async fn session_for(&self, config: &Value) -> Result<Arc<Session>, String> {
+        let mut configured = self.configured.lock().await;
+        if let Some((_, session)) = configured.iter().find(|(other, _)| other == config) {
+            return Ok(Arc::clone(session));
+        }
+        let session = match configured.is_empty() {
+            true => self.first().await?,
+            false => self.start().await?,
+        };
+        initialize(&*self.schemas().await?, &session).await?;
+        configured.push((config.clone(), Arc::clone(&session)));
+        Ok(session)
+    }
+
+    pub(super) fn sessions(&self) -> Vec<Arc<Session>> {
+        lock(&self.started).clone()
+    }
+
+    async fn package(&self) -> Result<Arc<ProviderPackage>, String> {
+        let install = async || {
+            let package = resolve(&self.sources, &self.requirement).await;
+            package.map(Arc::new).map_err(|error| error.to_string())
+        };
+        self.package.get_or_init(install).await.clone()
+    }
+
+    async fn first(&self) -> Result<Arc<Session>, String> {
+        self.first.get_or_init(|| self.start()).await.clone()
+    }
+
+    async fn start(&self) -> Result<Arc<Session>, String> {
+        let package = self.package().await?;
+        let (options, variables) = (self.options.clone(), self.variables());
+        let name = self.requirement.source.to_string();
+        // A separate task runs on the runtime's worker thread, which outlives the calling thread.
+        let process = tokio::spawn(async move {
+            let PluginOptions {
+                companion,
+                directory,
+                ..
+            } = &options;
+            ChildPlugin::start(companion, &name, &package.program, directory, &variables).await
+        });
+        let process = process.await.map_err(|error| error.to_string())?;
+        let session = Arc::new(Session::new(process.map_err(|error| error.to_string())?));
+        lock(&self.started).push(Arc::clone(&session));
+        Ok(session)
+    }
+
+    /// Returns defaults for the plugin's environment. Without them, the plugin SDKs format a trace of
+    /// every call, which nothing reads.
+    fn variables(&self) -> Vec<(OsString, OsString)> {
+        let kind = self
+            .requirement
+            .source
+            .kind()
+            .to_uppercase()
+            .replace('-', "_");
+        let defaults = [
+            ("TF_LOG_SDK".to_owned(), "error"),
+            (format!("TF_LOG_PROVIDER_{kind}"), "error"),
+        ];
+        let defaults = defaults.map(|(name, value)| (OsString::from(name), OsString::from(value)));
+        let is_unset = |(name, _): &(OsString, _)| !self.options.variables.contains_key(name);
+        defaults.into_iter().filter(is_unset).collect()
+    }
+}
+
+/// Requests the schemas from a process whose provider initializes itself during that call.
+async fn initialize(schemas: &Schemas, session: &Session) -> Result<(), String> {
+    if schemas.cache.capabilities().get_provider_schema_optional {
+        return Ok(());
+    }
+    let request = async || {
+        let Empty {} = session
+            .response(session.process.client().schemas_as().await)
+            .await?;
+        Ok::<_, String>(())
+    };
+    session
+        .has_sent_schemas
+        .get_or_try_init(request)
+        .await
+        .copied()
+}
+
+/// A schema and the type that it implies.
+pub(super) struct TypedSchema {
+    pub(super) schema: Arc<Schema>,
+    pub(super) ty: Type,
+}
+
+/// The schemas of a provider, each decoded on first use.
+pub(super) struct Schemas {
+    pub(super) cache: SchemaCache,
+    decoded: Mutex<BTreeMap<(SchemaKind, String), Arc<TypedSchema>>>,
+    functions: Mutex<BTreeMap<String, Arc<FunctionSchema>>>,
+}
+
+impl Schemas {
+    fn new(cache: SchemaCache) -> Self {
+        Self {
+            cache,
+            decoded: Mutex::default(),
+            functions: Mutex::default(),
+        }
+    }
+
+    pub(super) fn get(
+        &self,
+        kind: SchemaKind,
+        name: &str,
+    ) -> Result<Option<Arc<TypedSchema>>, String> {
+        memoized(&self.decoded, (kind, name.to_owned()), || {
+            Ok(self.cache.schema(kind, name)?.map(|schema| TypedSchema {
+                ty: schema.block.implied_type(),
+                schema: Arc::new(schema),
+            }))
+        })
+    }
+
+    pub(super) fn function(&self, name: &str) -> Result<Option<Arc<FunctionSchema>>, String> {
+        memoized(&self.functions, name.to_owned(), || {
+            self.cache.function(name)
+        })
+    }
+}
+
+fn memoized<K: Ord, T>(
+    all: &Mutex<BTreeMap<K, Arc<T>>>,
+    key: K,
+    load: impl FnOnce() -> Result<Option<T>, String>,
+) -> Result<Option<Arc<T>>, String> {
+    let mut all = lock(all);
+    if let Some(found) = all.get(&key) {
+        return Ok(Some(Arc::clone(found)));
+    }
+    Ok(load()?.map(|loaded| Arc::clone(all.entry(key).or_insert(Arc::new(loaded)))))
+}

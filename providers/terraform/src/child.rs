@@ -1,0 +1,94 @@
+//! Runs a plugin as a child of this process, for commands that apply no changes and therefore need
+//! no supervisor.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use anneal_provider::{Companion, Seals, without_credentials};
+
+use crate::call_error::CallError;
+use crate::client::{Client, Version};
+use crate::supervisor::message::PluginSpec;
+use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, command};
+
+/// How long a plugin may take to complete its handshake. Matches Terraform's plugin library.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum length of the temporary directory's path. A socket path has at most 107 bytes.
+const TEMP_DIR_MAX_BYTES: usize = 64;
+
+/// A plugin process that cannot outlive this process, even if this process is killed.
+pub struct ChildPlugin {
+    process: PluginProcess,
+    client: Client,
+}
+
+impl ChildPlugin {
+    /// Starts `executable` in `directory`, with `variables` added to the environment. `name`
+    /// identifies the provider in messages.
+    ///
+    /// The plugin is killed when the thread that polls this future exits, so run the future on a
+    /// long-lived thread.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the plugin cannot be run or does not complete its handshake.
+    pub async fn start(
+        companion: &Companion,
+        name: &str,
+        executable: &Path,
+        directory: &Path,
+        variables: &[(OsString, OsString)],
+    ) -> Result<Self, StartError> {
+        let spec = PluginSpec {
+            executable: executable.to_owned(),
+            name: name.to_owned(),
+            start: START_TIMEOUT,
+            idle: Duration::ZERO,
+            lifetime: Lifetime::default(),
+        };
+        // The connection outlives the socket file, so the directory is removed on return.
+        let sockets = socket_dir().map_err(|error| {
+            let message = format!("provider {name}: cannot create a temporary directory: {error}");
+            StartError::new(StartProblem::Supervisor, message)
+        })?;
+        let mut command = command(&companion.program, &spec, sockets.path());
+        without_credentials(&mut command)
+            .envs(variables.iter().cloned())
+            .current_dir(directory)
+            .kill_on_drop(true);
+        let process = PluginProcess::spawn(&spec, command).await?;
+        let version = Version::of(process.version).expect("the handshake checks the version");
+        let client = Client::new(process.channel.clone(), version, Seals::default());
+        Ok(Self { process, client })
+    }
+
+    /// Returns the client. Idempotency keys have no effect without a supervisor.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Describes a failed call. If the plugin has crashed, the message includes its last output.
+    pub async fn describe(&self, error: &CallError) -> String {
+        match error {
+            CallError::Gone { message, .. } => self.process.describe_failure(message).await,
+            other => other.to_string(),
+        }
+    }
+
+    /// Shuts the plugin down and waits until the process has exited.
+    pub async fn stop(&self) {
+        self.process.stop().await;
+    }
+}
+
+/// Creates a directory that only this user can access, because the socket is not authenticated.
+fn socket_dir() -> std::io::Result<tempfile::TempDir> {
+    use std::os::unix::fs::PermissionsExt as _;
+    let parent = Some(std::env::temp_dir())
+        .filter(|dir| dir.is_absolute() && dir.as_os_str().len() <= TEMP_DIR_MAX_BYTES);
+    tempfile::Builder::new()
+        .prefix("anneal-")
+        .permissions(std::fs::Permissions::from_mode(0o700))
+        .tempdir_in(parent.unwrap_or_else(|| "/tmp".into()))
+}

@@ -1,0 +1,297 @@
+//! Selects the provider package for a Terraform configuration, and verifies the package against
+//! the hashes of a dependency lock file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use semver::Version;
+
+use super::address::Address;
+use super::constraint::Constraint;
+use super::error::Error;
+use super::folder::{self, Package, PackageFormat};
+use super::obtain::{InstallRequest, commit_staged, from_servers, newest, no_match_error};
+use super::provenance::Provenance;
+use super::select::{FETCHING, dev_override, run_blocking};
+use super::sources::ProviderSources;
+use super::staged::{PACKAGE_MAX_DEPTH, PACKAGE_MAX_FILES, StagedPackage, contents_digest};
+
+/// A provider's entry in a dependency lock file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockedVersion {
+    /// The selected version.
+    pub version: Version,
+    /// Hashes of the allowed packages, such as `h1:…` and `zh:…`. An empty set allows any package.
+    pub hashes: BTreeSet<String>,
+}
+
+/// The provider that a configuration needs.
+#[derive(Clone, Debug)]
+pub struct Requirement {
+    /// The address. Its [`Address::counterpart`] is searched too.
+    pub source: Address,
+    /// The versions that the configuration accepts.
+    pub constraint: Constraint,
+    /// The entry in the lock file, if any.
+    pub locked: Option<LockedVersion>,
+    /// Whether to select the newest version of all sources, instead of the locked or a local version.
+    pub upgrade: bool,
+}
+
+/// A verified provider package on this host.
+#[derive(Clone, Debug)]
+pub struct ProviderPackage {
+    /// The absolute path of the executable.
+    pub program: PathBuf,
+    /// The SHA-256 digest of the executable.
+    pub sha256: String,
+    /// The entry for the lock file, or `None` for a build from `dev_overrides`.
+    pub locked: Option<LockedVersion>,
+}
+
+/// Returns the package that satisfies `requirement`, installing the package if necessary. Servers
+/// are queried only for an upgrade, or if no local package is acceptable.
+///
+/// # Errors
+///
+/// Returns an error if no version matches, or if no package of the locked version has a locked hash.
+pub async fn resolve(
+    places: &ProviderSources,
+    requirement: &Requirement,
+) -> Result<ProviderPackage, Error> {
+    let search = Search {
+        places: places.clone(),
+        wanted: requirement.clone(),
+    };
+    let found = search.run().await;
+    found.map_err(|error| error.for_provider(&requirement.source))
+}
+
+#[derive(Clone)]
+struct Search {
+    places: ProviderSources,
+    wanted: Requirement,
+}
+
+/// The result of searching the local directories.
+enum LocalMatch {
+    Verified(ProviderPackage),
+    /// No package of the version has a locked hash. Holds the location of a rejected package.
+    Rejected(PathBuf),
+    Missing,
+}
+
+impl Search {
+    async fn run(self) -> Result<ProviderPackage, Error> {
+        for source in self.sources() {
+            if let Some((program, built)) = dev_override(&self.places, &source).await? {
+                return Ok(ProviderPackage {
+                    program: absolute(&program)?,
+                    sha256: built.sha256,
+                    locked: None,
+                });
+            }
+        }
+        let constraint = self.constraint()?;
+        if !self.wanted.upgrade
+            && let LocalMatch::Verified(package) = self.find_local(&constraint).await?
+        {
+            return Ok(package);
+        }
+        let downloaded = self.download(&constraint).await;
+        match (self.find_local(&constraint).await?, downloaded) {
+            (LocalMatch::Rejected(location), _) => Err(Error::permanent(
+                format!(
+                    "{} matches none of the hashes in .terraform.lock.hcl",
+                    location.display()
+                ),
+                "if you trust this package, remove the provider's entry from the lock file and run \
+                 `anneal init`",
+            )),
+            (_, Err(error)) => Err(error),
+            (LocalMatch::Verified(package), Ok(())) => Ok(package),
+            (LocalMatch::Missing, Ok(())) => {
+                let source = &self.wanted.source;
+                let packages: Vec<_> = self.packages()?;
+                let request = request(source, &constraint);
+                let servers = self.places.servers_for(source);
+                Err(no_match_error(&self.places, &request, &packages, &servers))
+            }
+        }
+    }
+
+    fn sources(&self) -> Vec<Address> {
+        let source = &self.wanted.source;
+        [source.clone()]
+            .into_iter()
+            .chain(source.counterpart())
+            .collect()
+    }
+
+    fn constraint(&self) -> Result<Constraint, Error> {
+        let constraint = &self.wanted.constraint;
+        match self.wanted.locked.as_ref().filter(|_| !self.wanted.upgrade) {
+            None => Ok(constraint.clone()),
+            Some(locked) if constraint.allows(&locked.version) => {
+                Ok(Constraint::exactly(&locked.version))
+            }
+            Some(LockedVersion { version, .. }) => Err(Error::permanent(
+                format!(
+                    ".terraform.lock.hcl selects version {version}, but the configuration requires \
+                     {constraint}"
+                ),
+                "run `anneal init -upgrade` to select another version",
+            )),
+        }
+    }
+
+    /// Installs the newest matching version from the first address that a server knows.
+    async fn download(&self, constraint: &Constraint) -> Result<(), Error> {
+        let _fetching = FETCHING.lock().await;
+        for source in self.sources() {
+            let servers = self.places.servers_for(&source);
+            let request = request(&source, constraint);
+            if from_servers(&self.places, &request, &servers)
+                .await?
+                .is_some()
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn packages(&self) -> Result<Vec<Package>, Error> {
+        let mut packages = Vec::new();
+        for source in self.sources() {
+            packages.extend(self.places.packages(&source)?);
+        }
+        Ok(packages)
+    }
+
+    async fn find_local(&self, constraint: &Constraint) -> Result<LocalMatch, Error> {
+        let (search, constraint) = (self.clone(), constraint.clone());
+        run_blocking(move || search.verify_newest(&constraint)).await
+    }
+
+    fn verify_newest(&self, constraint: &Constraint) -> Result<LocalMatch, Error> {
+        let mut packages = self.packages()?;
+        let Some(newest) = newest(&self.places, constraint, &packages).cloned() else {
+            return Ok(LocalMatch::Missing);
+        };
+        packages.retain(|it| (&it.version, &it.platform) == (&newest.version, &newest.platform));
+        // Unpacking is slow, and an archive that was used before has an unpacked copy.
+        packages.sort_by_key(|it| !matches!(it.form, PackageFormat::Unpacked(_)));
+        let mut found = LocalMatch::Missing;
+        for Package { version, form, .. } in packages {
+            let (verified, location) = match form {
+                PackageFormat::Unpacked(dir) => (self.verify(&version, &dir)?, dir),
+                PackageFormat::Packed(zip) => (self.unpack(&version, &zip)?, zip),
+                PackageFormat::Program(_) => continue,
+            };
+            match verified {
+                Some(package) => return Ok(LocalMatch::Verified(package)),
+                None => found = LocalMatch::Rejected(location),
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the hashes of the lock file for `version`, or `None` if any package is allowed.
+    fn locked_hashes(&self, version: &Version) -> Option<&BTreeSet<String>> {
+        let locked = self.wanted.locked.as_ref()?;
+        Some(&locked.hashes).filter(|hashes| locked.version == *version && !hashes.is_empty())
+    }
+
+    /// Returns `true` if the lock file allows the package with the `h1:` hash `contents`.
+    fn is_allowed(&self, version: &Version, contents: &str) -> bool {
+        self.locked_hashes(version).is_none_or(|hashes| {
+            let archives = || {
+                Provenance::read(&self.places, contents)
+                    .archives
+                    .into_iter()
+            };
+            hashes.contains(contents) || archives().any(|it| hashes.contains(&format!("zh:{it}")))
+        })
+    }
+
+    fn unpack(&self, version: &Version, zip: &Path) -> Result<Option<ProviderPackage>, Error> {
+        let (places, source) = (&self.places, &self.wanted.source);
+        let sha256 = places.digests().sha256_of(zip)?;
+        let staged = StagedPackage::unpack(zip, &zip.display(), source, &places.install_dir())?;
+        Provenance::record(places, &staged.contents, sha256, &[]);
+        if !self.is_allowed(version, &staged.contents) {
+            return Ok(None);
+        }
+        let request = request(source, &Constraint::exactly(version));
+        let program = commit_staged(places, &request, version, staged)?.program;
+        self.verify(version, program.parent().unwrap_or(&program))
+    }
+
+    fn verify(&self, version: &Version, dir: &Path) -> Result<Option<ProviderPackage>, Error> {
+        // Working directories often link to a shared package, whose digests are then cached once.
+        let dir = absolute(dir)?;
+        let mut files = BTreeMap::new();
+        self.hash_files(&dir, "", &mut files)?;
+        let contents = contents_digest(&files);
+        let program = folder::find_executable(&dir, &self.wanted.source)?;
+        let found = program.and_then(|it| Some((files.remove(it.file_name()?.to_str()?)?, it)));
+        let Some((sha256, program)) = found.filter(|_| self.is_allowed(version, &contents)) else {
+            return Ok(None);
+        };
+        let signed = Provenance::read(&self.places, &contents).signed.into_iter();
+        let mut hashes = self.locked_hashes(version).cloned().unwrap_or_default();
+        hashes.extend(
+            signed
+                .map(|digest| format!("zh:{digest}"))
+                .chain([contents]),
+        );
+        let version = version.clone();
+        Ok(Some(ProviderPackage {
+            program,
+            sha256,
+            locked: Some(LockedVersion { version, hashes }),
+        }))
+    }
+
+    /// Adds the digest of each file below `dir` to `files`, under its path relative to the package.
+    fn hash_files(
+        &self,
+        dir: &Path,
+        prefix: &str,
+        files: &mut BTreeMap<String, String>,
+    ) -> Result<(), Error> {
+        let unreadable = |error| Error::from_io("read", dir, &error);
+        for entry in fs::read_dir(dir).map_err(unreadable)? {
+            if files.len() >= PACKAGE_MAX_FILES || prefix.matches('/').count() > PACKAGE_MAX_DEPTH {
+                let message = format!(
+                    "{} has too many files for a provider package",
+                    dir.display()
+                );
+                return Err(Error::permanent(message, "reinstall the provider"));
+            }
+            let entry = entry.map_err(unreadable)?;
+            let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
+            if entry.file_type().map_err(unreadable)?.is_dir() {
+                self.hash_files(&entry.path(), &format!("{name}/"), files)?;
+            } else if entry.path().is_file() {
+                files.insert(name, self.places.digests().sha256_of(&entry.path())?);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn request(source: &Address, constraint: &Constraint) -> InstallRequest {
+    InstallRequest {
+        source: source.clone(),
+        constraint: constraint.clone(),
+        sha256: None,
+        replace: false,
+    }
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, Error> {
+    fs::canonicalize(path).map_err(|error| Error::from_io("read", path, &error))
+}

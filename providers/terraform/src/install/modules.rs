@@ -1,0 +1,148 @@
+//! A client for Terraform's module registry protocol, and for servers of module archives.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::Path;
+
+use reqwest::Url;
+use serde::Deserialize;
+
+use super::address::parse_host;
+use super::error::Error;
+use super::fetch::{self, Document, document, parse_secure_url, redacted_url};
+use super::registry::discover;
+use super::settings::{MODULES_SERVICE, Services, Settings};
+
+/// The response header that gives the source address of a module's package.
+const LOCATION_HEADER: &str = "x-terraform-get";
+
+#[derive(Deserialize)]
+struct VersionsResponse {
+    modules: Vec<Versions>,
+}
+
+#[derive(Deserialize)]
+struct Versions {
+    versions: Vec<Release>,
+}
+
+#[derive(Deserialize)]
+struct Release {
+    version: String,
+}
+
+#[derive(Deserialize)]
+struct Download {
+    location: String,
+}
+
+/// Queries module registries with the hosts and tokens of Terraform's CLI configuration.
+#[derive(Debug)]
+pub struct ModuleClient {
+    services: Services,
+}
+
+impl ModuleClient {
+    /// Reads the CLI configuration that the environment `variables` select.
+    pub fn of_environment(variables: &BTreeMap<OsString, OsString>) -> Result<Self, Error> {
+        let services = Settings::read(variables)?.services;
+        Ok(Self { services })
+    }
+
+    /// Lists the versions of `module`, which is `NAMESPACE/NAME/SYSTEM`.
+    pub async fn versions(&mut self, host: &str, module: &str) -> Result<Vec<String>, Error> {
+        let found = self.request(host, module, &["versions"]).await?;
+        let modules = found.json::<VersionsResponse>()?.modules.into_iter();
+        let releases = modules.take(1).flat_map(|module| module.versions);
+        Ok(releases.map(|release| release.version).collect())
+    }
+
+    /// Returns the source address of the package of a module version.
+    pub async fn location(
+        &mut self,
+        host: &str,
+        module: &str,
+        version: &str,
+    ) -> Result<String, Error> {
+        let found = self.request(host, module, &[version, "download"]).await?;
+        let location = match header_location(&found) {
+            Some(location) => location,
+            None => found.json::<Download>()?.location,
+        };
+        absolute_location(&found, location)
+    }
+
+    /// Asks a URL that is not an archive for the source address of its module.
+    pub async fn redirection(url: &str) -> Result<String, Error> {
+        let mut url = secure_url(url)?;
+        url.query_pairs_mut().append_pair("terraform-get", "1");
+        let found = document(&url, None).await?;
+        let located = found.and_then(|found| {
+            let location = header_location(&found).or_else(|| meta_location(&found.text))?;
+            Some(absolute_location(&found, location))
+        });
+        located.unwrap_or_else(|| {
+            let message = format!("{} does not point to a module", redacted_url(&url));
+            let advice = "prefix a repository with `git::`, or add `?archive=zip` to an archive";
+            Err(Error::permanent(message, advice))
+        })
+    }
+
+    /// Downloads an archive into the file `to`, and returns the file's SHA-256 digest in hex.
+    pub async fn download(url: &str, to: &Path) -> Result<String, Error> {
+        fetch::download(&secure_url(url)?, None, to).await
+    }
+
+    async fn request(
+        &mut self,
+        host: &str,
+        module: &str,
+        path: &[&str],
+    ) -> Result<Document, Error> {
+        let host = parse_host(host).map_err(|reason| Error::permanent(reason, ""))?;
+        let token = self.services.tokens.get(&host);
+        let mut url = match self.services.modules.get(&host) {
+            Some(url) => url.clone(),
+            None => discover(&host, MODULES_SERVICE, "module", token).await?,
+        };
+        self.services.modules.insert(host.clone(), url.clone());
+        if let Ok(mut segments) = url.path_segments_mut() {
+            segments
+                .pop_if_empty()
+                .extend(module.split('/'))
+                .extend(path);
+        }
+        document(&url, token).await?.ok_or_else(|| {
+            let message = format!("the registry {host} has no module {module}");
+            Error::permanent(message, "check the module's address")
+        })
+    }
+}
+
+fn secure_url(text: &str) -> Result<Url, Error> {
+    // The parser's own message would show the credentials in the URL.
+    parse_secure_url(text)
+        .map_err(|_| Error::permanent("modules are downloaded only from https:// URLs", ""))
+}
+
+fn header_location(found: &Document) -> Option<String> {
+    let location = found.headers.get(LOCATION_HEADER)?.to_str().ok()?;
+    Some(location.to_owned())
+}
+
+/// Reads `<meta name="terraform-get" content="...">` from an HTML page.
+fn meta_location(page: &[u8]) -> Option<String> {
+    let page = String::from_utf8_lossy(page);
+    let tags = page.split("<meta").skip(1);
+    let mut tags = tags.filter_map(|rest| Some(rest.split_once('>')?.0));
+    let tag = tags.find(|tag| tag.contains(r#"name="terraform-get""#))?;
+    let content = tag.split_once(r#"content=""#)?.1.split_once('"')?.0;
+    Some(content.replace("&amp;", "&"))
+}
+
+fn absolute_location(found: &Document, location: String) -> Result<String, Error> {
+    if ["/", "./", "../"].iter().any(|at| location.starts_with(at)) {
+        return Ok(found.resolve_link(&location)?.into());
+    }
+    Ok(location)
+}

@@ -1,0 +1,64 @@
+//! Records which archives an unpacked package came from.
+//!
+//! A lock file that was written on another platform often has only the `zh:` hash of this
+//! platform's archive. The record allows verifying the package after the archive is gone.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+use tempfile::NamedTempFile;
+
+use super::digest::hex;
+use super::sources::ProviderSources;
+
+/// The directory of records within the host directory.
+const RECORDS_DIR: &str = "provider-archives";
+
+/// The origin of the package with a given `h1:` hash. All digests are hex SHA-256.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Provenance {
+    /// Digests of the archives that unpacked to this package.
+    pub(super) archives: BTreeSet<String>,
+    /// Digests that the publisher signed for the same version, for all platforms.
+    pub(super) signed: BTreeSet<String>,
+}
+
+impl Provenance {
+    /// Returns an empty record if the origin is unknown.
+    pub(super) fn read(places: &ProviderSources, contents: &str) -> Self {
+        let text = fs::read(path(places, contents)).unwrap_or_default();
+        serde_json::from_slice(&text).unwrap_or_default()
+    }
+
+    /// Adds an archive to the record. After a failed write, the archive is fetched again if needed.
+    pub(super) fn record(
+        places: &ProviderSources,
+        contents: &str,
+        archive: String,
+        signed: &[String],
+    ) {
+        let mut record = Self::read(places, contents);
+        record.archives.insert(archive);
+        record.signed.extend(signed.iter().cloned());
+        let write = || -> io::Result<()> {
+            let dir = places.host_dir().join(RECORDS_DIR);
+            fs::create_dir_all(&dir)?;
+            let file = NamedTempFile::new_in(dir)?;
+            serde_json::to_writer(&file, &record)?;
+            file.persist(path(places, contents))?;
+            Ok(())
+        };
+        if let Err(error) = write() {
+            tracing::debug!(%error, "cannot record the origin of a provider package");
+        }
+    }
+}
+
+fn path(places: &ProviderSources, contents: &str) -> PathBuf {
+    places
+        .host_dir()
+        .join(RECORDS_DIR)
+        .join(hex(contents.as_bytes()))
+}

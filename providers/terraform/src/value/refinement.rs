@@ -1,0 +1,106 @@
+//! The MessagePack payload that describes the refinements of an unknown value: a map with integer
+//! keys.
+
+use anneal_hcl_value::{Bound, Refinement};
+use rmp::{decode, encode};
+
+use super::Malformed;
+use super::decode::Reader;
+use super::encode::{done, write_number};
+
+/// The MessagePack extension type of a refined unknown value.
+pub(super) const EXTENSION: i8 = 12;
+/// Maximum size of a payload that providers accept.
+const PAYLOAD_MAX_BYTES: usize = 1024;
+/// Maximum length of a string prefix. Longer prefixes are shortened.
+const PREFIX_MAX_BYTES: usize = 255;
+
+const IS_NULL: u8 = 1;
+const PREFIX: u8 = 2;
+const MIN: u8 = 3;
+const MAX: u8 = 4;
+const MIN_LENGTH: u8 = 5;
+const MAX_LENGTH: u8 = 6;
+
+/// Returns the payload, or `None` if the value must be sent without refinements.
+pub(super) fn write(refinement: &Refinement) -> Result<Option<Vec<u8>>, Malformed> {
+    let mut entries = Vec::new();
+    let mut entry = |key: u8, write: &dyn Fn(&mut Vec<u8>) -> Result<(), Malformed>| {
+        // Keys below 128 are their own encoding.
+        let mut out = vec![key];
+        write(&mut out).map(|()| entries.push(out))
+    };
+    if refinement.not_null {
+        entry(IS_NULL, &|out| done(encode::write_bool(out, false)))?;
+    }
+    if !refinement.prefix.is_empty() {
+        let prefix = shortened(&refinement.prefix);
+        entry(PREFIX, &|out| done(encode::write_str(out, &prefix)))?;
+    }
+    for (key, bound) in [(MIN, &refinement.min), (MAX, &refinement.max)] {
+        let Some(bound) = bound else { continue };
+        entry(key, &|out| {
+            done(encode::write_array_len(out, 2))?;
+            write_number(out, &bound.value)?;
+            done(encode::write_bool(out, bound.inclusive))
+        })?;
+    }
+    let min_length = Some(refinement.min_length).filter(|length| *length > 0);
+    for (key, length) in [
+        (MIN_LENGTH, min_length),
+        (MAX_LENGTH, refinement.max_length),
+    ] {
+        let Some(Ok(length)) = length.map(i64::try_from) else {
+            continue;
+        };
+        entry(key, &|out| done(encode::write_sint(out, length)))?;
+    }
+    if entries.is_empty() {
+        return Ok(None);
+    }
+    let mut payload = Vec::new();
+    done(encode::write_map_len(&mut payload, entries.len() as u32))?;
+    payload.extend(entries.concat());
+    Ok(Some(payload).filter(|payload| payload.len() <= PAYLOAD_MAX_BYTES))
+}
+
+fn shortened(prefix: &str) -> String {
+    if prefix.len() <= PREFIX_MAX_BYTES {
+        return prefix.to_owned();
+    }
+    let mut ends = (0..=PREFIX_MAX_BYTES).rev();
+    Refinement::stable_prefix(ends.find_map(|end| prefix.get(..end)).unwrap_or_default())
+}
+
+/// Reads the refinements up to the first unsupported or invalid entry. Ignoring a refinement is
+/// always safe.
+pub(super) fn read(payload: &[u8]) -> Refinement {
+    let mut refinement = Refinement::default();
+    let mut reader = Reader::new(payload);
+    for _ in 0..decode::read_map_len(&mut reader.rest).unwrap_or(0) {
+        if read_entry(&mut reader, &mut refinement).is_none() {
+            break;
+        }
+    }
+    refinement
+}
+
+fn read_entry(reader: &mut Reader<'_>, into: &mut Refinement) -> Option<()> {
+    match decode::read_int(&mut reader.rest).ok()? {
+        IS_NULL => into.not_null = !decode::read_bool(&mut reader.rest).ok()?,
+        PREFIX => into.prefix = reader.text("a prefix").ok()?.to_owned(),
+        MIN => into.min = Some(read_bound(reader)?),
+        MAX => into.max = Some(read_bound(reader)?),
+        MIN_LENGTH => into.min_length = decode::read_int(&mut reader.rest).ok()?,
+        MAX_LENGTH => into.max_length = Some(decode::read_int(&mut reader.rest).ok()?),
+        _ => return None,
+    }
+    Some(())
+}
+
+fn read_bound(reader: &mut Reader<'_>) -> Option<Bound> {
+    let length = decode::read_array_len(&mut reader.rest).ok()?;
+    let value = reader.number().ok().filter(|_| length == 2)?;
+    let inclusive = decode::read_bool(&mut reader.rest).ok()?;
+    Some(Bound { value, inclusive })
+}

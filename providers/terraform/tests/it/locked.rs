@@ -1,0 +1,147 @@
+//! Tests for selecting and verifying providers with a dependency lock file.
+
+use std::fs;
+
+use anneal_terraform::install::{
+    LockedVersion, ProviderPackage, ProviderSources, Requirement, resolve,
+};
+
+use crate::host::{Host, current_platform, packed, put, put_packed};
+use crate::servers::{registry, sha256};
+use crate::signing::Signer;
+use crate::site::FakeServer;
+
+/// The `h1:` hash of `acme/box` 1.0.0 with the executable `boxes`.
+const CONTENTS: &str = "h1:jyZuhjaWIRJZ2zfX04GciZw33uo0byWFJde8wfAWAiY=";
+const MISMATCH: &str = "matches none of the hashes in .terraform.lock.hcl";
+
+fn requirement(constraint: &str, locked: Option<(&str, &[&str])>) -> Requirement {
+    Requirement {
+        source: "acme/box".parse().unwrap(),
+        constraint: constraint.parse().unwrap(),
+        locked: locked.map(|(version, hashes)| LockedVersion {
+            version: version.parse().unwrap(),
+            hashes: hashes.iter().map(|hash| (*hash).to_owned()).collect(),
+        }),
+        upgrade: false,
+    }
+}
+
+fn entry(package: ProviderPackage) -> (String, Vec<String>) {
+    let locked = package.locked.unwrap();
+    (
+        locked.version.to_string(),
+        locked.hashes.into_iter().collect(),
+    )
+}
+
+async fn error(places: &ProviderSources, requirement: &Requirement) -> String {
+    resolve(places, requirement).await.unwrap_err().to_string()
+}
+
+#[tokio::test]
+async fn locked_version_is_kept_until_an_upgrade() {
+    let host = Host::new();
+    // The package is found under the other public registry's name.
+    for version in ["1.0.0", "1.1.0"] {
+        let source = "registry.opentofu.org/acme/box";
+        put(
+            &host.path("plugins"),
+            source,
+            version,
+            &current_platform(),
+            "boxes",
+        );
+    }
+    let places = host.places(&["plugins"]);
+    let mut locked = requirement("~> 1.0", Some(("1.0.0", &[CONTENTS, "h1:other"])));
+    let kept = entry(resolve(&places, &locked).await.unwrap());
+    assert_eq!(
+        kept,
+        (
+            "1.0.0".to_owned(),
+            vec![CONTENTS.to_owned(), "h1:other".to_owned()]
+        )
+    );
+
+    locked.constraint = "> 1.0".parse().unwrap();
+    assert!(
+        error(&places, &locked)
+            .await
+            .contains("anneal init -upgrade")
+    );
+    locked.upgrade = true;
+    let (version, hashes) = entry(resolve(&places, &locked).await.unwrap());
+    assert_eq!((version.as_str(), hashes.len()), ("1.1.0", 1));
+}
+
+#[tokio::test]
+async fn any_change_to_a_locked_package_is_rejected() {
+    let host = Host::new();
+    let places = host.places(&["plugins"]);
+    let locked = requirement("", Some(("1.0.0", &[CONTENTS])));
+    let put = |text| {
+        put(
+            &host.path("plugins"),
+            "acme/box",
+            "1.0.0",
+            &current_platform(),
+            text,
+        )
+    };
+    let program = put("boxes");
+    resolve(&places, &locked).await.unwrap();
+    put("foxes");
+    assert!(error(&places, &locked).await.contains(MISMATCH));
+    put("boxes");
+    fs::write(program.with_file_name("extra"), "").unwrap();
+    assert!(error(&places, &locked).await.contains(MISMATCH));
+}
+
+#[tokio::test]
+async fn archive_hash_verifies_the_unpacked_package() {
+    let host = Host::new();
+    let places = host.places(&["plugins"]);
+    let bytes = packed("1.0.0", "boxes");
+    let zip = put_packed(&host.path("plugins"), "1.0.0", &current_platform(), &bytes);
+    assert!(
+        error(&places, &requirement("", Some(("1.0.0", &["zh:00"]))))
+            .await
+            .contains(MISMATCH)
+    );
+    assert_eq!(host.files_in("host/providers"), [""; 0]);
+
+    let archive = format!("zh:{}", sha256(&bytes));
+    let locked = requirement("", Some(("1.0.0", &[&archive])));
+    let package = resolve(&places, &locked).await.unwrap();
+    fs::remove_file(zip).unwrap();
+    let (_, hashes) = entry(resolve(&places, &locked).await.unwrap());
+    assert_eq!(hashes, [CONTENTS, &archive]);
+    fs::write(package.program, "foxes").unwrap();
+    assert!(error(&places, &locked).await.contains(MISMATCH));
+}
+
+#[tokio::test]
+async fn signed_checksums_are_recorded_but_verify_only_their_own_archive() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    let (own, other) = (
+        sha256(&packed("2.0.0", "boxes")),
+        sha256(b"another platform"),
+    );
+    let sums = format!("{own}  terraform-provider-box_2.0.0.zip\n{other}  other.zip\n");
+    let settings = registry(&site, Some(&Signer::new()), Some(&sums));
+    let places = host.with_cli_config(&settings).unwrap();
+    let (version, hashes) = entry(resolve(&places, &requirement("", None)).await.unwrap());
+    let (own, other) = (format!("zh:{own}"), format!("zh:{other}"));
+    assert_eq!((version.as_str(), hashes.len()), ("2.0.0", 3));
+    assert!(hashes[0].starts_with("h1:") && hashes.contains(&own) && hashes.contains(&other));
+
+    resolve(&places, &requirement("", Some(("2.0.0", &[&own]))))
+        .await
+        .unwrap();
+    assert!(
+        error(&places, &requirement("", Some(("2.0.0", &[&other]))))
+            .await
+            .contains(MISMATCH)
+    );
+}
