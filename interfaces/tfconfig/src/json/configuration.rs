@@ -4,7 +4,7 @@ use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_config::{
     ModuleCall, ModuleNode, Output, Provisioner, Repetition, Resource, Variable,
 };
-use anneal_hcl_plan::Context;
+use anneal_hcl_plan::{Context, resource_schema};
 use anneal_hcl_syntax::Traversal;
 
 use super::changes::resource_fields;
@@ -57,15 +57,12 @@ impl Tree<'_> {
     fn resource(&self, json: &mut Json<'_>, node: &ModuleNode, resource: &Resource) {
         let (address, local) = (&resource.address, resource.local_provider());
         let provider = node.module.provider_address(&local.name);
-        // The built-in types need no schema: they have version 0 and no nested blocks.
-        let schema = match provider.is_builtin() {
-            true => Ok(None),
-            false => (self.context.providers).resource_schema(
-                &provider,
-                address.mode,
-                &address.type_name,
-            ),
-        };
+        let schema = resource_schema(
+            self.context.providers,
+            &provider,
+            address.mode,
+            &address.type_name,
+        );
         let schema = schema.map_err(|reason| json.fail(reason)).ok().flatten();
         json.key("address").display(address);
         resource_fields(json, address);

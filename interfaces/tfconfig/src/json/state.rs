@@ -1,9 +1,11 @@
 //! Writes `planned_values` and `prior_state`, which nest instances by module.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_hcl_config::LANGUAGE_VERSION;
-use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, Name};
+use anneal_hcl_config::address::{
+    ConfigResource, InstanceAddress, ModuleInstance, Name, ResourceMode,
+};
 use anneal_hcl_plan::{Action, Plan, ResourceChange, StateObject};
 use anneal_hcl_value::Value;
 
@@ -43,7 +45,7 @@ impl<T: Copy> ModuleTree<T> {
         root
     }
 
-    fn write(&self, json: &mut Json<'_>, address: &str, resource: fn(&mut Json<'_>, T)) {
+    fn write(&self, json: &mut Json<'_>, address: &str, resource: &dyn Fn(&mut Json<'_>, T)) {
         json.object(|json| {
             json.unless_empty("resources", |json| {
                 json.array(self.resources.iter().copied(), resource);
@@ -69,7 +71,7 @@ pub(super) fn planned_values(json: &mut Json<'_>, plan: &Plan) {
     let tree = ModuleTree::new(changes.into_iter().map(|it| (&it.address.module, it)));
     json.object(|json| {
         json.unless_empty("outputs", |json| json.map(outputs, output));
-        tree.write(json.key("root_module"), "", planned_resource);
+        tree.write(json.key("root_module"), "", &planned_resource);
     });
 }
 
@@ -107,7 +109,9 @@ pub(super) fn prior_state(json: &mut Json<'_>, plan: &Plan) {
         json.key("terraform_version").display(LANGUAGE_VERSION);
         json.key("values").object(|json| {
             json.unless_empty("outputs", |json| json.map(outputs, output));
-            tree.write(json.key("root_module"), "", prior_resource);
+            tree.write(json.key("root_module"), "", &|json, (address, object)| {
+                prior_resource(json, plan, address, object)
+            });
         });
     });
 }
@@ -123,13 +127,43 @@ fn refreshed_outputs(plan: &Plan) -> BTreeMap<&Name, &Value> {
     outputs
 }
 
-fn prior_resource(json: &mut Json<'_>, (address, object): (&InstanceAddress, &StateObject)) {
-    let mut dependencies: Vec<_> = object
+/// Returns the resources that a resource block depends on, directly or indirectly.
+fn transitive_dependencies<'a>(
+    plan: &'a Plan,
+    block: &ConfigResource,
+) -> BTreeSet<&'a ConfigResource> {
+    let direct = |block: &ConfigResource| {
+        plan.dependencies
+            .get(block)
+            .into_iter()
+            .flat_map(|it| it.iter())
+    };
+    let mut pending: Vec<_> = direct(block).collect();
+    let mut found = BTreeSet::new();
+    while let Some(dependency) = pending.pop() {
+        if found.insert(dependency) {
+            pending.extend(direct(dependency));
+        }
+    }
+    found
+}
+
+fn prior_resource(
+    json: &mut Json<'_>,
+    plan: &Plan,
+    address: &InstanceAddress,
+    object: &StateObject,
+) {
+    let mut dependencies: BTreeSet<_> = object
         .dependencies
         .iter()
         .map(ToString::to_string)
         .collect();
-    dependencies.sort();
+    // The refresh adds the dependencies of the current configuration to the stored dependencies.
+    if address.resource.mode == ResourceMode::Managed {
+        let current = transitive_dependencies(plan, &address.config_resource());
+        dependencies.extend(current.iter().map(ToString::to_string));
+    }
     json.object(|json| {
         instance_fields(json, address, &object.provider);
         attributes(json, object.schema_version, &object.value);
