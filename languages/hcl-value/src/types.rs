@@ -5,6 +5,11 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use anneal_definition::budget;
+
+/// Comparing larger types, unless they are the same allocation, is charged to the budget.
+const MAX_UNCHARGED_SIZE: u32 = 1 << 16;
+
 /// An attribute name or map key. `BTreeMap<Name, _>` can be searched with a `&str`.
 pub type Name = Arc<str>;
 
@@ -34,7 +39,7 @@ pub enum Type {
 }
 
 /// The members of a tuple or object type, with a cached summary.
-#[derive(PartialEq, Eq)]
+#[derive(Eq)]
 pub struct Composite<T> {
     summary: Summary,
     members: T,
@@ -65,6 +70,20 @@ impl Summary {
             total.has_optional |= member.has_optional;
         }
         total
+    }
+}
+
+impl<T: PartialEq> PartialEq for Composite<T> {
+    fn eq(&self, other: &Self) -> bool {
+        if self.summary != other.summary {
+            return false;
+        }
+        if self.summary.size > MAX_UNCHARGED_SIZE {
+            // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+            let levels = usize::from(self.summary.depth).max(1);
+            let _ = budget::spend(self.summary.size as usize / levels / budget::KEYS_PER_STEP);
+        }
+        self.members == other.members && self.optional == other.optional
     }
 }
 

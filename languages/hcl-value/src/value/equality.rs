@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use anneal_definition::budget;
+
 use super::{Bound, Data, Refinement, Value};
 use crate::types::Type;
 
@@ -33,6 +35,11 @@ impl Value {
     pub fn known_equals(&self, other: &Self) -> Option<bool> {
         if let Some(shallow) = self.equals_as_null_or_unknown(other) {
             return shallow;
+        }
+        let steps = self.size().min(other.size()) / budget::KEYS_PER_STEP;
+        if steps > 0 && !Arc::ptr_eq(&self.node, &other.node) {
+            // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+            let _ = budget::spend(steps);
         }
         let (a, b) = (self.ty(), other.ty());
         if self.has_undecided_type() || other.has_undecided_type() {

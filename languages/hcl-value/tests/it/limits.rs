@@ -62,3 +62,21 @@ fn conversion_is_charged_to_the_budget() {
     assert!(run(500).is_err());
     assert!(run(5000).is_ok());
 }
+
+#[test]
+fn comparing_large_values_and_types_is_charged_to_the_budget() {
+    let exhausts = |compare: &dyn Fn() -> bool| {
+        let budget = Budget::new(&Limits {
+            steps: 100,
+            ..Limits::default()
+        });
+        assert!(budget.run(compare));
+        budget.exhausted().is_some()
+    };
+    let list = || Value::list(Type::Number, (0..10_000).map(Value::number));
+    assert!(exhausts(&|| list().known_equals(&list()) == Some(true)));
+    let doubled = || (0..18).fold(Type::Bool, |half, _| Type::tuple([half.clone(), half]));
+    let (first, second) = (doubled(), doubled());
+    assert!(exhausts(&|| first == second));
+    assert!(!exhausts(&|| first == first.clone()));
+}
