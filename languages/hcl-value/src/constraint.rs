@@ -45,7 +45,8 @@ impl AttributeConstraint {
         }
     }
 
-    /// Creates `optional(TYPE)` or `optional(TYPE, DEFAULT)`. Fails if the default does not convert.
+    /// Creates `optional(TYPE)` or `optional(TYPE, DEFAULT)`. Fails if the default does not
+    /// convert.
     pub fn optional(constraint: Constraint, default: Option<Value>) -> Result<Self, Error> {
         let default = default.map(|default| convert(&default, &constraint.target));
         Ok(Self {

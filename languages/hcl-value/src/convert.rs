@@ -1,7 +1,7 @@
 //! Converts values to other types.
 //!
-//! Conversion first checks the types alone, so an empty or null value fails wherever a full value of
-//! the same type would fail.
+//! Conversion first checks the types alone, so an empty or null value fails wherever a full value
+//! of the same type would fail.
 
 mod check;
 mod unify;
@@ -16,8 +16,8 @@ use crate::value::{Data, Entries, Refinement, Value};
 pub use check::can_convert;
 pub use unify::unify;
 
-/// Converts `value` to `target`, in which [`Type::Dynamic`] stands for any type. Marks stay on their
-/// parts, and null and unknown parts stay null and unknown.
+/// Converts `value` to `target`, in which [`Type::Dynamic`] stands for any type. Marks stay on
+/// their parts, and null and unknown parts stay null and unknown.
 pub fn convert(value: &Value, target: &Type) -> Result<Value, Error> {
     let converted = check::check(value.ty(), target).and_then(|()| apply(value, target));
     converted.map_err(|mut error| {

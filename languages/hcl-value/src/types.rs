@@ -248,7 +248,8 @@ impl Type {
         }
     }
 
-    /// Returns `true` if this type equals `constraint`, in which [`Type::Dynamic`] matches any type.
+    /// Returns `true` if this type equals `constraint`, in which [`Type::Dynamic`] matches any
+    /// type.
     pub fn conforms_to(&self, constraint: &Self) -> bool {
         match (self, constraint) {
             (_, Self::Dynamic) => true,

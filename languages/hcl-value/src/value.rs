@@ -151,8 +151,8 @@ impl Value {
         Self::new(ty, Data::Object(attributes))
     }
 
-    /// Creates an object like [`Value::object`], but shares `ty` if the attributes have exactly that
-    /// type. Sharing saves memory and makes type comparisons take constant time.
+    /// Creates an object like [`Value::object`], but shares `ty` if the attributes have exactly
+    /// that type. Sharing saves memory and makes type comparisons take constant time.
     pub fn object_like<K: Into<Name>>(
         ty: &Type,
         attributes: impl IntoIterator<Item = (K, Self)>,
@@ -318,8 +318,8 @@ impl Value {
             .chain(entries.map(move |(name, value)| (step(name.clone()), value)))
     }
 
-    /// Iterates over keys and elements as a `for` expression does. The key is the index in a list or
-    /// tuple, the element in a set, and the name in a map or object.
+    /// Iterates over keys and elements as a `for` expression does. The key is the index in a list
+    /// or tuple, the element in a set, and the name in a map or object.
     pub fn pairs(&self) -> impl Iterator<Item = (Self, &Self)> {
         let is_set = matches!(self.data(), Data::Set(_));
         self.steps().map(move |(step, child)| match step {
@@ -329,8 +329,8 @@ impl Value {
         })
     }
 
-    /// Rebuilds the value with each direct child replaced, keeping the marks of the value itself. In
-    /// a list, set or map, all replacements must have the same type.
+    /// Rebuilds the value with each direct child replaced, keeping the marks of the value itself.
+    /// In a list, set or map, all replacements must have the same type.
     #[must_use]
     pub fn map_children(&self, mut replace: impl FnMut(Step, &Self) -> Self) -> Self {
         let children: Vec<_> = self.steps().map(|(step, old)| replace(step, old)).collect();

@@ -61,7 +61,8 @@ pub(super) fn check(source: &Type, target: &Type) -> Result<(), Error> {
     }
 }
 
-/// Returns the type that the children of a `source` value are converted to in a `target` collection.
+/// Returns the type that the children of a `source` value are converted to in a `target`
+/// collection.
 pub(super) fn element_target(source: &Type, target: &Type) -> Result<Type, Error> {
     let element = target.element().unwrap_or(&Type::Dynamic);
     if !element.is_dynamic() || source.is_collection() {

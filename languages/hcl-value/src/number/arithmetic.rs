@@ -65,8 +65,8 @@ impl Number {
         }
     }
 
-    /// Divides by `other`. Dividing a nonzero number by zero gives an infinity. Fails for two zeros,
-    /// for two infinities, and if the quotient is out of range.
+    /// Divides by `other`. Dividing a nonzero number by zero gives an infinity. Fails for two
+    /// zeros, for two infinities, and if the quotient is out of range.
     pub fn checked_div(&self, other: &Self) -> Result<Self, Error> {
         let precision = self.precision.max(other.precision);
         let negative = self.has_minus_sign() != other.has_minus_sign();
@@ -86,8 +86,8 @@ impl Number {
         }
     }
 
-    /// Returns the remainder of truncating division, which has the sign and the precision of `self`.
-    /// The remainder of a division by zero is `self`. Fails for infinities.
+    /// Returns the remainder of truncating division, which has the sign and the precision of
+    /// `self`. The remainder of a division by zero is `self`. Fails for infinities.
     pub fn checked_rem(&self, other: &Self) -> Result<Self, Error> {
         if other.is_zero() {
             return Ok(self.clone());

@@ -115,8 +115,8 @@ impl Decimal {
 }
 
 impl Number {
-    /// Formats the number for the verbs `e`, `E`, `f`, `g` and `G` of the `format` function. Without
-    /// a `precision`, uses the fewest digits that identify the number.
+    /// Formats the number for the verbs `e`, `E`, `f`, `g` and `G` of the `format` function.
+    /// Without a `precision`, uses the fewest digits that identify the number.
     pub fn format(&self, verb: char, precision: Option<usize>) -> String {
         let mut out = String::from(if self.has_minus_sign() { "-" } else { "" });
         let Some(exact) = self.exact() else {

@@ -53,8 +53,8 @@ impl Number {
         Some(exact.round(LITERAL_PRECISION)).filter(Self::is_in_range)
     }
 
-    /// Parses an optionally signed integer in a base from 2 to 62. Up to base 36 the case of letters
-    /// is ignored; in larger bases, uppercase letters follow lowercase letters.
+    /// Parses an optionally signed integer in a base from 2 to 62. Up to base 36 the case of
+    /// letters is ignored; in larger bases, uppercase letters follow lowercase letters.
     pub fn parse_radix(text: &str, radix: u32) -> Option<Self> {
         let (negative, text) = split_sign(text);
         Some(signed(negative, parse_digits(text, radix)?).into()).filter(Self::is_in_range)

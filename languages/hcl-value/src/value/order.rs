@@ -9,7 +9,8 @@ use super::{Data, Value};
 /// Significant digits of a number that affect the order of the structure that contains the number.
 const ORDER_DIGITS: usize = 10;
 
-/// Sorts unmarked elements and removes duplicates. Elements with unknown parts are never duplicates.
+/// Sorts unmarked elements and removes duplicates. Elements with unknown parts are never
+/// duplicates.
 ///
 /// Primitives have their natural order, and structures the byte order of an encoding. Unknown
 /// elements follow, and null is last.
