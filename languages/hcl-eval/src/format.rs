@@ -139,7 +139,14 @@ fn write_type(out: &mut String, ty: &Type, indent: usize) {
         Type::Map(element) => ("map(", element),
     };
     out.push_str(open);
-    write_type(out, element, indent);
+    if let Type::Tuple(_) | Type::Object(_) = **element {
+        new_line(out, indent + TYPE_INDENT);
+        write_type(out, element, indent + TYPE_INDENT);
+        out.push(',');
+        new_line(out, indent);
+    } else {
+        write_type(out, element, indent);
+    }
     out.push(')');
 }
 

@@ -8,6 +8,7 @@ mod format;
 mod scope;
 mod type_expression;
 
+use anneal_definition::budget;
 use anneal_hcl_functions::NoHost;
 use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind};
 use anneal_hcl_value::Value;
@@ -16,6 +17,9 @@ use evaluator::{Context, Evaluator};
 pub use format::{format_type, format_value};
 pub use scope::{EmptyScope, ProviderCallError, ProviderFunction, Resolved, Scope};
 pub use type_expression::type_constraint;
+
+/// Estimated bytes of output for a part of a value, including indentation.
+const FORMATTED_BYTES_PER_PART: usize = 64;
 
 /// Evaluates an expression, and charges the work to the current budget. The error has a span.
 ///
@@ -65,6 +69,12 @@ pub fn evaluate_for_console(expr: &Expr, scope: &dyn Scope) -> Result<String, Di
             };
             Ok(format_type(evaluate(argument, scope)?.ty()))
         }
-        _ => Ok(format_value(&evaluate(expr, scope)?)),
+        _ => {
+            let value = evaluate(expr, scope)?;
+            let fits = budget::probe(value.size() * FORMATTED_BYTES_PER_PART);
+            let too_large =
+                |_| Diagnostic::error("the value is too large to display").at(expr.span());
+            fits.map(|()| format_value(&value)).map_err(too_large)
+        }
     }
 }

@@ -75,10 +75,11 @@ impl Evaluator<'_> {
                 // A single value becomes a tuple, which is empty if the value turns out to be null.
                 let has_element = source.is_definitely_not_null();
                 let result = self.splat_sequence(&Value::tuple([source]), each, span)?;
-                if !has_element {
-                    return Ok(Value::dynamic());
+                if has_element {
+                    result
+                } else {
+                    Value::dynamic()
                 }
-                result
             }
         };
         within_limits(result.with_marks(marks), span)

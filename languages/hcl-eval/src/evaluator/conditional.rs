@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use anneal_hcl_syntax::{Diagnostic, Expr, Span};
-use anneal_hcl_value::{Bound, Refinement, Type, Value, convert, unify};
+use anneal_hcl_value::{Bound, Refinement, Type, Value, convert_arm, unify};
 
 use super::{Evaluation, Evaluator, Isolated};
 
@@ -15,14 +15,14 @@ impl Evaluator<'_> {
         [then, otherwise]: [&Expr; 2],
         span: &Span,
     ) -> Evaluation {
-        let chooser = self.checked(condition)?;
+        let chooser = self.evaluate(condition)?;
         let arms = [self.isolated(then)?, self.isolated(otherwise)?];
         Ok(self.choose(chooser, arms, condition.span(), span))
     }
 
     fn choose(
         &mut self,
-        condition: Option<Value>,
+        condition: Value,
         [then, otherwise]: [Isolated; 2],
         condition_span: &Span,
         span: &Span,
@@ -34,21 +34,18 @@ impl Evaluator<'_> {
             self.report(Some(Box::new(error.at(span))));
             return Value::dynamic();
         };
-        let Some(condition) = condition else {
-            return Value::unknown(ty);
-        };
         let marks = condition.marks() | then.value.marks() | otherwise.value.marks();
         if condition.is_unknown() {
             return either(&then.value, &otherwise.value, ty).with_marks(marks);
         }
         let condition = self.require(&condition, &Type::Bool, "the condition", condition_span);
-        let chosen = match condition.as_ref().and_then(Value::as_bool) {
-            Some(true) => then,
-            Some(false) => otherwise,
+        let (chosen, other) = match condition.as_ref().and_then(Value::as_bool) {
+            Some(true) => (then, otherwise),
+            Some(false) => (otherwise, then),
             None => return Value::unknown(ty),
         };
         self.report(chosen.error);
-        let converted = convert(&chosen.value, &ty).unwrap_or_else(|error| {
+        let converted = convert_arm(&chosen.value, other.value.ty(), &ty).unwrap_or_else(|error| {
             let summary = format!("the result of the conditional must be of type {ty}: {error}");
             self.fail(span, summary);
             Value::unknown(ty)

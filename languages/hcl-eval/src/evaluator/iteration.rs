@@ -78,16 +78,19 @@ impl Evaluator<'_> {
 
     fn collect(&mut self, each: &For, collection: &Value) -> Evaluation {
         // A condition that is invalid for any element is an error even if the collection is empty.
+        let mut marks = collection.marks();
         if let Some(condition) = &each.condition {
             let span = condition.span();
             let trial = self.checked(condition)?;
             let trial = trial.and_then(|value| self.require(&value, &Type::Bool, CONDITION, span));
-            if trial.is_none() {
-                return Ok(Value::dynamic());
+            match trial {
+                None => return Ok(Value::dynamic()),
+                Some(trial) if collection.is_unknown() => marks |= trial.marks(),
+                Some(_) => {}
             }
         }
         let mut collected = Collected {
-            marks: collection.marks(),
+            marks,
             undecided: collection.is_unknown(),
             ..Collected::default()
         };

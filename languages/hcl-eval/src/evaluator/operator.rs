@@ -68,19 +68,23 @@ impl Evaluator<'_> {
             Operation::Equality { negated } => {
                 budget::spend(left.size().min(right.size()))?;
                 let equal = left.equals(right).refine_not_null();
-                (
-                    Type::Bool,
-                    if negated { ops::not(&equal) } else { Ok(equal) },
-                )
+                let result = equal.as_bool().map(|known| Value::bool(known != negated));
+                let marks = equal.marks();
+                (Type::Bool, Ok(result.unwrap_or(equal).with_marks(marks)))
             }
             Operation::Comparison(kind) => (Type::Bool, ops::compare(kind, left, right)),
             Operation::Arithmetic(kind) => (Type::Number, ops::arithmetic(kind, left, right)),
         };
         let [left, right] = operands;
         let error = left.error.or(right.error);
-        let result = error.is_none().then_some(result);
+        if error.is_none() {
+            return Ok(self.outcome(Some(result), ty, operator.symbol(), span));
+        }
         self.report(error);
-        Ok(self.outcome(result, ty, operator.symbol(), span))
+        Ok(match result {
+            Ok(_) => Value::unknown(ty).with_marks(left.value.marks() | right.value.marks()),
+            Err(_) => Value::unknown(ty),
+        })
     }
 
     /// Unwraps the result of an operator. `None` means that an operand has already failed.

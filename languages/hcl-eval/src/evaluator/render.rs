@@ -52,16 +52,7 @@ impl TemplateSource {
         }
         let argument = call.string(0)?;
         let source = match self {
-            Self::File => Source::new(
-                argument,
-                String::from_utf8_lossy(
-                    &call
-                        .host
-                        .read_file(argument)
-                        .map_err(functions::Error::new)?
-                        .ok_or(functions::Error::new("no file"))?,
-                ),
-            ),
+            Self::File => Source::new(argument, functions::read_text(call.host, argument)?),
             Self::String => Source::new("<template>", argument),
         };
         budget::spend(source.text().len() / PARSED_BYTES_PER_STEP)?;

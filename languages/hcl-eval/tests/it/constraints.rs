@@ -1,0 +1,31 @@
+//! Replays type constraints against answers that were recorded from OpenTofu 1.11.5.
+
+use anneal_hcl_eval::{evaluate, format_type, format_value, type_constraint};
+
+use crate::cases::Operands;
+use crate::parse;
+
+fn apply(operands: &Operands, constraint: &str, argument: &str) -> Option<String> {
+    let argument = evaluate(&parse(argument), operands).ok()?;
+    let constraint = type_constraint(&parse(constraint)).ok()?;
+    let value = constraint.apply(&argument).ok()?;
+    let text = format!("{} | {}", format_value(&value), format_type(value.ty()));
+    Some(text.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// Each line has the type of a module's variable, the argument, and the variable's value and type.
+#[test]
+fn variable_conversion_agrees_with_tofu() {
+    let operands = Operands::load();
+    let mut differences = Vec::new();
+    for line in include_str!("../data/constraints.jsonl").lines() {
+        let [constraint, argument, expected]: [String; 3] = serde_json::from_str(line).unwrap();
+        let actual = apply(&operands, &constraint, &argument).unwrap_or("error".to_owned());
+        if actual != expected {
+            differences.push(format!(
+                "{constraint} <- {argument}\n  tofu:   {expected}\n  anneal: {actual}"
+            ));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}

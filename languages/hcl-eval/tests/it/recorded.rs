@@ -1,0 +1,46 @@
+//! Replays answers that were recorded from OpenTofu 1.11.5.
+
+use crate::cases::Operands;
+use crate::console;
+
+/// Checks lines of the form `[EXPRESSION, ANSWER]`.
+fn replay(recorded: &str, minimum: usize) {
+    let operands = Operands::load();
+    let mut differences = Vec::new();
+    for line in recorded.lines() {
+        let (expression, expected): (String, String) = serde_json::from_str(line).unwrap();
+        let actual = operands.describe(&expression);
+        if actual != expected {
+            differences.push(format!(
+                "{expression}\n  tofu:   {expected}\n  anneal: {actual}"
+            ));
+        }
+    }
+    assert!(recorded.lines().count() >= minimum);
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+/// `tests/hcl/expressions/compare.py --cases 2500 --record` writes the file.
+#[test]
+fn generated_expressions_agree_with_tofu() {
+    replay(include_str!("../data/generated.jsonl"), 2_000);
+}
+
+#[test]
+fn edge_cases_of_each_form_agree_with_tofu() {
+    replay(include_str!("../data/forms.jsonl"), 100);
+}
+
+#[test]
+fn collection_and_number_functions_agree_with_tofu() {
+    replay(include_str!("../data/collections.jsonl"), 1_000);
+}
+
+#[test]
+fn console_layout_agrees_with_tofu() {
+    let recorded = include_str!("../data/console.txt");
+    for entry in recorded.strip_prefix("> ").unwrap().split("\n> ") {
+        let (input, output) = entry.split_once('\n').unwrap();
+        assert_eq!(console(input).unwrap(), output.trim_end(), "{input}");
+    }
+}

@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""Compares the evaluator with `tofu console` on generated expressions.
+
+    cargo build --release -p anneal-hcl-eval --example answers
+    tests/hcl/expressions/compare.py --anneal target/release/examples/answers --cases 100000
+
+Exits with 1 if an answer differs. Cases on which tofu panics have no reference answer, and are
+counted separately. `--record` rewrites the subset that the tests of `anneal-hcl-eval` replay.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import generator
+import oracle
+
+BATCH = 2_000
+CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?! )")
+
+
+def load(cache: Path | None) -> dict[str, str]:
+    if cache is None or not cache.exists():
+        return {}
+    with cache.open(encoding="utf-8") as lines:
+        return dict(json.loads(line) for line in lines)
+
+
+def encode(pairs: list[tuple[str, str]]) -> str:
+    return "".join(json.dumps(pair, ensure_ascii=False) + "\n" for pair in pairs)
+
+
+def remember(answers: dict[str, str], pairs: list[tuple[str, str]], cache: Path | None) -> None:
+    answers.update(pairs)
+    if cache is not None:
+        with cache.open("a", encoding="utf-8") as file:
+            file.write(encode(pairs))
+
+
+def reference_answers(cases: list[str], cache: Path | None) -> dict[str, str]:
+    answers = load(cache)
+    missing = [case for case in cases if case not in answers]
+    for start in range(0, len(missing), BATCH):
+        batch = missing[start : start + BATCH]
+        remember(answers, list(zip(batch, oracle.ask(batch))), cache)
+        print(f"asked tofu about {start + len(batch)} of {len(missing)} cases", file=sys.stderr)
+    return answers
+
+
+def our_answers(program: Path, cases: list[str]) -> dict[str, str]:
+    request = "".join(json.dumps(case) + "\n" for case in cases).encode()
+    run = subprocess.run([program], input=request, stdout=subprocess.PIPE, check=True)
+    return dict(zip(cases, map(json.loads, run.stdout.splitlines()), strict=True))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+    )
+    parser.add_argument("--anneal", type=Path, required=True, help="the `answers` example")
+    parser.add_argument("--cases", type=int, default=100_000)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--cache", type=Path, help="a file that stores tofu's answers between runs")
+    parser.add_argument("--record", action="store_true")
+    options = parser.parse_args()
+
+    cases = generator.cases(options.seed, options.cases)
+    theirs = reference_answers(cases, options.cache)
+    # tofu prints the control characters of a multi-line string, whereas Anneal escapes them.
+    cases = [f"jsonencode({case})" if CONTROL.search(theirs[case]) else case for case in cases]
+    theirs |= reference_answers([case for case in cases if case not in theirs], options.cache)
+    ours = our_answers(options.anneal, cases)
+    # `can` turns a panic in tofu into an ordinary error, so disputed errors need a second look.
+    disputed = [case for case in cases if theirs[case] == oracle.ERROR != ours[case]]
+    remember(
+        theirs, [(case, oracle.CRASH) for case in disputed if oracle.panics(case)], options.cache
+    )
+
+    compared = [case for case in cases if theirs[case] != oracle.CRASH]
+    different = [case for case in compared if theirs[case] != ours[case]]
+    for case in sorted(different, key=len):
+        print(f"{case}\n    tofu:   {theirs[case]}\n    anneal: {ours[case]}")
+    errors = sum(theirs[case] == oracle.ERROR for case in compared)
+    print(
+        f"{len(compared) - len(different)} of {len(compared)} cases agree "
+        f"({errors} are errors in tofu); tofu panics on another {len(cases) - len(compared)}"
+    )
+    if options.record:
+        recorded = encode([(case, theirs[case]) for case in compared])
+        (oracle.DATA / "generated.jsonl").write_text(recorded, encoding="utf-8")
+    return 1 if different else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
