@@ -1,0 +1,171 @@
+//! The local file system, clock and random numbers, for functions such as `file` and `uuid`.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anneal_hcl_functions::{FileKind, Host};
+
+/// Maximum size of a file that a function reads. Lambda packages, which configurations pass to
+/// `filebase64sha256`, take up to 250 MB.
+const MAX_FILE_BYTES: u64 = 256 << 20;
+
+/// The command that evaluates expressions, which determines the results of impure functions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// `timestamp`, `plantimestamp`, `uuid` and `bcrypt` are unknown.
+    Validate,
+    /// Only `plantimestamp` is known.
+    Plan,
+    /// All results are known.
+    Console,
+}
+
+/// Gives functions access to the machine on which the command runs.
+#[derive(Debug)]
+pub(crate) struct LocalHost {
+    directory: PathBuf,
+    phase: Phase,
+    /// Creation time of the host, in seconds since the Unix epoch.
+    started: i64,
+}
+
+impl LocalHost {
+    /// Creates a host that resolves relative paths from `directory`, the root module's directory.
+    pub(crate) fn new(directory: impl Into<PathBuf>, phase: Phase) -> Self {
+        Self {
+            directory: directory.into(),
+            phase,
+            started: unix_time(),
+        }
+    }
+}
+
+impl Host for LocalHost {
+    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String> {
+        // The kind is checked first, because opening a named pipe blocks.
+        match self.file_kind(path)? {
+            None => Ok(None),
+            Some(FileKind::File) => read(&self.directory.join(path)).map(Some).map_err(reason),
+            Some(FileKind::Directory) => Err("the path is a directory".into()),
+            Some(FileKind::Other) => Err("the path is not a regular file".into()),
+        }
+    }
+
+    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String> {
+        match fs::metadata(self.directory.join(path)) {
+            Ok(metadata) if metadata.is_file() => Ok(Some(FileKind::File)),
+            Ok(metadata) if metadata.is_dir() => Ok(Some(FileKind::Directory)),
+            Ok(_) => Ok(Some(FileKind::Other)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(reason(error)),
+        }
+    }
+
+    fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
+        let entries = fs::read_dir(self.directory.join(path)).map_err(reason)?;
+        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names.collect::<io::Result<_>>().map_err(reason)
+    }
+
+    fn working_directory(&self) -> Result<String, String> {
+        let physical = fs::canonicalize(&self.directory).map_err(reason)?;
+        // Terraform keeps the symbolic links of the shell's path, and paths end up in attributes.
+        let logical = std::env::var_os("PWD").map(PathBuf::from).filter(|path| {
+            path.is_absolute() && fs::canonicalize(path).is_ok_and(|path| path == physical)
+        });
+        utf8(logical.unwrap_or(physical))
+    }
+
+    fn home_directory(&self) -> Result<String, String> {
+        utf8(std::env::home_dir().ok_or("the home directory is unknown; set HOME")?)
+    }
+
+    fn now(&self) -> Option<i64> {
+        (self.phase == Phase::Console).then(unix_time)
+    }
+
+    fn plan_time(&self) -> Option<i64> {
+        (self.phase != Phase::Validate).then_some(self.started)
+    }
+
+    fn random_bytes(&self) -> Option<[u8; 16]> {
+        (self.phase == Phase::Console).then(rand::random)
+    }
+}
+
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    let mut contents = Vec::new();
+    if file.metadata()?.len() <= MAX_FILE_BYTES {
+        // The reported size is wrong for a growing file, and for files in `/proc`.
+        let size = file.take(MAX_FILE_BYTES + 1).read_to_end(&mut contents)?;
+        if size as u64 <= MAX_FILE_BYTES {
+            return Ok(contents);
+        }
+    }
+    let limit = MAX_FILE_BYTES >> 20;
+    Err(io::Error::other(format!(
+        "the file is larger than {limit} MiB"
+    )))
+}
+
+fn reason(error: io::Error) -> String {
+    let text = error.to_string();
+    match text.split_once(" (os error") {
+        Some((reason, _)) => reason.to_lowercase(),
+        None => text,
+    }
+}
+
+fn utf8(path: PathBuf) -> Result<String, String> {
+    let text = path.into_os_string().into_string();
+    text.map_err(|_| "the directory's path is not valid UTF-8".into())
+}
+
+fn unix_time() -> i64 {
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
+    elapsed.map_or(0, |elapsed| elapsed.as_secs().cast_signed())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_relative_to_the_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("a.txt"), "text").unwrap();
+        let host = LocalHost::new(directory.path(), Phase::Plan);
+        assert_eq!(host.read_file("./a.txt"), Ok(Some(b"text".to_vec())));
+        assert_eq!(host.read_file("b.txt"), Ok(None));
+        assert_eq!(host.list_directory("."), Ok(vec!["a.txt".to_owned()]));
+        assert_eq!(host.list_directory("a.txt"), Err("not a directory".into()));
+    }
+
+    #[test]
+    fn large_and_special_files_are_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let sparse = File::create(directory.path().join("large")).unwrap();
+        sparse.set_len(MAX_FILE_BYTES + 1).unwrap();
+        let _socket = std::os::unix::net::UnixListener::bind(directory.path().join("s")).unwrap();
+        let host = LocalHost::new(directory.path(), Phase::Plan);
+        let error = |path| host.read_file(path).unwrap_err();
+        assert_eq!(error("large"), "the file is larger than 256 MiB");
+        assert_eq!(error("s"), "the path is not a regular file");
+        assert_eq!(error("."), "the path is a directory");
+    }
+
+    #[test]
+    fn impure_results_are_known_only_in_later_phases() {
+        let known = |phase| {
+            let host = LocalHost::new(".", phase);
+            let random = host.random_bytes().is_some();
+            (host.plan_time().is_some(), host.now().is_some(), random)
+        };
+        assert_eq!(known(Phase::Validate), (false, false, false));
+        assert_eq!(known(Phase::Plan), (true, false, false));
+        assert_eq!(known(Phase::Console), (true, true, true));
+    }
+}
