@@ -10,7 +10,10 @@ fn function_names_match_opentofu() {
     let expected: Vec<_> = include_str!("recorded/names.txt")
         .split_whitespace()
         .collect();
-    let mut actual: Vec<_> = names().collect();
+    // The removed functions `list` and `map` only fail with a hint at their replacements.
+    let mut actual: Vec<_> = names()
+        .filter(|name| !matches!(*name, "list" | "map"))
+        .collect();
     actual.sort_unstable();
     assert_eq!(expected.len(), 121);
     assert_eq!(actual, expected);
