@@ -13,6 +13,8 @@ pub(super) fn expression(json: &mut Json<'_>, expr: &Expr) {
             known(json.key("constant_value"), &value);
         }
         let references = expr.traversals().into_iter().flat_map(prefixes);
+        let functions = expr.calls().into_iter().map(|call| call.name.to_string());
+        let references = references.chain(functions.filter(|it| it.starts_with("provider::")));
         json.unless_empty("references", |json| json.array(references, Json::display));
     });
 }

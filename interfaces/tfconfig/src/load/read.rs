@@ -90,6 +90,11 @@ impl<'a> Reader<'a> {
         let text = decode(bytes).map_err(|reason| {
             unreadable(path, reason).with_detail("Save the file with the encoding UTF-8.")
         })?;
+        // A leading `#` comment would otherwise extend over the whole file, and hide its content.
+        if text.starts_with(['#', '/']) && text.trim_end().contains('\r') && !text.contains('\n') {
+            let error = unreadable(path, "the lines end in carriage returns");
+            return Err(error.with_detail("Save the file with LF or CRLF line endings."));
+        }
         Ok(Source::new(path.display().to_string(), text))
     }
 }

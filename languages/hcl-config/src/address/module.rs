@@ -64,7 +64,7 @@ impl fmt::Display for ModulePath {
     }
 }
 
-/// One level of a [`ModuleInstance`]: `module.a["key"]`.
+/// A level of a [`ModuleInstance`]: `module.a["key"]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ModuleStep {
     pub name: Name,
