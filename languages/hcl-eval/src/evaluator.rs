@@ -10,6 +10,7 @@ mod conditional;
 mod iteration;
 mod operator;
 mod render;
+mod reuse;
 mod template;
 
 use std::borrow::Cow;
@@ -20,6 +21,7 @@ use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, ObjectItem, Span};
 use anneal_hcl_value::{Entries, Marks, Name, Number, Type, Value, convert};
 
 use crate::scope::Scope;
+use reuse::Part;
 
 /// Maximum combined depth of an expression and the templates that it renders.
 const MAX_DEPTH: usize = anneal_hcl_syntax::MAX_DEPTH + 56;
@@ -75,6 +77,8 @@ pub(crate) struct Evaluator<'a> {
     depth: usize,
     /// Estimated bytes that `for` expressions and templates have produced.
     allocated: usize,
+    /// Number of expressions evaluated and of collection elements processed.
+    work: usize,
 }
 
 impl<'a> Evaluator<'a> {
@@ -88,6 +92,7 @@ impl<'a> Evaluator<'a> {
             error_count: 0,
             depth: 0,
             allocated: 0,
+            work: 0,
         }
     }
 
@@ -109,7 +114,22 @@ impl<'a> Evaluator<'a> {
             return Err(too_deep(expr.span()));
         }
         self.depth += 1;
-        let result = self.dispatch(expr);
+        self.work += 1;
+        let result = match expr.kind() {
+            ExprKind::Call(_)
+            | ExprKind::For(_)
+            | ExprKind::Access { .. }
+            | ExprKind::Binary(..)
+            | ExprKind::Conditional { .. } => {
+                let part = Part {
+                    owner: expr,
+                    expr,
+                    accessors: &[],
+                };
+                self.reuse(part, |this| this.dispatch(expr))
+            }
+            _ => self.dispatch(expr),
+        };
         self.depth -= 1;
         result
     }
@@ -127,7 +147,7 @@ impl<'a> Evaluator<'a> {
             ExprKind::Tuple(elements) => self.tuple(elements, span),
             ExprKind::Object(items) => self.object(items, expr),
             ExprKind::Traversal(traversal) => self.traversal(traversal),
-            ExprKind::Access { base, accessors } => self.access(base, accessors),
+            ExprKind::Access { base, accessors } => self.access(expr, base, accessors),
             ExprKind::Call(call) => self.call(call, span),
             ExprKind::Unary(operator, operand) => self.unary(*operator, operand),
             ExprKind::Binary(operator, left, right) => self.binary(*operator, [left, right], span),
@@ -177,6 +197,11 @@ impl<'a> Evaluator<'a> {
     fn require(&mut self, value: &Value, ty: &Type, role: &str, span: &Span) -> Option<Value> {
         let converted = convert_required(value, ty, role);
         converted.map_err(|summary| self.fail(span, summary)).ok()
+    }
+
+    /// Records that an operation may process every element of `value`.
+    fn add_work(&mut self, value: &Value) {
+        self.work += value.size();
     }
 
     fn allocate(&mut self, bytes: usize) -> Evaluation<()> {

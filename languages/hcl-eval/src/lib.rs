@@ -5,6 +5,7 @@
 
 mod evaluator;
 mod format;
+mod memo;
 mod scope;
 mod type_expression;
 
@@ -15,6 +16,7 @@ use anneal_hcl_value::Value;
 
 use evaluator::{Context, Evaluator};
 pub use format::{format_type, format_value};
+pub use memo::Memo;
 pub use scope::{EmptyScope, ProviderCallError, ProviderFunction, Resolved, Scope};
 pub use type_expression::type_constraint;
 

@@ -4,6 +4,8 @@ use anneal_hcl_functions::{Host, NoHost};
 use anneal_hcl_syntax::{Diagnostic, Traversal};
 use anneal_hcl_value::Value;
 
+use crate::memo::Memo;
+
 /// Resolves the references of an expression, and supplies its effects.
 pub trait Scope {
     /// Resolves the leading names of `traversal`. The evaluator applies the remaining steps.
@@ -19,6 +21,11 @@ pub trait Scope {
     /// Returns the files, time and randomness that functions use.
     fn host(&self) -> &dyn Host {
         &NoHost
+    }
+
+    /// Returns the memo that lets the instances of a block share expensive results.
+    fn memo(&self) -> Option<&Memo> {
+        None
     }
 
     /// Calls a function that a provider defines. The arguments are not yet converted to the

@@ -4,14 +4,19 @@ use anneal_definition::budget;
 use anneal_hcl_syntax::{Accessor, AccessorKind, Expr, Span, StepKind, Traversal};
 use anneal_hcl_value::{Error, Refinement, Type, Value, ops};
 
+use super::reuse::Part;
 use super::{Context, Evaluation, Evaluator, within_limits};
 
 impl Evaluator<'_> {
+    pub(super) fn binding(&self, name: &str) -> Option<&Value> {
+        let found = self.bindings.iter().rfind(|(bound, _)| **bound == *name);
+        found.map(|(_, value)| value)
+    }
+
     pub(super) fn traversal(&mut self, traversal: &Traversal) -> Evaluation {
         let root = traversal.root.as_str();
-        let bound = self.bindings.iter().rfind(|(name, _)| **name == *root);
-        let (mut value, consumed) = match (bound, &self.context) {
-            (Some((_, value)), _) => (value.clone(), 0),
+        let (mut value, consumed) = match (self.binding(root), &self.context) {
+            (Some(value), _) => (value.clone(), 0),
             (None, Context::Template(variables)) => match variables.get(root) {
                 Some(value) => (value.clone(), 0),
                 None => return Ok(self.fail(&traversal.root.span, missing_variable(root))),
@@ -34,10 +39,29 @@ impl Evaluator<'_> {
         Ok(value)
     }
 
-    pub(super) fn access(&mut self, base: &Expr, accessors: &[Accessor]) -> Evaluation {
+    pub(super) fn access(&mut self, owner: &Expr, base: &Expr, all: &[Accessor]) -> Evaluation {
         let errors = self.error_count;
-        let base = self.evaluate(base)?;
-        self.apply(base, accessors, errors)
+        // In `a.*.id[count.index]`, the result of the splat is the same for all instances.
+        let is_splat = |accessor: &Accessor| matches!(accessor.kind, AccessorKind::Splat(_));
+        let Some(splat) = all
+            .iter()
+            .position(is_splat)
+            .filter(|at| at + 1 < all.len())
+        else {
+            let base = self.evaluate(base)?;
+            return self.apply(base, all, errors);
+        };
+        let (accessors, rest) = all.split_at(splat + 1);
+        let part = Part {
+            owner,
+            expr: base,
+            accessors,
+        };
+        let elements = self.reuse(part, |this| {
+            let base = this.evaluate(base)?;
+            this.apply(base, accessors, errors)
+        })?;
+        self.apply(elements, rest, errors)
     }
 
     /// Applies accessors to `value`. `errors` is the error count from before `value` was computed.
@@ -97,6 +121,7 @@ impl Evaluator<'_> {
         let errors = self.error_count;
         let mut results = Vec::with_capacity(source.items().len());
         budget::spend(source.items().len())?;
+        self.add_work(source);
         for item in source.items() {
             results.push(self.apply(item.clone(), each, self.error_count)?);
         }

@@ -111,8 +111,9 @@ impl Evaluator<'_> {
             values.push(self.evaluate(argument)?);
         }
         values.extend(arguments.expanded);
+        values.iter().for_each(|value| self.add_work(value));
         match self.error_count == errors {
-            true => body(self, &values),
+            true => body(self, &values).inspect(|result| self.add_work(result)),
             false => Ok(Value::dynamic()),
         }
     }

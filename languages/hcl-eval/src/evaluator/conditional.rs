@@ -17,6 +17,7 @@ impl Evaluator<'_> {
     ) -> Evaluation {
         let chooser = self.evaluate(condition)?;
         let arms = [self.isolated(then)?, self.isolated(otherwise)?];
+        arms.iter().for_each(|arm| self.add_work(&arm.value));
         Ok(self.choose(chooser, arms, condition.span(), span))
     }
 

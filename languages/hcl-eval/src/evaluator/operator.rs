@@ -67,6 +67,7 @@ impl Evaluator<'_> {
             }
             Operation::Equality { negated } => {
                 budget::spend(left.size().min(right.size()))?;
+                self.add_work(left);
                 let equal = left.equals(right).refine_not_null();
                 let result = equal.as_bool().map(|known| Value::bool(known != negated));
                 let marks = equal.marks();

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_eval::{Resolved, Scope, evaluate_constant, evaluate_for_console, type_constraint};
+use anneal_hcl_eval::{
+    Memo, Resolved, Scope, evaluate_constant, evaluate_for_console, type_constraint,
+};
 use anneal_hcl_syntax::{Diagnostic, Source, Traversal, parse_expression, parse_native};
 use anneal_hcl_value::{Marks, Value};
 
@@ -13,7 +15,7 @@ const PLACEHOLDERS: [(&str, &str); 3] = [
 ];
 
 /// The variables of `operands.tf`.
-pub(crate) struct Operands(BTreeMap<String, Value>);
+pub(crate) struct Operands(BTreeMap<String, Value>, Memo);
 
 impl Scope for Operands {
     fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
@@ -23,6 +25,10 @@ impl Scope for Operands {
         let value = name.and_then(|name| self.0.get(name)).cloned();
         let value = value.ok_or_else(|| Diagnostic::error(format!("undeclared: {traversal}")))?;
         Ok(Resolved { value, consumed: 1 })
+    }
+
+    fn memo(&self) -> Option<&Memo> {
+        Some(&self.1)
     }
 }
 
@@ -48,7 +54,7 @@ impl Operands {
             variables.insert(block.labels[0].to_string(), value.with_marks(marks));
         }
         assert_eq!(errors, []);
-        Self(variables)
+        Self(variables, Memo::default())
     }
 
     /// Returns the value, the type and, if the console hides a part, the result of the probe.

@@ -5,7 +5,7 @@ use anneal_hcl_syntax::{MAX_DEPTH, Source, parse_expression};
 
 use crate::console;
 
-const CUBE: &str = "[for a in range(1000) : [for b in range(1000) : [for c in range(1000) : 1]]]";
+const CUBE: &str = "[for a in range(999) : [for b in range(999) : [for c in range(999) : a + b]]]";
 
 fn few_steps() -> Limits {
     Limits {

@@ -2,21 +2,21 @@
 
 use anneal_definition::{Budget, Limits};
 use anneal_hcl_eval::{
-    ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_constant, evaluate_with,
+    Memo, ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_constant, evaluate_with,
 };
 use anneal_hcl_functions::Error;
 use anneal_hcl_syntax::{Diagnostic, Source, Traversal, parse_json};
-use anneal_hcl_value::Value;
+use anneal_hcl_value::{Marks, Value};
 
 use crate::{console_in, parse};
 
 /// Resolves every `TYPE.NAME` to the same instances, and has a provider function `echo`.
-struct Instances(Value);
+struct Instances(Value, Memo);
 
 impl Instances {
     fn new(count: usize) -> Self {
         let instance = |index: usize| Value::object([("id", Value::number(index))]);
-        Self(Value::tuple((0..count).map(instance)))
+        Self(Value::tuple((0..count).map(instance)), Memo::default())
     }
 }
 
@@ -24,6 +24,10 @@ impl Scope for Instances {
     fn resolve(&self, _: &Traversal) -> Result<Resolved, Diagnostic> {
         let value = self.0.clone();
         Ok(Resolved { value, consumed: 1 })
+    }
+
+    fn memo(&self) -> Option<&Memo> {
+        Some(&self.1)
     }
 
     fn call_provider(
@@ -48,6 +52,44 @@ fn indexing_takes_steps_independent_of_the_number_of_instances() {
     });
     let result = budget.run(|| console_in(&scope, "a.b[3].id + try(a.b[19998 + 1].id, 0)"));
     assert_eq!(result.unwrap(), "20002");
+}
+
+#[test]
+fn instances_share_the_results_that_do_not_depend_on_the_index() {
+    const COUNT: usize = 1_000;
+    let scope = Instances::new(COUNT);
+    let inputs = [
+        "element(concat(a.b[*].id, [0]), i)",
+        "a.b.*.id[i]",
+        "[for x in a.b : x.id][i]",
+        "(length(a.b) > 0 ? a.b : [])[i].id",
+    ];
+    for input in inputs {
+        let expr = parse(input);
+        let budget = Budget::new(&Limits {
+            steps: 100 * COUNT as u64,
+            ..Limits::default()
+        });
+        for index in (0..COUNT).map(Value::number) {
+            let result = budget.run(|| evaluate_with(&expr, &scope, &[("i", index.clone())]));
+            assert_eq!(result, Ok(index), "{input}");
+        }
+    }
+}
+
+#[test]
+fn stored_result_is_not_reused_after_a_reference_changes() {
+    let expr = parse("length(a.b[*].id)");
+    let mut scope = Instances::new(100);
+    let other = Instances::new(101).0;
+    for instances in [
+        scope.0.clone(),
+        other.clone(),
+        other.with_marks(Marks::SENSITIVE),
+    ] {
+        scope.0 = instances;
+        assert_eq!(evaluate_with(&expr, &scope, &[]), Ok(scope.0.length()));
+    }
 }
 
 #[test]

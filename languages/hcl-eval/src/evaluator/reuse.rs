@@ -1,0 +1,108 @@
+//! Reuses the results of expensive subexpressions from the scope's [`Memo`](crate::Memo).
+
+use std::sync::Arc;
+
+use anneal_definition::budget;
+use anneal_hcl_syntax::{Accessor, AccessorKind, Expr, Traversal};
+use anneal_hcl_value::Value;
+
+use super::{Context, Evaluation, Evaluator};
+use crate::memo::Entry;
+
+/// Minimum [`Evaluator::work`] of a subexpression whose result is worth storing.
+const MIN_WORK: usize = 64;
+
+/// Functions whose result can differ between equal calls. A template may call any function.
+const IMPURE: [&str; 5] = [
+    "bcrypt",
+    "templatefile",
+    "templatestring",
+    "timestamp",
+    "uuid",
+];
+
+/// A subexpression: `expr` alone, or followed by some of its accessors.
+#[derive(Clone, Copy)]
+pub(super) struct Part<'a> {
+    /// The node that contains both `expr` and `accessors`.
+    pub(super) owner: &'a Expr,
+    pub(super) expr: &'a Expr,
+    pub(super) accessors: &'a [Accessor],
+}
+
+impl Part<'_> {
+    fn address(self) -> usize {
+        match self.accessors.last() {
+            Some(last) => std::ptr::from_ref(last).addr(),
+            None => std::ptr::from_ref(self.expr.kind()).addr(),
+        }
+    }
+
+    /// Returns the free references, unless the part may call an impure function.
+    fn references(self) -> Option<Arc<[Traversal]>> {
+        let mut exprs = vec![self.expr];
+        let mut pending: Vec<_> = self.accessors.iter().collect();
+        while let Some(accessor) = pending.pop() {
+            match &accessor.kind {
+                AccessorKind::Attr(_) => {}
+                AccessorKind::Index(key) => exprs.push(key),
+                AccessorKind::Splat(each) => pending.extend(each),
+            }
+        }
+        let calls = exprs.iter().flat_map(|expr| expr.calls());
+        let mut names = calls.map(|call| call.name.as_str().trim_start_matches("core::"));
+        let references = exprs.iter().flat_map(|expr| expr.traversals());
+        (!names.any(|name| IMPURE.contains(&name))).then(|| references.cloned().collect())
+    }
+}
+
+impl Evaluator<'_> {
+    /// Returns the stored result of `part` if its inputs are unchanged, or else runs `compute`.
+    pub(super) fn reuse(
+        &mut self,
+        part: Part<'_>,
+        compute: impl FnOnce(&mut Self) -> Evaluation,
+    ) -> Evaluation {
+        // A template is parsed for each call, so its results would never be found again.
+        let (Some(memo), Context::Configuration) = (self.scope.memo(), &self.context) else {
+            return compute(self);
+        };
+        let stored = memo.get(part.address());
+        if let Some(entry) = &stored
+            && let Some(inputs) = self.inputs(entry.references.as_deref())
+            && entry.has_inputs(&inputs)
+        {
+            return Ok(entry.result.clone());
+        }
+        let (work, errors) = (self.work, self.error_count);
+        let result = compute(self)?;
+        if self.work - work >= MIN_WORK && self.error_count == errors {
+            // An exhausted budget can leave an incomplete value.
+            budget::spend(0)?;
+            memo.insert(part.address(), self.entry(part, stored.as_deref(), &result));
+        }
+        Ok(result)
+    }
+
+    fn entry(&self, part: Part<'_>, previous: Option<&Entry>, result: &Value) -> Entry {
+        let references = previous.map_or_else(|| part.references(), |old| old.references.clone());
+        let inputs = self.inputs(references.as_deref());
+        Entry {
+            _owner: part.owner.clone(),
+            references: references.filter(|_| inputs.is_some()),
+            inputs: inputs.unwrap_or_default(),
+            result: result.clone(),
+        }
+    }
+
+    /// Resolves the leading names of each reference.
+    fn inputs(&self, references: Option<&[Traversal]>) -> Option<Vec<Value>> {
+        let references = references?;
+        budget::spend(references.len()).ok()?;
+        let resolve = |reference: &Traversal| match self.binding(reference.root.as_str()) {
+            Some(value) => Some(value.clone()),
+            None => Some(self.scope.resolve(reference).ok()?.value),
+        };
+        references.iter().map(resolve).collect()
+    }
+}

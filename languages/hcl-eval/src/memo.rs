@@ -1,0 +1,53 @@
+//! Stores the results of expensive subexpressions between evaluations.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anneal_hcl_syntax::{Expr, Traversal};
+use anneal_hcl_value::Value;
+
+/// Maximum [`Value::size`] of a string that is compared by content: about 256 bytes.
+const MAX_COMPARED_SIZE: usize = 8;
+
+/// The latest results of expensive subexpressions.
+///
+/// Without a memo, `element(aws_subnet.a[*].id, count.index)` builds the list for each instance,
+/// which takes quadratic time. A result is reused only while its references resolve to the same
+/// values, so all scopes with the same host can share a memo.
+#[derive(Default)]
+pub struct Memo(Mutex<BTreeMap<usize, Arc<Entry>>>);
+
+pub(crate) struct Entry {
+    /// Keeps the syntax tree alive, because the key is an address within the tree.
+    pub(crate) _owner: Expr,
+    /// The free references, or `None` if the subexpression may call an impure function.
+    pub(crate) references: Option<Arc<[Traversal]>>,
+    /// The value of each reference at the time of `result`.
+    pub(crate) inputs: Vec<Value>,
+    pub(crate) result: Value,
+}
+
+impl Entry {
+    /// Compares by identity, which takes constant time. Scopes build strings such as `path.module`
+    /// on demand, so short strings are compared by content.
+    pub(crate) fn has_inputs(&self, inputs: &[Value]) -> bool {
+        self.inputs.iter().zip(inputs).all(|(old, new)| {
+            let is_shared = std::ptr::eq(old.data(), new.data()) && old.marks() == new.marks();
+            is_shared || (old.as_str().is_some() && old.size() <= MAX_COMPARED_SIZE && old == new)
+        })
+    }
+}
+
+impl Memo {
+    pub(crate) fn get(&self, address: usize) -> Option<Arc<Entry>> {
+        self.entries().get(&address).cloned()
+    }
+
+    pub(crate) fn insert(&self, address: usize, entry: Entry) {
+        self.entries().insert(address, Arc::new(entry));
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<usize, Arc<Entry>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
