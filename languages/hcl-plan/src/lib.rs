@@ -16,6 +16,7 @@ mod graph;
 mod moves;
 mod object;
 mod options;
+mod provider_function;
 mod providers;
 mod report;
 mod run;
@@ -23,11 +24,13 @@ mod scope;
 mod state;
 mod walk;
 
+pub use body::{argument_constraint, attribute_as_blocks};
 pub use changes::{
     Action, ActionReason, CheckKind, CheckResult, CheckStatus, InstanceCheck, OutputChange, Plan,
     ResourceChange,
 };
 pub use options::{Context, Options};
+pub use provider_function::call_provider_function;
 pub use providers::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderDiagnostic, ProviderInstance,
     ProviderObject, Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest,

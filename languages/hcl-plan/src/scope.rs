@@ -5,15 +5,13 @@ use std::ops::Range;
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{InstanceKey, ModuleInstance};
 use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
-use anneal_hcl_functions::{Error, ErrorKind, Host};
+use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
-use anneal_hcl_value::schema::FunctionSchema;
-use anneal_hcl_value::{Marks, Type, Value, convert};
+use anneal_hcl_value::{Marks, Type, Value};
 
-use crate::catalog::unavailable;
 use crate::expansion::{Item, collect};
 use crate::graph::{Graph, ModuleId, NodeId, ROOT, Referent, unavailable_name};
-use crate::providers::Providers;
+use crate::provider_function::call_provider_function;
 
 /// A module instance.
 #[derive(Clone, Copy)]
@@ -210,55 +208,7 @@ impl Scope for InstanceScope<'_> {
         function: ProviderFunction<'_>,
         arguments: &[Value],
     ) -> Result<Value, ProviderCallError> {
-        let ProviderFunction { provider, name, .. } = function;
-        let missing = |summary: String| ProviderCallError::Unavailable(Diagnostic::error(summary));
         let module = &self.graph.modules[self.site.module].config.module;
-        let required = module.required_providers.get(provider).ok_or_else(|| {
-            missing(format!(
-                "provider `{provider}` is not listed in `required_providers`"
-            ))
-        })?;
-        let (providers, address) = (self.graph.catalog.providers, &required.address);
-        let schema = (providers.function_schema(address, name))
-            .map_err(|reason| ProviderCallError::Unavailable(unavailable(address, reason)))?
-            .ok_or_else(|| missing(format!("provider `{provider}` has no function `{name}`")))?;
-        let marks = (arguments.iter()).fold(Marks::NONE, |all, it| all | it.deep_marks());
-        let result = match prepare(&schema, arguments).map_err(ProviderCallError::Failed)? {
-            Some(arguments) => providers.call_function(address, name, &arguments),
-            None => Ok(Value::unknown(schema.returns.clone())),
-        };
-        result
-            .map(|value| value.with_marks(marks))
-            .map_err(|reason| {
-                ProviderCallError::Failed(match marks.is_empty() {
-                    true => Error::new(reason),
-                    false => Error::new("the reason is hidden because an argument is sensitive"),
-                })
-            })
+        call_provider_function(self.graph.context.providers, module, function, arguments)
     }
-}
-
-/// Converts and unmarks the arguments of a provider function. Returns `None` if an unknown argument
-/// makes the result unknown.
-fn prepare(schema: &FunctionSchema, arguments: &[Value]) -> Result<Option<Vec<Value>>, Error> {
-    let wrong_count = || Error {
-        kind: ErrorKind::Arity,
-        message: format!("takes {} arguments", schema.parameters.len()).into(),
-    };
-    if arguments.len() < schema.parameters.len() {
-        return Err(wrong_count());
-    }
-    let mut prepared = Vec::new();
-    let mut is_known = true;
-    for (position, argument) in arguments.iter().enumerate() {
-        let parameter = schema.parameter(position).ok_or_else(wrong_count)?;
-        let value = convert(argument, &parameter.ty)
-            .map_err(|reason| Error::argument(position, reason.to_string()))?;
-        if value.is_null() && !parameter.allow_null {
-            return Err(Error::argument(position, "the value must not be null"));
-        }
-        is_known &= value.is_wholly_known() || parameter.allow_unknown;
-        prepared.push(value.unmark_deep().0);
-    }
-    Ok(is_known.then_some(prepared))
 }

@@ -75,7 +75,9 @@ fn group_blocks<'a>(
             _ => &block.kind,
         };
         let attribute = schema.attributes.get(name.as_str());
-        if schema.blocks.contains_key(name.as_str()) || attribute.and_then(as_blocks).is_some() {
+        if schema.blocks.contains_key(name.as_str())
+            || attribute.and_then(attribute_as_blocks).is_some()
+        {
             groups.entry(name.as_str()).or_default().push(block);
         } else {
             diagnostics.push(unknown_member(name, true, schema));
@@ -90,7 +92,7 @@ fn unknown_member(name: &Ident, is_block: bool, schema: &Block) -> Diagnostic {
 }
 
 /// Returns the schema for writing a list or set of objects as blocks.
-fn as_blocks(attribute: &Attribute) -> Option<NestedBlock> {
+pub fn attribute_as_blocks(attribute: &Attribute) -> Option<NestedBlock> {
     let (nesting, element) = match &attribute.kind {
         AttributeKind::Value(Type::List(element)) => (Nesting::List, element),
         AttributeKind::Value(Type::Set(element)) => (Nesting::Set, element),
@@ -132,13 +134,13 @@ impl MemberSite<'_> {
             }
             return Member::Argument(Argument {
                 expr: expr.clone(),
-                constraint: constraint(schema),
+                constraint: argument_constraint(schema),
                 read_only: schema.is_read_only(),
                 write_only: has_write_only(schema),
             });
         }
         if !self.blocks.is_empty()
-            && let Some(nested) = as_blocks(schema)
+            && let Some(nested) = attribute_as_blocks(schema)
         {
             return Member::Blocks(self.nested(&nested, true, diagnostics));
         }
@@ -240,7 +242,7 @@ fn dynamic_parts(
 }
 
 /// Returns the type of an argument, in which nested attributes are optional unless required.
-fn constraint(attribute: &Attribute) -> Constraint {
+pub fn argument_constraint(attribute: &Attribute) -> Constraint {
     let (nesting, attributes) = match &attribute.kind {
         AttributeKind::Value(ty) => return ty.clone().into(),
         AttributeKind::Nested {
@@ -249,7 +251,7 @@ fn constraint(attribute: &Attribute) -> Constraint {
         } => (nesting, attributes),
     };
     let object = Constraint::object(attributes.iter().map(|(name, nested)| {
-        let inner = constraint(nested);
+        let inner = argument_constraint(nested);
         let member = match AttributeConstraint::optional(inner.clone(), None) {
             Ok(optional) if !nested.required => optional,
             _ => AttributeConstraint::required(inner),

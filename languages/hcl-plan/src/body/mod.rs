@@ -9,6 +9,7 @@ mod evaluate;
 use anneal_hcl_syntax::{Expr, Span, Traversal};
 use anneal_hcl_value::schema::Nesting;
 use anneal_hcl_value::{Constraint, Name, Path, Step, Type, Value};
+pub use compile::{argument_constraint, attribute_as_blocks};
 pub(crate) use evaluate::Storage;
 
 /// A body whose arguments and nested blocks are matched with a schema.

@@ -17,7 +17,8 @@ struct Names {
     module: ModuleId,
     count: bool,
     each: bool,
-    /// Whether the expression may refer to the object that contains the expression.
+    has_self: bool,
+    /// Whether the expression may name the object that contains the expression.
     own: bool,
 }
 
@@ -27,6 +28,7 @@ impl Names {
             module,
             count: false,
             each: false,
+            has_self: false,
             own: false,
         }
     }
@@ -158,7 +160,10 @@ impl Linker<'_, '_> {
         self.exprs(block.repetition.expr(), names);
         self.traversals(resource.body.traversals(), inner);
         self.conditions(&block.lifecycle.preconditions, inner);
-        let finished = Names { own: true, ..inner };
+        let finished = Names {
+            has_self: true,
+            ..inner
+        };
         self.conditions(&block.lifecycle.postconditions, finished);
         if block.address.mode != ResourceMode::Managed {
             let direct = self.dependencies.iter();
@@ -169,7 +174,13 @@ impl Linker<'_, '_> {
         let triggers: Vec<_> = triggers.filter_map(|expr| expr.to_static().ok()).collect();
         self.exprs(&triggers, inner);
         for template in &resource.provisioning {
-            self.traversals(template.traversals(), finished);
+            self.traversals(
+                template.traversals(),
+                Names {
+                    own: true,
+                    ..finished
+                },
+            );
         }
         self.dependencies.push(resource.provider);
         self.exprs(block.provider.iter().flat_map(|it| &it.key), inner);
@@ -245,7 +256,7 @@ impl Linker<'_, '_> {
             }
             (Referent::CountIndex, _) => names.count,
             (Referent::EachKey | Referent::EachValue, _) => names.each,
-            (Referent::SelfObject, _) => names.own && graph.nodes[self.id].block().is_some(),
+            (Referent::SelfObject, _) => names.has_self,
             _ => true,
         };
         match is_defined {

@@ -82,7 +82,8 @@ impl Walk<'_> {
     ) -> Option<Diagnostic> {
         let is_assertion = subject.kind == CheckKind::Check;
         let is_planning = self.mode == Mode::Plan;
-        let is_enforced = is_planning || subject.kind == CheckKind::Variable;
+        let is_enforced =
+            is_planning || matches!(subject.kind, CheckKind::Variable | CheckKind::Output);
         let operands =
             operand(&condition.condition, "condition", &Type::Bool, scope).and_then(|holds| {
                 Ok((

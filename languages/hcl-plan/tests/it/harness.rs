@@ -62,8 +62,7 @@ impl Setup {
 
     pub(crate) fn errors(&self) -> String {
         self.try_plan(&State::default())
-            .err()
-            .expect("the plan must fail")
+            .expect_err("the plan must fail")
     }
 
     /// Returns the state after creating every object. Each round makes more values known.
