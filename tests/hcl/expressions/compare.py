@@ -4,8 +4,9 @@
     cargo build --release -p anneal-hcl-eval --example answers
     tests/hcl/expressions/compare.py --anneal target/release/examples/answers --cases 100000
 
-Exits with 1 if an answer differs. Cases on which tofu panics have no reference answer, and are
-counted separately. `--record` rewrites the subset that the tests of `anneal-hcl-eval` replay.
+Exits with 1 if an answer differs, unless the difference is in `KNOWN`. Cases on which tofu panics
+have no reference answer, and are counted separately. `--record` rewrites the subset that the tests
+of `anneal-hcl-eval` replay.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import json
 import re
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import generator
@@ -22,6 +24,16 @@ import oracle
 
 BATCH = 2_000
 CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?! )")
+# Differences that `docs/reference/terraform-language.md` lists, with a pattern for the expression.
+KNOWN = {
+    "a repetition directly after regex flags": re.compile(r"\(\?[imU]\)([*+?]|\{[0-9])"),
+    "cidrhost of an IPv4-mapped prefix": re.compile(r'cidrhost\((\w+\()*"::ffff:'),
+    "a negative prefix length": re.compile(r'cidrsubnet\((\w+\()*"[^"]*/0"\)*, (\w+\()*\(-'),
+}
+
+
+def known_difference(case: str) -> str | None:
+    return next((name for name, pattern in KNOWN.items() if pattern.search(case)), None)
 
 
 def load(cache: Path | None) -> dict[str, str]:
@@ -58,6 +70,24 @@ def our_answers(program: Path, cases: list[str]) -> dict[str, str]:
     return dict(zip(cases, map(json.loads, run.stdout.splitlines()), strict=True))
 
 
+def report(cases: list[str], theirs: dict[str, str], ours: dict[str, str]) -> bool:
+    """Prints the unexpected differences and the totals, and returns whether there were none."""
+    counts: Counter[str] = Counter()
+    for case in sorted(cases, key=len):
+        if theirs[case] == oracle.CRASH and ours[case] != "panic":
+            counts["have no reference answer, because tofu panics"] += 1
+        elif theirs[case] == ours[case]:
+            counts["agree on " + ("an error" if ours[case] == oracle.ERROR else "a value")] += 1
+        elif known := known_difference(case):
+            counts[f"differ as documented: {known}"] += 1
+        else:
+            counts["differ"] += 1
+            print(f"{case}\n    tofu:   {theirs[case]}\n    anneal: {ours[case]}")
+    for outcome, count in counts.most_common():
+        print(f"{count:7} {outcome}")
+    return counts["differ"] == 0
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawTextHelpFormatter
@@ -81,19 +111,11 @@ def main() -> int:
         theirs, [(case, oracle.CRASH) for case in disputed if oracle.panics(case)], options.cache
     )
 
-    compared = [case for case in cases if theirs[case] != oracle.CRASH]
-    different = [case for case in compared if theirs[case] != ours[case]]
-    for case in sorted(different, key=len):
-        print(f"{case}\n    tofu:   {theirs[case]}\n    anneal: {ours[case]}")
-    errors = sum(theirs[case] == oracle.ERROR for case in compared)
-    print(
-        f"{len(compared) - len(different)} of {len(compared)} cases agree "
-        f"({errors} are errors in tofu); tofu panics on another {len(cases) - len(compared)}"
-    )
     if options.record:
-        recorded = encode([(case, theirs[case]) for case in compared])
-        (oracle.DATA / "generated.jsonl").write_text(recorded, encoding="utf-8")
-    return 1 if different else 0
+        recorded = [(case, theirs[case]) for case in cases if not known_difference(case)]
+        answered = [pair for pair in recorded if pair[1] != oracle.CRASH]
+        (oracle.DATA / "generated.jsonl").write_text(encode(answered), encoding="utf-8")
+    return 0 if report(cases, theirs, ours) else 1
 
 
 if __name__ == "__main__":
