@@ -12,10 +12,10 @@ const CONTEXT_LINES: usize = 3;
 
 /// Decodes a JSON object or array that has content.
 fn decode_json(text: &str) -> Option<Value> {
-    let value = text
-        .trim_start()
-        .starts_with(['{', '['])
-        .then(|| json::decode(text).ok())??;
+    // `json::decode` ignores the text after a surplus closing bracket, which a plan must show.
+    let is_document = text.trim_start().starts_with(['{', '['])
+        && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
+    let value = is_document.then(|| json::decode(text).ok())??;
     (value.size() > 1).then_some(value)
 }
 
