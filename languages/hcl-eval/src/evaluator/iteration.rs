@@ -52,7 +52,7 @@ impl Evaluator<'_> {
         let result = self.collect(each, &collection);
         self.bindings.truncate(outer);
         if !had_error && !collection.marks().is_empty() {
-            self.hide_reason();
+            self.hide_reason(span);
         }
         within_limits(result?, span)
     }
@@ -69,8 +69,11 @@ impl Evaluator<'_> {
 
     /// Masks the recorded error. The iteration variables of a marked collection have no marks, so
     /// the error may quote them.
-    fn hide_reason(&mut self) {
+    fn hide_reason(&mut self, span: &Span) {
         if let Some(error) = &mut self.first_error {
+            // The excerpt of a template could also be the text of an element.
+            error.span.take_if(|own| own.source() != span.source());
+            error.span.get_or_insert_with(|| span.clone());
             error.summary = "the expression failed for an element of a sensitive collection".into();
             error.detail = "To see the reason, wrap the collection in `nonsensitive`.".into();
         }

@@ -8,10 +8,12 @@ use anneal_hcl_syntax::{Call, Diagnostic, Expr, Source, Span, is_identifier, par
 use anneal_hcl_value::{Type, Value};
 
 use super::access::missing_variable;
-use super::{Context, Evaluation, Evaluator, Isolated};
+use super::{Context, Evaluation, Evaluator, Fatal, Isolated};
 
 /// Bytes of a template that the parser reads in one step of the budget.
 const PARSED_BYTES_PER_STEP: usize = 16;
+
+const HIDDEN: &str = "the template failed; the reason is hidden because an argument is sensitive";
 
 #[derive(Clone, Copy)]
 pub(super) enum TemplateSource {
@@ -83,21 +85,39 @@ impl Evaluator<'_> {
                 return self.call_failed(kind.function().explain(&error), &error, call, span);
             }
         };
-        let marks = unknown.marks();
-        let rendered = match parse(&source, &variables) {
-            Ok(template) => self.in_template(&template, variables),
-            Err(error) => Ok(Isolated {
-                value: Value::dynamic(),
-                error: Some(Box::new(error)),
-            }),
-        };
-        let locate = |error: &Diagnostic| Box::new(locate(error, values, span));
-        let rendered = rendered.map_err(|fatal| super::Fatal(locate(&fatal.0)))?;
+        let locate = |error: &Diagnostic| Box::new(locate(error, values, &source, span));
+        let rendered = self.render_source(&source, variables, &values[1]);
+        let rendered = rendered.map_err(|fatal| Fatal(locate(&fatal.0)))?;
         let Some(error) = rendered.error else {
-            return Ok(rendered.value.with_marks(marks));
+            return Ok(rendered.value.with_marks(unknown.marks()));
         };
         self.report(Some(locate(&error)));
         Ok(Value::dynamic())
+    }
+
+    /// Renders with `variables`, which are the caller's `original` variables without some marks.
+    fn render_source(
+        &mut self,
+        source: &Source,
+        variables: Value,
+        original: &Value,
+    ) -> Evaluation<Isolated> {
+        let template = match parse(source, &variables) {
+            Ok(template) => template,
+            Err(error) => {
+                let (value, error) = (Value::dynamic(), Some(Box::new(error)));
+                return Ok(Isolated { value, error });
+            }
+        };
+        let mut rendered = self.in_template(&template, variables)?;
+        if rendered.error.is_some() && original.contains_marks() {
+            // With a mark on each variable, the error masks exactly what is sensitive.
+            let marked =
+                original.map_children(|_, value| value.clone().with_marks(original.marks()));
+            let masked = self.in_template(&template, marked)?.error;
+            rendered.error = masked.or_else(|| Some(Box::new(Diagnostic::error(HIDDEN))));
+        }
+        Ok(rendered)
     }
 
     fn in_template(&mut self, template: &Expr, variables: Value) -> Evaluation<Isolated> {
@@ -119,21 +139,21 @@ fn parse(source: &Source, variables: &Value) -> Result<Expr, Diagnostic> {
     }
 }
 
-/// Adds the location of the call to an error in a template, and masks the text that marked
-/// arguments could have contributed.
-fn locate(error: &Diagnostic, arguments: &[Value], call: &Span) -> Diagnostic {
+/// Adds the location of the call to an error in `template`, and hides a sensitive template.
+fn locate(error: &Diagnostic, arguments: &[Value], template: &Source, call: &Span) -> Diagnostic {
     const NOTE: &str = "The template is rendered at ";
-    const HIDDEN: &str =
-        "the template failed; the reason is hidden because an argument is sensitive";
-    let mut error = error.clone();
     if arguments[0].contains_marks() {
         return Diagnostic::error(HIDDEN).at(call);
     }
+    let mut error = error.clone();
     if arguments[1].contains_marks() {
-        (error.summary, error.detail) = (HIDDEN.into(), "".into());
+        // The text of a nested template may come from a sensitive variable.
+        error.span.take_if(|span| span.source() != template);
     }
     // With nested templates, only the outermost call is named.
     let (detail, _) = error.detail.split_once(NOTE).unwrap_or((&error.detail, ""));
     let detail = format!("{}\n{NOTE}{call}.", detail.trim_end());
-    error.with_detail(detail.trim_start().to_owned())
+    error
+        .with_detail(detail.trim_start().to_owned())
+        .or_at(call)
 }

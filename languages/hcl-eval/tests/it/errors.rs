@@ -34,6 +34,8 @@ fn errors_do_not_reveal_sensitive_values() {
         "{for x in [1, 2] : var.secret => x}",
         "{for x in sensitive([var.secret, \"s${3}\"]) : x => 1}",
         "[for x in sensitive([nonsensitive(var.secret)]) : cidrhost(x, 1)]",
+        "[for t in sensitive([\"s${3} $${\"]) : templatestring(t, {})]",
+        "templatestring(\"$${templatestring(t, {})}\", sensitive({t = \"$${s${3}}\"}))",
         "{}[var.secret]",
         "var.secret + 1",
         "var.secret ? 1 : 2",

@@ -96,3 +96,9 @@ fn error_names_both_the_template_and_the_call() {
         assert!(text.contains(part), "{text}");
     }
 }
+
+#[test]
+fn sensitive_variable_does_not_hide_an_unrelated_error() {
+    let error = console(r#"templatefile("hosts", {hosts = 1, key = sensitive("k")})"#);
+    assert_eq!(error.unwrap_err().summary, "cannot iterate over a number");
+}
