@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::{Error, Value};
 
 /// Maximum number of errors, and of warnings, in a run.
 const MAX_DIAGNOSTICS: usize = 100;
@@ -76,5 +77,13 @@ impl Report {
             diagnostics.push(Diagnostic::warning(summary));
         }
         diagnostics
+    }
+}
+
+/// Describes why `value` does not convert. The path is omitted if it could reveal sensitive keys.
+pub(crate) fn explain(reason: &Error, value: &Value) -> String {
+    match value.contains_marks() {
+        true => reason.message.to_string(),
+        false => reason.to_string(),
     }
 }

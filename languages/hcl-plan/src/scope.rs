@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{InstanceKey, ModuleInstance};
-use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
+use anneal_hcl_eval::{Memo, ProviderCallError, ProviderFunction, Resolved, Scope};
 use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
 use anneal_hcl_value::{Marks, Type, Value};
@@ -45,6 +45,8 @@ pub(crate) struct Values {
     /// The value of each node in each instance of its module. The value of a whole module call is
     /// indexed by the calling instance.
     pub(crate) nodes: Vec<Vec<Value>>,
+    /// Results of subexpressions, such as `x[*].id`, that many instances evaluate.
+    memo: Memo,
 }
 
 impl Values {
@@ -59,6 +61,7 @@ impl Values {
             instances,
             calls: vec![Vec::new(); graph.modules.len()],
             nodes: vec![Vec::new(); graph.nodes.len()],
+            memo: Memo::default(),
         }
     }
 
@@ -201,6 +204,10 @@ impl Scope for InstanceScope<'_> {
 
     fn host(&self) -> &dyn Host {
         self.graph.context.host
+    }
+
+    fn memo(&self) -> Option<&Memo> {
+        Some(&self.values.memo)
     }
 
     fn call_provider(

@@ -7,6 +7,7 @@ use anneal_hcl_value::schema::Nesting;
 use anneal_hcl_value::{Entries, Marks, Name, Type, Value, convert};
 
 use super::{Argument, BlockSource, Blocks, Dynamic, Member, Template};
+use crate::report::explain;
 
 /// Whether the value of a body is recorded, which rules out ephemeral values.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,9 +95,9 @@ impl<'a> Evaluator<'a> {
 
     fn argument(&self, name: &str, argument: &Argument, marks: Marks) -> Result<Value, Diagnostic> {
         let error = |summary: String| Diagnostic::error(summary).at(argument.expr.span());
-        let value = (argument.constraint.apply(&self.expr(&argument.expr)?))
-            .map_err(|reason| error(format!("invalid value for `{name}`: {reason}")))?
-            .with_marks(marks);
+        let value = self.expr(&argument.expr)?.with_marks(marks);
+        let invalid = |reason| format!("invalid value for `{name}`: {}", explain(&reason, &value));
+        let value = (argument.constraint.apply(&value)).map_err(|reason| error(invalid(reason)))?;
         if argument.read_only && !value.is_null() && value.is_known() {
             return Err(error(format!("`{name}` cannot be set"))
                 .with_detail("The provider computes this attribute."));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anneal_definition::budget;
 use anneal_hcl_config::address::{ConfigResource, Target};
 
-use super::{Graph, NodeId, NodeKind, ROOT};
+use super::{Graph, NodeId, ROOT, ResourceNode};
 
 type Resources = Arc<BTreeSet<ConfigResource>>;
 
@@ -86,7 +86,7 @@ impl Graph<'_> {
         self.with_dependencies(start)
     }
 
-    /// Returns the managed resources whose pending changes defer the read of a data source.
+    /// Returns the managed resources and whole modules whose changes defer a data source.
     ///
     /// A resource that the data source names counts by itself. Any other entry of `depends_on`, and
     /// the `depends_on` of an enclosing module, count with all their dependencies. If the data
@@ -96,10 +96,7 @@ impl Graph<'_> {
         let is_resource = |id: &NodeId| self.nodes[*id].block().is_some();
         let (mut found, mut stack): (Vec<_>, Vec<_>) =
             node.awaited.iter().copied().partition(is_resource);
-        if let NodeKind::Resource(resource) = &node.kind
-            && let lifecycle = &resource.block.lifecycle
-            && !(lifecycle.preconditions.is_empty() && lifecycle.postconditions.is_empty())
-        {
+        if node.resource().is_some_and(ResourceNode::has_conditions) {
             stack.extend(&node.dependencies);
         }
         let mut module = &self.modules[node.module];
@@ -114,7 +111,8 @@ impl Graph<'_> {
             }
         }
         found.extend(visited);
-        found.retain(|id| self.nodes[*id].is_managed());
+        let is_module = |id: NodeId| self.modules[self.nodes[id].module].close == id;
+        found.retain(|id| self.nodes[*id].is_managed() || is_module(*id));
         found
     }
 

@@ -165,6 +165,11 @@ impl<'a> Graph<'a> {
 }
 
 impl ResourceNode<'_> {
+    pub(crate) fn has_conditions(&self) -> bool {
+        let lifecycle = &self.block.lifecycle;
+        !(lifecycle.preconditions.is_empty() && lifecycle.postconditions.is_empty())
+    }
+
     pub(crate) fn storage(&self) -> Storage {
         match self.block.address.mode {
             ResourceMode::Ephemeral => Storage::Transient,

@@ -82,7 +82,7 @@ impl Graph<'_> {
     }
 
     /// Returns the address and the declaration of a node.
-    fn describe(&self, id: NodeId) -> (String, Option<&Span>) {
+    pub(crate) fn describe(&self, id: NodeId) -> (String, Option<&Span>) {
         let module = &self.modules[self.nodes[id].module];
         let (path, call) = (&module.config.path, module.caller.map(|it| &it.1.span));
         let (name, span) = match &self.nodes[id].kind {

@@ -3,7 +3,7 @@
 use anneal_hcl_syntax::{Span, StepKind};
 use anneal_hcl_value::{Data, Step, Type, Value};
 
-/// Returns `config` with the values of `prior` at the ignored paths. Both values are unmarked.
+/// Returns `config` with the values of `prior` at the ignored paths, including their marks.  
 pub(crate) fn ignore_paths(
     config: &Value,
     prior: &Value,
@@ -26,12 +26,12 @@ fn restore(config: &Value, prior: &Value, path: &[StepKind]) -> Value {
         // Ignoring a key of a map also ignores whether the key is present.
         let mut entries = config.entries().clone();
         match prior.get(name) {
-            Some(value) => entries.insert(name.clone(), value.clone()),
+            Some(value) => entries.insert(name.clone(), value.clone().with_marks(prior.marks())),
             None => entries.remove(name),
         };
         return match entries.is_empty() && config.is_null() {
             true => config.clone(),
-            false => Value::map((**element).clone(), entries),
+            false => Value::map((**element).clone(), entries).with_marks(config.marks()),
         };
     }
     let step = match (config.data(), name.parse()) {
@@ -40,9 +40,10 @@ fn restore(config: &Value, prior: &Value, path: &[StepKind]) -> Value {
         (Data::Object(_), _) => Step::Attribute(name.clone()),
         _ => return config.clone(),
     };
-    let Some(prior) = prior.child(&step) else {
+    let Some(part) = prior.child(&step) else {
         return config.clone();
     };
+    let prior = &part.clone().with_marks(prior.marks());
     config.map_children(|position, child| {
         let restored = (position == step).then(|| restore(child, prior, rest));
         // The elements of a collection must keep a common type.

@@ -11,7 +11,7 @@ use anneal_hcl_value::{Type, Value, convert};
 
 use super::{Mode, Walk};
 use crate::changes::{CheckKind, CheckResult, CheckStatus, InstanceCheck};
-use crate::graph::NodeId;
+use crate::graph::{NodeId, NodeKind};
 use crate::scope::InstanceScope;
 
 /// The results so far, by the address of the block and then of the instance.
@@ -129,6 +129,22 @@ impl Walk<'_> {
             result.messages.splice(..0, earlier.messages);
         }
         instances.insert(result.address.clone(), result);
+    }
+
+    /// Lists every selected block that has conditions, because a block may have no instances.
+    pub(super) fn declare_checks(&mut self) {
+        let nodes = self.graph.nodes.iter().enumerate();
+        for (id, node) in nodes.filter(|(id, _)| self.selected[*id] && self.mode == Mode::Plan) {
+            let kind = match &node.kind {
+                NodeKind::Variable(it) if !it.validations.is_empty() => CheckKind::Variable,
+                NodeKind::Output(it) if !it.preconditions.is_empty() => CheckKind::Output,
+                NodeKind::Resource(it) if it.has_conditions() => CheckKind::Resource,
+                NodeKind::Check(_) => CheckKind::Check,
+                _ => continue,
+            };
+            let block = (self.graph.describe(id).0, kind);
+            self.checks.get_mut().0.entry(block).or_default();
+        }
     }
 
     /// Records the failure of a `check` block's data source.

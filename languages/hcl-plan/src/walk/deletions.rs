@@ -27,22 +27,44 @@ impl<'a> Walk<'a> {
         for address in stored.into_iter().flatten() {
             if self.mode == Mode::Plan
                 && self.unclaimed.contains_key(address)
-                && self.is_selected(address)
+                && self.may_delete(address)
             {
                 self.changed[id].insert(address.module.clone());
             }
         }
     }
 
-    fn is_selected(&self, address: &InstanceAddress) -> bool {
-        let targets = &self.options.targets;
-        targets.is_empty() || targets.iter().any(|target| target.contains(address))
+    /// Counts the deletions of undeclared resources as changes of the nearest declared module.
+    pub(super) fn note_undeclared(&mut self) {
+        for (block, addresses) in &self.stored {
+            let names = block.module.names();
+            let mut modules = (0..=names.len())
+                .rev()
+                .filter_map(|depth| self.graph.find_module(&names[..depth]));
+            if self.mode == Mode::Plan
+                && self.graph.find_resource(block).is_none()
+                && let Some(address) = addresses.iter().find(|it| self.is_selected(it))
+                && let Some(module) = modules.next()
+            {
+                self.changed[self.graph.modules[module].close].insert(address.module.clone());
+            }
+        }
+    }
+
+    /// Returns whether the targets include an instance, or depend on the instance's resource.
+    fn may_delete(&self, address: &InstanceAddress) -> bool {
+        let is_dependency =
+            |id: NodeId| self.selected[id] && !self.graph.is_targeted(id, &self.options.targets);
+        self.is_selected(address)
+            || (self.mode == Mode::Plan
+                && (self.graph.find_resource(&address.config_resource()))
+                    .is_some_and(is_dependency))
     }
 
     pub(super) fn plan_deletions(&mut self, refactorings: &Refactorings<'_>) {
         let dependents = self.dependents_of_targets();
         let is_deleted = |walk: &Self, address: &InstanceAddress| {
-            walk.is_selected(address) || dependents.contains(&address.config_resource())
+            walk.may_delete(address) || dependents.contains(&address.config_resource())
         };
         let unclaimed = mem::take(&mut self.unclaimed).into_iter();
         let (orphans, others): (BTreeMap<_, _>, _) =
@@ -58,8 +80,9 @@ impl<'a> Walk<'a> {
         self.plan.prior_state.resources.extend(refreshed);
         let doomed = mem::take(&mut self.doomed).into_iter();
         tasks.extend(doomed.filter(|task| is_deleted(self, &task.address)));
-        let (forgotten, mut tasks): (Vec<_>, Vec<_>) = (tasks.into_iter())
-            .partition(|task| refactorings.is_forgotten(&task.address.config_resource()));
+        let (forgotten, mut tasks): (Vec<_>, Vec<_>) = (tasks.into_iter()).partition(|task| {
+            self.mode == Mode::Plan && refactorings.is_forgotten(&task.address.config_resource())
+        });
         let mut changes: Vec<_> = (forgotten.iter())
             .map(|task| self.removal(task, Action::Forget))
             .collect();
@@ -159,6 +182,7 @@ impl<'a> Walk<'a> {
     fn removal(&self, task: &Deletion<'a>, action: Action) -> ResourceChange {
         ResourceChange {
             reason: (self.mode == Mode::Plan).then(|| self.deletion_reason(task)),
+            previous_address: (task.previous_address.clone()).filter(|_| self.mode == Mode::Plan),
             ..task.change(action, task.resource_type.null.clone())
         }
     }

@@ -75,7 +75,7 @@ impl<'a> Walk<'a> {
             let is_forced = !replace_paths.is_empty();
             reason = reason.or(is_forced.then_some(ActionReason::ReplaceBecauseCannotUpdate));
         }
-        let after = task.resource_type.mark(&value, &task.detail.config);
+        let after = task.resource_type.mark(&value, &effective_config(task));
         let action = match &task.prior {
             None => Action::Create,
             Some(_) if reason.is_some() && block.lifecycle.prevent_destroy => {
@@ -177,16 +177,19 @@ fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     if task.address.resource.mode != ResourceMode::Managed {
         return None;
     }
-    let config = task.detail.config.unmark_deep().0;
+    let prior = task.prior.as_ref().filter(|prior| !prior.tainted);
+    Some(task.plan_request(prior, effective_config(task).unmark_deep().0))
+}
+
+/// Returns the configuration after `ignore_changes`. Ignored parts have the prior object's marks.
+fn effective_config(task: &InstanceTask<'_>) -> Value {
     let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) else {
-        return Some(task.plan_request(None, config));
+        return task.detail.config.clone();
     };
-    let value = prior.value.unmark_deep().0;
-    let config = match &task.detail.node.block.lifecycle.ignore_changes {
-        IgnoreChanges::All => task.resource_type.as_config(&value),
-        IgnoreChanges::Paths(paths) => ignore_paths(&config, &value, paths),
-    };
-    Some(task.plan_request(Some(prior), config))
+    match &task.detail.node.block.lifecycle.ignore_changes {
+        IgnoreChanges::All => task.resource_type.as_config(&prior.value),
+        IgnoreChanges::Paths(paths) => ignore_paths(&task.detail.config, &prior.value, paths),
+    }
 }
 
 /// Requests a plan for the new object of a replacement, to which `ignore_changes` does not apply.

@@ -36,6 +36,9 @@ use crate::report::Report;
 use crate::scope::{InstanceScope, Site, Values};
 use crate::state::State;
 
+/// Estimated memory for the value of a node in a module instance. Most values are shared.
+const BYTES_PER_VALUE: usize = 48;
+
 /// The purpose of a walk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -55,6 +58,8 @@ pub(crate) struct Walk<'a> {
     options: &'a Options,
     prior: &'a State,
     values: Values,
+    /// Whether the walk evaluates each node.
+    selected: Vec<bool>,
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
     /// Number of resource and module instances so far.
@@ -65,7 +70,8 @@ pub(crate) struct Walk<'a> {
     /// The addresses that `unclaimed` initially has for each resource block.
     stored: BTreeMap<ConfigResource, Vec<InstanceAddress>>,
     imports: BTreeMap<InstanceAddress, imports::PendingImport>,
-    /// For each node, the module instances in which the resource has changes.
+    /// For each node, the module instances in which the resource has changes. The node of a
+    /// whole module has the changes of the resources that the module no longer declares.
     changed: Vec<BTreeSet<ModuleInstance>>,
     /// The positions of the updates and replacements in `plan.resources`.
     modified: BTreeMap<InstanceAddress, usize>,
@@ -91,6 +97,7 @@ impl<'a> Walk<'a> {
             options,
             prior,
             values: Values::new(graph),
+            selected: vec![true; graph.nodes.len()],
             failed: vec![false; graph.nodes.len()],
             instance_count: Cell::new(0),
             providers: BTreeMap::new(),
@@ -108,7 +115,7 @@ impl<'a> Walk<'a> {
 
     /// Evaluates every node without planning.
     pub(crate) fn evaluate(mut self) -> Values {
-        self.run(&vec![true; self.graph.nodes.len()]);
+        self.run();
         self.values
     }
 
@@ -125,7 +132,10 @@ impl<'a> Walk<'a> {
         }
         self.unclaimed = objects;
         self.plan.dependencies = self.graph.by_resource(&self.graph.nearest_resources());
-        self.run(&self.selection(providers));
+        self.selected = self.selection(providers);
+        self.declare_checks();
+        self.note_undeclared();
+        self.run();
         if self.report.error_count() == 0 {
             self.check_imports();
             let instances = |path: &ModulePath| {
@@ -136,7 +146,7 @@ impl<'a> Walk<'a> {
             refactorings.check_sources(&self.plan, instances, self.report);
             self.plan_deletions(refactorings);
             self.plan_output_deletions();
-            self.warn_about_options();
+            self.check_options();
         }
         self.finish()
     }
@@ -163,17 +173,17 @@ impl<'a> Walk<'a> {
         self.plan
     }
 
-    fn run(&mut self, selected: &[bool]) {
+    fn run(&mut self) {
         for stage in &self.graph.stages {
             for &id in &stage.values {
-                if selected[id] && self.is_ready(id) {
+                if self.selected[id] && self.is_ready(id) {
                     let errors = self.report.error_count();
                     self.evaluate_node(id);
                     self.failed[id] = self.report.error_count() > errors;
                 }
             }
             let mut batch = stage.resources.clone();
-            batch.retain(|id| selected[*id] && self.is_ready(*id));
+            batch.retain(|id| self.selected[*id] && self.is_ready(*id));
             match self.mode {
                 Mode::Validate => self.validate_resources(&batch),
                 _ => self.plan_resources(&batch),
@@ -219,7 +229,10 @@ impl<'a> Walk<'a> {
         let sites = self.values.sites(self.graph.nodes[id].module);
         let values = sites.map(|site| {
             budget::credit_resource();
-            compute(self, &self.scope(site)).unwrap_or_else(Value::dynamic)
+            let value = budget::retain(BYTES_PER_VALUE)
+                .ok()
+                .and_then(|()| compute(self, &self.scope(site)));
+            value.unwrap_or_else(Value::dynamic)
         });
         self.values.nodes[id] = values.collect();
     }
@@ -234,7 +247,21 @@ impl<'a> Walk<'a> {
         result.map_err(report).ok()
     }
 
-    fn warn_about_options(&self) {
+    /// Returns whether the targets, if any, include an instance.
+    fn is_selected(&self, address: &InstanceAddress) -> bool {
+        let targets = &self.options.targets;
+        targets.is_empty() || targets.iter().any(|target| target.contains(address))
+    }
+
+    fn check_options(&self) {
+        for (address, moved) in &self.unclaimed {
+            if let Some(previous) = &moved.previous_address {
+                let summary = format!("-target excludes the move of `{previous}` to `{address}`");
+                let hint = format!("Add -target={address}, or plan without -target.");
+                self.report
+                    .push(Diagnostic::error(summary).with_detail(hint));
+            }
+        }
         if !self.options.targets.is_empty() {
             self.report.push(
                 Diagnostic::warning("the plan is limited by -target")

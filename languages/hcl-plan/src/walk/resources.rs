@@ -94,8 +94,7 @@ impl<'a> Walk<'a> {
                 && !targets.is_empty()
                 && self.graph.is_targeted(id, targets);
             for item in items.into_iter().flatten() {
-                let address = self.address(node, site, &item.key);
-                if !is_limited || targets.iter().any(|target| target.contains(&address)) {
+                if !is_limited || self.is_selected(&self.address(node, site, &item.key)) {
                     tasks.extend(self.task(id, node, site, item));
                 }
             }

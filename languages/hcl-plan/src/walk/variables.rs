@@ -9,6 +9,7 @@ use super::conditions::Subject;
 use super::{Mode, Walk};
 use crate::changes::{Action, CheckKind, OutputChange};
 use crate::graph::{NodeId, ROOT};
+use crate::report::explain;
 use crate::scope::InstanceScope;
 
 /// A value that a caller gives to a variable.
@@ -150,14 +151,8 @@ fn convert(variable: &Variable, given: &Given<'_>) -> Result<Value, Diagnostic> 
         return Err(error("the value is ephemeral")
             .with_detail("Add `ephemeral = true` to the `variable` block."));
     }
-    // The mark keeps the keys and contents of the value out of the reason.
     let marked = given.value.clone().with_marks(variable.marks());
-    let value = variable
-        .convert(&marked)
-        .map_err(|reason| match marked.marks().is_empty() {
-            true => error(&reason.to_string()),
-            false => error(&reason.message),
-        })?;
+    let value = (variable.convert(&marked)).map_err(|reason| error(&explain(&reason, &marked)))?;
     match value.is_null() && !variable.nullable {
         true => (variable.default.clone()).ok_or_else(|| error("the variable is not nullable")),
         false => Ok(value),

@@ -79,7 +79,7 @@ impl Setup {
                 let input = value.get("input").cloned().unwrap_or_else(Value::dynamic);
                 let object = StateObject {
                     provider: change.provider.clone(),
-                    value: set(&value, "output", input).unknown_as_null(),
+                    value: set(&value, "output", input.unmark_deep().0).unknown_as_null(),
                     schema_version: change.schema.version,
                     private: Vec::new(),
                     tainted: false,

@@ -46,6 +46,7 @@ fn each_instance_pays_for_indexing_another_instance() {
         resource "terraform_data" "b" {
           count = 3000
           input = module.m[count.index].o
+          triggers_replace = element(terraform_data.a[*].id, count.index)
         }
     "#;
     let module = "variable \"n\" {}\noutput \"o\" { value = var.n }";

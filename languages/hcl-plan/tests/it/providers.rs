@@ -215,3 +215,16 @@ fn provider_functions_and_metadata_use_the_local_name() {
         &["not listed in `required_providers`"],
     );
 }
+
+#[test]
+fn a_conversion_error_hides_sensitive_keys() {
+    let setup = Setup::new(
+        r#"
+        locals { key = "hunter${2}" }
+        resource "null_resource" "a" { triggers = sensitive({ (local.key) = [] }) }
+        "#,
+    );
+    let errors = setup.errors();
+    assert_contains(&errors, &["invalid value for `triggers`"]);
+    assert!(!errors.contains("hunter2"), "{errors}");
+}
