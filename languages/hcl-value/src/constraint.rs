@@ -141,6 +141,46 @@ impl Constraint {
         crate::json::encode_type(&self.target)
     }
 
+    /// Returns the constraint on the child at `step`, which is `any` if the type has no such child.
+    pub fn child(&self, step: &Step) -> Self {
+        if let Some(child) = self
+            .defaults
+            .as_deref()
+            .and_then(|defaults| defaults.child(step))
+        {
+            return child.clone();
+        }
+        let member = match step {
+            Step::Index(index) => self.target.tuple_elements().and_then(|all| all.get(*index)),
+            Step::Attribute(name) | Step::Key(name) => {
+                self.target.attributes().and_then(|all| all.get(name))
+            }
+        };
+        member
+            .or(self.target.element())
+            .cloned()
+            .unwrap_or(Type::Dynamic)
+            .into()
+    }
+
+    /// Returns `true` if the object attribute `name` may be omitted.
+    pub fn is_optional(&self, name: &str) -> bool {
+        matches!(&self.target, Type::Object(attributes) if attributes.optional.contains(name))
+    }
+
+    /// Returns the default of the object attribute `name`, without the defaults nested within.
+    pub fn default_of(&self, name: &str) -> Option<&Value> {
+        match self.defaults.as_deref()? {
+            Defaults::Object(attributes) => attributes.get(name)?.default.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Returns `true` if an attribute at any depth has a default.
+    pub fn has_defaults(&self) -> bool {
+        self.defaults.is_some()
+    }
+
     fn fill(&self, value: &Value) -> Value {
         let Some(defaults) = self.defaults.as_deref() else {
             return value.clone();
