@@ -64,8 +64,6 @@ struct Expanded {
     labels: Vec<Name>,
     /// Whether a `dynamic` block generates an unknown number of blocks.
     is_unknown: bool,
-    /// The marks of the unknown `for_each` values.
-    marks: Marks,
 }
 
 impl<'a> Evaluator<'a> {
@@ -156,7 +154,6 @@ impl<'a> Evaluator<'a> {
                 into.values.push(source.template.unknown_object());
             } else {
                 into.is_unknown = true;
-                into.marks |= marks;
             }
         }
         for (key, value) in collection.pairs() {
@@ -188,7 +185,7 @@ impl Blocks {
 
     fn collect(&self, name: &str, expanded: Expanded) -> Result<Value, String> {
         if expanded.is_unknown {
-            return Ok(Value::unknown(self.collection_type()).with_marks(expanded.marks));
+            return Ok(Value::unknown(self.collection_type()));
         }
         let Expanded {
             mut values, labels, ..

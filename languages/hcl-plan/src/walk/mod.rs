@@ -272,9 +272,10 @@ impl<'a> Walk<'a> {
             let keys = self.plan.resource_keys.get(&address.abs_resource());
             if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {
                 let summary = format!("-replace={address} matches no instance");
-                self.report.push(Diagnostic::warning(summary).with_detail(
-                    "Give the full address, with the key if the resource has `count` or `for_each`.",
-                ));
+                self.report.push(
+                    Diagnostic::warning(summary)
+                        .with_detail("Give the full address, including the instance key."),
+                );
             }
         }
     }

@@ -159,7 +159,7 @@ impl<'a> Walk<'a> {
         remaining.for_each(|task| task.failed = true);
     }
 
-    /// Reports diagnostics for an instance. Errors in a `check` block's data source become warnings.
+    /// Reports diagnostics for an instance. Errors in a `check` block become warnings.
     pub(super) fn report_for<D>(
         &self,
         task: &mut Task<'_, D>,
