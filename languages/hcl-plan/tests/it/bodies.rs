@@ -49,11 +49,7 @@ fn nested_dynamic_blocks_see_outer_iterators() {
 fn unknown_for_each_makes_the_blocks_unknown() {
     let body = dynamic("disk", "split(\",\", terraform_data.u.id)", "size = 1");
     assert_planned(&body, "disk", "?");
-    let body = dynamic(
-        "disk",
-        "sensitive([for c in terraform_data.u.id[*] : c if c == 1])",
-        "",
-    );
+    let body = dynamic("disk", "sensitive(split(\",\", terraform_data.u.id))", "");
     assert_planned(&body, "disk", "?");
 }
 
