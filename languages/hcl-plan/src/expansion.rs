@@ -62,9 +62,8 @@ pub(crate) fn unknown_error(repetition: &Repetition) -> Diagnostic {
         Repetition::ForEach(_) => "Use a map with known keys, whose values may be unknown",
         _ => "Derive the value from variables or arguments instead of computed attributes",
     };
-    let mut error = Diagnostic::error(format!("`{name}` is not known until apply")).with_detail(
-        format!("{hint}, or first apply the resources that the value depends on with -target."),
-    );
+    let mut error = Diagnostic::error(format!("`{name}` is not known until apply"))
+        .with_detail(format!("{hint}."));
     error.span = repetition.expr().map(Expr::span).cloned();
     error
 }

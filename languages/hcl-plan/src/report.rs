@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
 use anneal_hcl_value::{Error, Value};
 
 /// Maximum number of errors, and of warnings, in a run.
@@ -11,8 +11,8 @@ const MAX_DIAGNOSTICS: usize = 100;
 /// Maximum number of instances for which the same error is reported.
 const MAX_REPEATS: usize = 5;
 
-/// The source location and the summary of a diagnostic.
-type Identity = (Option<(String, usize)>, String);
+/// The severity, the source location and the summary of a diagnostic.
+type Identity = (Severity, Option<(String, usize)>, String);
 
 /// The diagnostics of a run, without duplicates.
 #[derive(Default)]
@@ -41,7 +41,11 @@ impl Report {
         let mut diagnostics = self.diagnostics.borrow_mut();
         let mut positions = self.positions.borrow_mut();
         let similar = positions
-            .entry((location, diagnostic.summary.to_string()))
+            .entry((
+                diagnostic.severity,
+                location,
+                diagnostic.summary.to_string(),
+            ))
             .or_default();
         // An error without an address applies to every instance.
         let covers = |position: &usize| {

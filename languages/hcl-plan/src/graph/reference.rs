@@ -194,7 +194,7 @@ pub(crate) fn unavailable_name(traversal: &Traversal) -> Diagnostic {
 fn attribute(traversal: &Traversal, position: usize) -> Result<&str, Diagnostic> {
     traversal.attr(position).ok_or_else(|| {
         Diagnostic::error(format!("incomplete reference `{traversal}`"))
-            .with_detail("Add the name of an object, after a dot.")
+            .with_detail("A name must follow after a dot, as in `var.NAME`.")
     })
 }
 

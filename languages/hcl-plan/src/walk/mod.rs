@@ -12,6 +12,7 @@ mod modules;
 mod prior;
 mod providers;
 mod resources;
+mod targets;
 mod task;
 mod variables;
 
@@ -245,38 +246,5 @@ impl<'a> Walk<'a> {
     fn accept<T>(&self, scope: &InstanceScope<'_>, result: Result<T, Diagnostic>) -> Option<T> {
         let report = |error: Diagnostic| self.report.push(error.in_module(scope.module()));
         result.map_err(report).ok()
-    }
-
-    /// Returns whether the targets, if any, include an instance.
-    fn is_selected(&self, address: &InstanceAddress) -> bool {
-        let targets = &self.options.targets;
-        targets.is_empty() || targets.iter().any(|target| target.contains(address))
-    }
-
-    fn check_options(&self) {
-        for (address, moved) in &self.unclaimed {
-            if let Some(previous) = &moved.previous_address {
-                let summary = format!("-target excludes the move of `{previous}` to `{address}`");
-                let hint = format!("Add -target={address}, or plan without -target.");
-                self.report
-                    .push(Diagnostic::error(summary).with_detail(hint));
-            }
-        }
-        if !self.options.targets.is_empty() {
-            self.report.push(
-                Diagnostic::warning("the plan is limited by -target")
-                    .with_detail("Changes to other resources and outputs may be missing."),
-            );
-        }
-        for address in &self.options.replace {
-            let keys = self.plan.resource_keys.get(&address.abs_resource());
-            if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {
-                let summary = format!("-replace={address} matches no instance");
-                self.report.push(
-                    Diagnostic::warning(summary)
-                        .with_detail("Give the full address, including the instance key."),
-                );
-            }
-        }
     }
 }

@@ -163,15 +163,16 @@ fn output_value(output: &Output, scope: &InstanceScope<'_>) -> Result<Value, Dia
     let value = evaluate(&output.value, scope)?;
     let (name, marks) = (&output.name, value.deep_marks());
     let error = |mark: &str| {
-        Diagnostic::error(format!("output `{name}` contains a value that is {mark}"))
-            .at(output.value.span())
+        Diagnostic::error(format!("output `{name}` contains {mark} value")).at(output.value.span())
     };
     if marks.ephemeral && !output.ephemeral {
-        return Err(error("ephemeral")
-            .with_detail("Only a child module's output with `ephemeral = true` may do so."));
+        return Err(error("an ephemeral")
+            .with_detail("Ephemeral values require `ephemeral = true`, in a child module."));
     }
     if marks.sensitive && !output.sensitive && scope.site.module == ROOT {
-        return Err(error("sensitive").with_detail("Add `sensitive = true` to the `output` block."));
+        return Err(
+            error("a sensitive").with_detail("Add `sensitive = true` to the `output` block.")
+        );
     }
     Ok(value.with_marks(Marks {
         sensitive: output.sensitive,

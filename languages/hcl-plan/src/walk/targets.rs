@@ -1,0 +1,60 @@
+//! The options `-target` and `-replace`.
+
+use anneal_hcl_config::address::{InstanceAddress, Target};
+use anneal_hcl_syntax::Diagnostic;
+
+use super::Walk;
+use crate::changes::ResourceChange;
+use crate::graph::NodeId;
+
+impl Walk<'_> {
+    /// Returns whether the targets, if any, include an instance.
+    pub(super) fn is_selected(&self, address: &InstanceAddress) -> bool {
+        let targets = &self.options.targets;
+        targets.is_empty() || targets.iter().any(|target| target.contains(address))
+    }
+
+    pub(super) fn check_options(&self) {
+        for (address, moved) in &self.unclaimed {
+            if let Some(previous) = &moved.previous_address {
+                let summary = format!("-target excludes the move of `{previous}` to `{address}`");
+                let hint = format!("Add -target={address}, or plan without -target.");
+                self.report
+                    .push(Diagnostic::error(summary).with_detail(hint));
+            }
+        }
+        if !self.options.targets.is_empty() {
+            self.report.push(
+                Diagnostic::warning("the plan is limited by -target")
+                    .with_detail("Changes to other resources and outputs may be missing."),
+            );
+        }
+        for target in &self.options.targets {
+            let is_declared = |id: NodeId| self.graph.is_targeted(id, std::slice::from_ref(target));
+            let has_change = |change: &ResourceChange| target.contains(&change.address);
+            let matches = match target {
+                Target::Instance(_) => false,
+                _ => self.graph.order().any(is_declared),
+            };
+            let mut stored = self.plan.prior_state.resources.keys();
+            if !matches
+                && !self.plan.resources.iter().any(has_change)
+                && !stored.any(|it| target.contains(it))
+            {
+                self.report.push(Diagnostic::warning(format!(
+                    "-target={target} matches no resource"
+                )));
+            }
+        }
+        for address in &self.options.replace {
+            let keys = self.plan.resource_keys.get(&address.abs_resource());
+            if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {
+                let summary = format!("-replace={address} matches no instance");
+                self.report.push(
+                    Diagnostic::warning(summary)
+                        .with_detail("Give the full address, including the instance key."),
+                );
+            }
+        }
+    }
+}
