@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser};
 
 use crate::cli::OutputChoice;
@@ -36,6 +37,7 @@ const TERRAFORM_FLAGS: &[&str] = &[
     "-lockfile",
     "-migrate-state",
     "-no-color",
+    "-no-tests",
     "-out",
     "-parallelism",
     "-plugin-dir",
@@ -43,6 +45,7 @@ const TERRAFORM_FLAGS: &[&str] = &[
     "-refresh",
     "-refresh-only",
     "-replace",
+    "-show-sensitive",
     "-state",
     "-target",
     "-target-file",
@@ -69,13 +72,13 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let cli = match Cli::try_parse_from(&arguments) {
         Ok(cli) => cli,
         Err(error) => {
+            if is_terraform_apply(&error, &arguments) {
+                crate::output::print_failure(&configuration::cannot_apply());
+                return exit::FAILURE;
+            }
             let error = suggestions::with_tip(error);
             // Ignore a closed pipe, as in `anneal --help | head -1`.
             let _ = error.print();
-            let is_apply = subcommand_name(&arguments).as_deref() == Some("apply");
-            if error.use_stderr() && is_apply && configuration::implicit_directory().is_some() {
-                crate::output::print_failure(&configuration::cannot_apply());
-            }
             return match error.use_stderr() {
                 true => adjust_exit_code(exit::USAGE, &arguments),
                 false => 0,
@@ -94,6 +97,17 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             }
         }
     }
+}
+
+/// Returns `true` if `error` is about a flag of Terraform's `apply`, in a directory of `.tf` files.
+fn is_terraform_apply(error: &clap::Error, arguments: &[OsString]) -> bool {
+    let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) else {
+        return false;
+    };
+    flag.get(1..)
+        .is_some_and(|flag| TERRAFORM_FLAGS.contains(&flag))
+        && subcommand_name(arguments).as_deref() == Some("apply")
+        && configuration::implicit_directory().is_some()
 }
 
 /// Adds the second dash to [`TERRAFORM_FLAGS`], because `-out` would otherwise mean `-o ut`.

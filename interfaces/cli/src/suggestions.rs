@@ -42,6 +42,21 @@ const TIPS: &[(&[&str], &str)] = &[
         "a plan always covers the whole stack; to replace one resource, pass --replace RESOURCE",
     ),
     (
+        &[
+            "--exclude",
+            "--exclude-file",
+            "--from-module",
+            "--generate-config-out",
+            "--get",
+            "--migrate-state",
+            "--plugin-dir",
+            "--show-sensitive",
+            "--state",
+            "--target-file",
+        ],
+        "Anneal does not support this flag of Terraform",
+    ),
+    (
         &["taint"],
         "to replace a resource, run: anneal apply --replace RESOURCE",
     ),

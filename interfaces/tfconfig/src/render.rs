@@ -62,6 +62,8 @@ pub(crate) fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) ->
         printer.heading("No resources will change.");
     } else if options.destroy {
         printer.heading("No changes. No objects need to be destroyed.");
+    } else if plan.resources.is_empty() {
+        printer.heading("No changes. The plan contains no resources.");
     } else {
         printer.heading("No changes. Your infrastructure matches the configuration.");
     }

@@ -7,6 +7,7 @@ mod tasks;
 use std::path::{Path, PathBuf};
 use std::{fs, panic, thread};
 
+use anneal_definition::budget::{self, Exhausted};
 use anneal_definition::{Budget, Limits};
 use anneal_hcl_config::select_files;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
@@ -119,6 +120,11 @@ fn run_and_report(invocation: &Invocation, task: &Task) -> Status {
         return Status::Failed;
     }
     report::print(&diagnostics);
+    if let Some(Exhausted::Steps(limit)) = budget::exhausted() {
+        report::note(&format!(
+            "note: the limit is {limit} steps; --max-template-steps raises it"
+        ));
+    }
     status
 }
 

@@ -88,7 +88,8 @@ pub(crate) struct Up {
 
 impl Up {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        configuration::reject(ctx, self.name.as_deref(), self.file.as_deref()).await?;
+        let directory = configuration::select(ctx, self.name.as_deref(), self.file.as_deref());
+        configuration::reject(directory.await?)?;
         let target = Target::resolve(ctx, self.name, self.file).await?;
         let bundle = TemplateBundle::read(&target.file, &self.inputs)?;
         let mut submission = bundle.submission(v1::Verb::Up, target.stack.clone());

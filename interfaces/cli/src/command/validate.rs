@@ -26,7 +26,7 @@ use crate::submission::TemplateBundle;
 /// Arguments of `anneal validate`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exits with code 1 if the template has errors. Warnings do not affect the exit code."
+    after_help = "Exits with code 1 if the template or configuration has errors. Warnings do not affect the exit code."
 )]
 pub(crate) struct Validate {
     /// Template file, or `-` for standard input. Included files are resolved relative to the
@@ -41,13 +41,17 @@ pub(crate) struct Validate {
     file: Option<PathBuf>,
 
     /// Template file, as an alternative to -f, or directory of .tf files [default: the .tf files in
-    /// this directory]
+    /// this directory, unless anneal.yaml exists]
     #[arg(value_name = "FILE|DIR", conflicts_with = "file")]
     path: Option<PathBuf>,
 
     /// Print JSON, like --output json. For a directory, the format is Terraform's
     #[arg(long)]
     pub(super) json: bool,
+
+    // This flag has no effect, because Anneal reads no Terraform test files.
+    #[arg(long, hide = true)]
+    no_tests: bool,
 
     #[command(flatten)]
     pipeline: PipelineFlags,
@@ -61,9 +65,17 @@ pub(crate) struct Validate {
 
 impl Validate {
     pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
-        let path = self.file.as_ref().or(self.path.as_ref()).cloned();
-        let directory = path.clone().unwrap_or_else(|| ".".into());
-        if is_configuration(&directory) {
+        let given = self.file.as_ref().or(self.path.as_ref()).cloned();
+        let path = given
+            .or_else(configuration::implicit_directory)
+            .ok_or_else(|| {
+                Failure::Usage(
+                "no template or directory specified; pass a template with -f FILE, or a directory \
+                 of .tf files such as `.`"
+                    .into(),
+            )
+            })?;
+        if is_configuration(&path) {
             if !self.inputs.is_empty() {
                 return Err(Failure::Usage(configuration::TEMPLATE_INPUTS_ERROR.into()));
             }
@@ -71,17 +83,13 @@ impl Validate {
                 json: ctx.format() == OutputFormat::Json,
             };
             let limits = self.inputs.limits;
-            return configuration::execute(ctx, &directory, self.variables, limits, task).map(drop);
+            return configuration::execute(ctx, &path, self.variables, limits, task).map(drop);
         }
-        let file = path.ok_or_else(|| {
-            Failure::Usage(
-                "no template specified and no .tf files in this directory; pass a template with \
-                 -f FILE"
-                    .into(),
-            )
-        })?;
+        if let Some(problem) = configuration::wrong_path(&path) {
+            return Err(Failure::new(problem));
+        }
         self.variables.reject_for_template()?;
-        self.validate_template(ctx, file)
+        self.validate_template(ctx, path)
     }
 
     fn validate_template(self, ctx: &CliContext, file: PathBuf) -> Outcome {

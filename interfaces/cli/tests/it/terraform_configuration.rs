@@ -140,7 +140,7 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
     for (flags, message) in [
         ("--unknown", "--unknown"),
         ("-parallelis=3", "-p and -e"),
-        ("-exclude=terraform_data.first", "--exclude"),
+        ("-exclude=terraform_data.first", "does not support"),
         ("-input=maybe", "maybe"),
         ("-target=first", "--target"),
         ("-replace=module.a", "--replace"),
@@ -149,6 +149,9 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
         ("-out=saved", "cannot apply"),
         ("-json", "-o terraform-json"),
         ("--adopt", "--adopt"),
+        ("main.tf", "pass its directory `.`"),
+        ("missing/", "does not exist"),
+        ("./mirror", "no .tf files in ./mirror"),
     ] {
         let result = project.run(&format!("plan -detailed-exitcode {flags}"), 1);
         assert_contains(&result.stderr, message);
@@ -200,17 +203,19 @@ fn workspace_follows_the_selection_of_terraform() {
 }
 
 #[test]
-fn plan_warns_about_unused_state_and_backend() {
-    let project = Project::new(&[
-        ("main.tf", "terraform {\n backend \"s3\" {}\n}"),
-        ("terraform.tfstate", "{}"),
-    ]);
-    let result = project.run("plan", 0);
+fn plan_and_console_name_the_state_that_they_do_not_use() {
+    let project = Project::new(&[("main.tf", ""), ("terraform.tfstate", "{}")]);
+    let note = "does not use the state in terraform.tfstate";
+    let text = project.run("plan", 0).stdout;
+    assert_contains(&text, note);
+    assert!(!text.contains("matches the configuration"), "{text}");
+    assert_contains(&project.run("plan -o terraform-json", 0).stderr, note);
+    assert_contains(&project.run("console", 0).stderr, note);
+    project.write("main.tf", "terraform {\n backend \"s3\" {}\n}");
     assert_contains(
-        &result.stderr,
-        "does not use the state in terraform.tfstate",
+        &project.run("plan -destroy", 0).stdout,
+        "the state in the backend",
     );
-    assert_contains(&result.stderr, "backend");
 }
 
 #[test]
@@ -220,6 +225,7 @@ fn apply_and_up_reject_a_configuration() {
         ("apply -auto-approve", 1),
         ("apply site", 1),
         ("apply -input=false -var name=a", 1),
+        ("destroy -auto-approve", 1),
         ("up", 2),
         ("up -f site", 2),
     ] {
@@ -242,6 +248,7 @@ fn templates_and_stacks_take_precedence_over_configurations() {
     assert!(!plans_template("plan ./site"));
     assert_contains(&project.run("plan -var name=a", 1).stderr, "such as `.`");
     project.run("plan site -o terraform-json", 1);
+    project.run("validate", 2);
     project.run("up site", 0);
     fs::remove_file(project.0.path().join("anneal.yaml")).unwrap();
     assert!(plans_template("plan site"));

@@ -16,7 +16,7 @@ pub(super) fn print(diagnostics: &[Diagnostic]) {
             note(&format!("{diagnostic}\n"));
         }
         if let omitted @ 1.. = group.len().saturating_sub(MAX_PRINTED) {
-            note(&format!("note: further {kind} are not shown: {omitted}\n"));
+            note(&format!("note: {omitted} more {kind} are not shown\n"));
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{env, fs, io};
 
 use anneal_hcl_config::{Config, Loaded};
 use anneal_hcl_plan::Context;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
 
 use super::{Invocation, report};
 use crate::files::LocalHost;
@@ -97,26 +97,29 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Returns warnings about inputs that Terraform's `plan` would use and Anneal's does not.
-    pub(super) fn unused_inputs(&self) -> Diagnostics {
-        let state = match self.workspace.as_str() {
+    /// Describes the state that Terraform would use and Anneal does not, if any.
+    pub(super) fn unused_state(&self, config: &Config) -> Option<String> {
+        // `terraform init` records the backend here, also if a wrapper generates the block.
+        let has_backend = self.data_dir.join("terraform.tfstate").exists();
+        if has_backend || config.root().module.backend.is_some() {
+            return Some("the state in the backend".into());
+        }
+        let file = match self.workspace.as_str() {
             DEFAULT_WORKSPACE => "terraform.tfstate".to_owned(),
             workspace => format!("terraform.tfstate.d/{workspace}/terraform.tfstate"),
         };
-        let state = Path::new(&state).exists().then(|| {
-            Diagnostic::warning(format!("the plan does not use the state in {state}")).with_detail(
-                "Anneal plans against an empty state, so existing objects appear as new.",
-            )
-        });
-        let variables = ["TF_CLI_ARGS", "TF_CLI_ARGS_plan"].into_iter();
-        let variables = variables
-            .filter(|name| setting(name).is_some())
-            .map(|name| {
-                Diagnostic::warning(format!("the environment variable {name} is ignored"))
-                    .with_detail("Pass its flags on the command line.")
-            });
-        state.into_iter().chain(variables).collect()
+        let exists = Path::new(&file).exists();
+        exists.then(|| format!("the state in {}", printable(&file)))
     }
+}
+
+/// Returns a warning for each environment variable that adds flags to Terraform's `plan`.
+pub(super) fn ignored_arguments() -> impl Iterator<Item = Diagnostic> {
+    let names = ["TF_CLI_ARGS", "TF_CLI_ARGS_plan"].into_iter();
+    names.filter(|name| setting(name).is_some()).map(|name| {
+        Diagnostic::warning(format!("the environment variable {name} is ignored"))
+            .with_detail("Pass its flags on the command line.")
+    })
 }
 
 fn setting(name: &str) -> Option<OsString> {

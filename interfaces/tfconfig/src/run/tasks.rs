@@ -11,11 +11,13 @@ use anneal_hcl_config::Config;
 use anneal_hcl_plan::{Options, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 
-use super::session::{ROOT, Session};
+use super::session::{ROOT, Session, ignored_arguments};
 use super::{PlanTask, Status, report};
 use crate::files::{LocalHost, Phase};
 use crate::providers::{self, LOCK_FILE, PluginOptions, Plugins};
 use crate::{console, json, render};
+
+const EMPTY_STATE: &str = "Existing objects appear as new, and no deletions are shown.";
 
 pub(super) fn init(
     session: &Session<'_>,
@@ -77,7 +79,7 @@ pub(super) fn plan(
     let (loaded, _) = session.load(&host, false, diagnostics)?;
     let plugins = plugins(&loaded.config, task.parallelism, diagnostics)?;
     plugins.start_all();
-    diagnostics.extend(session.unused_inputs());
+    diagnostics.extend(ignored_arguments());
     let options = Options {
         variables: loaded.inputs,
         targets,
@@ -94,11 +96,24 @@ pub(super) fn plan(
         color: task.color,
         destroy: task.destroy,
     };
-    // Warnings follow the plan, where a long plan does not push them off the screen.
-    report::output(|out| match task.json {
-        true => json::write_plan(out, &plan, context, &options.variables),
-        false => render::write_plan(out, &plan, style),
-    })?;
+    let unused_state = session.unused_state(&loaded.config);
+    if task.json {
+        let warning = |state| Diagnostic::warning(format!("the plan does not use {state}"));
+        diagnostics.extend(unused_state.map(|state| warning(state).with_detail(EMPTY_STATE)));
+        report::output(|out| json::write_plan(out, &plan, context, &options.variables))?;
+    } else {
+        report::output(|out| {
+            render::write_plan(out, &plan, style)?;
+            // The note is part of the text, because pipelines publish only standard output.
+            unused_state.map_or(Ok(()), |state| {
+                writeln!(out, "\nNote: the plan does not use {state}.\n{EMPTY_STATE}")
+            })
+        })?;
+        // Warnings follow the plan, where a long plan does not push them off the screen.
+        if !diagnostics.is_empty() {
+            report::note("");
+        }
+    }
     check(diagnostics)?;
     Ok(match plan.has_changes() {
         true => Status::HasChanges,
@@ -113,6 +128,10 @@ pub(super) fn console(
     let host = LocalHost::new(ROOT, Phase::Console);
     let (loaded, _) = session.load(&host, false, diagnostics)?;
     let plugins = plugins(&loaded.config, None, diagnostics)?;
+    diagnostics.extend(session.unused_state(&loaded.config).map(|state| {
+        Diagnostic::warning(format!("the console does not use {state}"))
+            .with_detail("The attributes of resources are unknown.")
+    }));
     conclude(diagnostics)?;
     let options = Options {
         variables: loaded.inputs,

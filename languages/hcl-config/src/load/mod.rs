@@ -208,11 +208,17 @@ impl Builder<'_> {
 }
 
 fn ignored_settings(root: &Module) -> impl Iterator<Item = Diagnostic> {
-    let blocks = [&root.backend, &root.encryption].into_iter().flatten();
-    blocks.map(|span| {
-        Diagnostic::warning("this block is ignored")
-            .with_detail("Anneal stores the state itself, and reads no existing Terraform state.")
-            .at(span)
+    let blocks = [
+        (&root.backend, "the backend is ignored"),
+        (&root.encryption, "state encryption is ignored"),
+    ];
+    blocks.into_iter().filter_map(|(span, summary)| {
+        let detail = "Anneal does not read or write Terraform state.";
+        Some(
+            Diagnostic::warning(summary)
+                .with_detail(detail)
+                .at(span.as_ref()?),
+        )
     })
 }
 

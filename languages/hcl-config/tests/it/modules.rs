@@ -186,6 +186,6 @@ fn backend_and_cloud_are_ignored_with_a_note() {
         let root = format!("terraform {{\n{block}\n}}");
         let (loaded, diagnostics) = try_load(&[("main.tf", &root)], &[]);
         assert!(loaded.is_some());
-        assert!(render(&diagnostics).starts_with("warning: this block is ignored"));
+        assert!(render(&diagnostics).starts_with("warning: the backend is ignored"));
     }
 }

@@ -118,6 +118,7 @@ fn needs_configuration(flag: &str) -> Failure {
         _ => "the plan of a template always covers the whole stack",
     };
     Failure::Usage(format!(
-        "{flag} needs a directory of .tf files, such as `.`\n  {tip}"
+        "{flag} needs a directory of .tf files, such as `.`, instead of a template or --stack\n  \
+         {tip}"
     ))
 }

@@ -12,7 +12,11 @@ use anneal_tfconfig::run::{self, Invocation, Status, Task};
 use clap::Args;
 
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, Variables};
-pub(crate) use self::selection::{cannot_apply, implicit_directory, reject, select};
+pub(crate) use self::selection::{
+    cannot_apply, could_be_stack_name, implicit_directory, no_configuration, reject, select,
+    wrong_path,
+};
+use crate::cli::OutputFormat;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::limits::TemplateLimits;
@@ -24,7 +28,8 @@ pub(super) const TEMPLATE_INPUTS_ERROR: &str = "-p and -e do not apply to a Terr
 #[derive(Debug, Args)]
 #[command(
     after_help = "This command is optional: `anneal plan` and `anneal validate` install missing \
-     modules and providers. An existing .terraform directory is reused."
+     modules and providers. Only this command records provider versions in \
+     .terraform.lock.hcl. An existing .terraform directory is reused."
 )]
 pub(crate) struct Init {
     /// Directory of .tf files
@@ -56,6 +61,7 @@ pub(crate) struct Init {
 
 impl Init {
     pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
+        reject_json(ctx)?;
         if !run::is_configuration(&self.directory) {
             return Err(Failure::Usage(format!(
                 "{}\n  a template needs no initialization; run: anneal plan FILE, then: anneal \
@@ -96,15 +102,16 @@ pub(crate) struct Console {
 
 impl Console {
     pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
+        reject_json(ctx)?;
         let task = Task::Console;
         execute(ctx, &self.directory, self.variables, self.limits, task).map(drop)
     }
 }
 
-fn no_configuration(directory: &Path) -> String {
-    match directory == Path::new(".") {
-        true => "no .tf files in this directory".into(),
-        false => format!("no .tf files in {}", directory.display()),
+fn reject_json(ctx: &CliContext) -> Outcome {
+    match ctx.format() {
+        OutputFormat::Table => Ok(()),
+        OutputFormat::Json => Err(Failure::Usage("this command has no JSON output".into())),
     }
 }
 

@@ -35,10 +35,10 @@ pub(crate) async fn select(
     let is_stack = match argument {
         Some(name) if file.is_some() => {
             return Err(Failure::Usage(format!(
-                "unexpected argument {name}: the plan of a Terraform configuration has no stack"
+                "unexpected argument {name}: a Terraform configuration has no stack name"
             )));
         }
-        Some(name) if check_name("stack name", name).is_ok() => {
+        Some(name) if could_be_stack_name(name) => {
             Path::new(DEFAULT_TEMPLATE).exists() || is_existing_stack(ctx, name).await?
         }
         _ => false,
@@ -46,16 +46,39 @@ pub(crate) async fn select(
     Ok((!is_stack).then(|| directory.into()))
 }
 
-/// Fails if the arguments of a command that applies changes select a directory of `.tf` files.
-pub(crate) async fn reject(
-    ctx: &CliContext,
-    argument: Option<&str>,
-    file: Option<&Path>,
-) -> Outcome {
-    match select(ctx, argument.filter(|_| file.is_none()), file).await? {
-        Some(_) => Err(cannot_apply()),
-        None => Ok(()),
+/// Explains why `path` is not a configuration, if `path` is a directory or a single `.tf` file.
+pub(crate) fn wrong_path(path: &Path) -> Option<String> {
+    if path.is_dir() {
+        return Some(no_configuration(path));
     }
+    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    let is_module_file = path
+        .extension()
+        .is_some_and(|it| it == "tf" || it == "tofu");
+    is_module_file.then(|| {
+        format!(
+            "{} is part of a Terraform configuration; pass its directory `{}` instead",
+            path.display(),
+            parent.unwrap_or(Path::new(".")).display()
+        )
+    })
+}
+
+pub(crate) fn no_configuration(directory: &Path) -> String {
+    match directory.to_str() {
+        Some(".") => "no .tf files in this directory".into(),
+        _ if !directory.exists() => format!("{} does not exist", directory.display()),
+        _ => format!("no .tf files in {}", directory.display()),
+    }
+}
+
+pub(crate) fn could_be_stack_name(argument: &str) -> bool {
+    check_name("stack name", argument).is_ok()
+}
+
+/// Fails if a command that applies changes has selected a directory of `.tf` files.
+pub(crate) fn reject(directory: Option<PathBuf>) -> Outcome {
+    directory.map_or(Ok(()), |_| Err(cannot_apply()))
 }
 
 pub(crate) fn cannot_apply() -> Failure {

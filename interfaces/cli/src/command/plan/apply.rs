@@ -54,9 +54,8 @@ pub(crate) struct Apply {
 impl Apply {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let selection = &self.change.selection;
-        if selection.stack.is_none() && !self.change.destroy {
-            configuration::reject(ctx, self.source.as_deref(), selection.file.as_deref()).await?;
-        }
+        let directory = selection.directory(ctx, self.source.as_deref(), self.change.destroy);
+        configuration::reject(directory.await?)?;
         if let Some(path) = self.plan_path()? {
             return self.apply_saved(ctx, path).await;
         }
@@ -161,6 +160,8 @@ pub(crate) struct Destroy {
 
 impl Destroy {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let directory = self.selection.directory(ctx, self.name.as_deref(), true);
+        configuration::reject(directory.await?)?;
         let opened = self
             .selection
             .open_deletion(ctx, self.name, Purpose::ChangeThenExecute);

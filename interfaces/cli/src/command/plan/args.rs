@@ -9,9 +9,10 @@ use super::protection::ProtectedResources;
 use super::request::PlanRequest;
 use crate::cli::TemplateInputs;
 use crate::command::change::{Imports, StackOptions};
+use crate::command::configuration;
 use crate::command::target::{self, DEFAULT_TEMPLATE, Target};
 use crate::context::{CliContext, Session};
-use crate::embedded::Purpose;
+use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 use crate::submission::TemplateBundle;
 
@@ -76,6 +77,23 @@ pub(crate) struct ChangeArgs {
 }
 
 impl Selection {
+    /// Returns the selected directory of `.tf` files, or `None` for a template or a stack.
+    pub(super) async fn directory(
+        &self,
+        ctx: &CliContext,
+        argument: Option<&str>,
+        is_deletion: bool,
+    ) -> Outcome<Option<PathBuf>> {
+        let file = self.file.as_deref();
+        // Without arguments, a deletion selects the only stack in local state.
+        let deletes_local_stack =
+            is_deletion && argument.is_none() && file.is_none() && Embedded::exists();
+        if self.stack.is_some() || deletes_local_stack {
+            return Ok(None);
+        }
+        configuration::select(ctx, argument, file).await
+    }
+
     /// Combines the positional argument with `--stack`, and returns the stack name or template path
     /// that remains to be resolved.
     fn merge_argument(&mut self, argument: Option<String>) -> Outcome<Option<String>> {

@@ -7,23 +7,38 @@ use anneal_tfconfig::run::{PlanTask, Task};
 use super::Plan;
 use crate::cli::OutputChoice;
 use crate::command::change::{Imports, StackOptions};
-use crate::command::configuration;
+use crate::command::configuration::{self, could_be_stack_name};
+use crate::command::target::DEFAULT_TEMPLATE;
 use crate::context::CliContext;
-use crate::embedded::Embedded;
 use crate::exit::{Failure, Outcome};
+
+/// Explains a positional argument that is neither a template, a stack name nor a configuration.
+fn wrong_argument(argument: &str) -> Option<String> {
+    let path = Path::new(argument);
+    if could_be_stack_name(argument) {
+        let is_only_a_file = path.is_file() && !Path::new(DEFAULT_TEMPLATE).exists();
+        return configuration::wrong_path(path).filter(|_| is_only_a_file);
+    }
+    let is_missing = !path.exists() && argument.contains('/') && path.extension().is_none();
+    configuration::wrong_path(path)
+        .or_else(|| is_missing.then(|| configuration::no_configuration(path)))
+}
 
 impl Plan {
     /// Returns the directory to plan, or `None` if the arguments select a template or a stack.
     pub(super) async fn directory(&self, ctx: &CliContext) -> Outcome<Option<PathBuf>> {
-        let selection = &self.change.selection;
-        let (argument, file) = (self.name.as_deref(), selection.file.as_deref());
-        // Without arguments, `--destroy` selects the only stack in local state.
-        let destroys_local_stack =
-            self.change.destroy && argument.is_none() && file.is_none() && Embedded::exists();
-        if selection.stack.is_some() || destroys_local_stack {
-            return Ok(None);
+        let (selection, argument) = (&self.change.selection, self.name.as_deref());
+        let directory = selection.directory(ctx, argument, self.change.destroy);
+        let directory = directory.await?;
+        if directory.is_some() {
+            return Ok(directory);
         }
-        configuration::select(ctx, argument, file).await
+        let problem = match (selection.file.as_deref(), argument) {
+            (Some(file), _) => configuration::wrong_path(file),
+            (None, Some(argument)) => wrong_argument(argument),
+            (None, None) => None,
+        };
+        problem.map_or(Ok(None), |problem| Err(Failure::Usage(problem)))
     }
 
     /// Prints the plan for `directory`. Returns whether the plan has changes.
@@ -65,7 +80,10 @@ impl Plan {
         } else if !change.selection.inputs.is_empty() {
             Some(configuration::TEMPLATE_INPUTS_ERROR)
         } else if change.imports != Imports::default() || change.options != only_parallelism {
-            Some("--import, --adopt and stack options do not apply to a Terraform configuration")
+            Some(
+                "--import, --adopt and stack options such as --timeout do not apply to a \
+                 Terraform configuration",
+            )
         } else if change.destroy && !change.replace.is_empty() {
             Some("--destroy cannot be combined with --replace")
         } else {
