@@ -1,0 +1,222 @@
+//! Evaluates the expressions that remain in a body.
+
+use anneal_definition::body::{self, BodyError};
+use anneal_definition::value::Value as Plain;
+use anneal_definition::{
+    EvaluateError, Evaluated, EvaluatedOutput, Evaluator, Limits, Lookup, PartlyEvaluated,
+    Reference, budget, push_pointer,
+};
+use anneal_hcl_syntax::{Expr, MAX_DEPTH};
+use anneal_hcl_value::Value;
+use serde_json::Value as Json;
+
+use crate::data::{as_integer, as_list, from_plain, to_plain};
+use crate::encode::FUNCTION;
+use crate::operation::{AttributeRef, Machine, Operation};
+
+const MALFORMED: BodyError = BodyError::Malformed("an `hcl` call has an invalid node");
+
+/// Evaluates the bodies that [`compile`](crate::compile) produces. Functions have no access to
+/// files, the time or randomness.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct HclEvaluator;
+
+impl Evaluator for HclEvaluator {
+    fn evaluate(&self, body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError> {
+        let (partial, missing) = evaluate_resource(body, lookup)?;
+        match (partial.unknown.into_iter().next(), missing) {
+            (None, _) => Ok(Evaluated {
+                type_name: partial.type_name,
+                properties: partial.properties,
+                sensitive: partial.sensitive,
+            }),
+            (Some(_), Some(reference)) => Err(EvaluateError::NotKnown(reference)),
+            (Some(path), None) => Err(EvaluateError::Value {
+                path,
+                message: "the value depends on the time or on randomness".to_owned(),
+            }),
+        }
+    }
+
+    fn evaluate_partial(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<PartlyEvaluated, EvaluateError> {
+        Ok(evaluate_resource(body, lookup)?.0)
+    }
+
+    fn evaluate_output(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<EvaluatedOutput, EvaluateError> {
+        Ok(evaluate(&body::decode_output(body, resolve)?, lookup)?.0)
+    }
+}
+
+fn resolve(name: &str) -> Option<anneal_definition::value::Callee> {
+    (name == FUNCTION.name).then_some(FUNCTION)
+}
+
+fn evaluate_resource(
+    body: &[u8],
+    lookup: &dyn Lookup,
+) -> Result<(PartlyEvaluated, Option<Reference>), EvaluateError> {
+    let (type_name, properties) = body::decode_resource(body, resolve)?;
+    let (output, missing) = evaluate(&Plain::Map(properties), lookup)?;
+    let Json::Object(properties) = output.value else {
+        return Err(MALFORMED.into());
+    };
+    let partial = PartlyEvaluated {
+        type_name,
+        properties,
+        unknown: output.unknown,
+        sensitive: output.sensitive,
+    };
+    Ok((partial, missing))
+}
+
+/// Also returns the first attribute that was needed but is not known.
+fn evaluate(
+    plain: &Plain,
+    lookup: &dyn Lookup,
+) -> Result<(EvaluatedOutput, Option<Reference>), EvaluateError> {
+    let mut run = Run {
+        lookup,
+        pointer: String::new(),
+        unknown: Vec::new(),
+        sensitive: Vec::new(),
+        missing: None,
+    };
+    let value = budget::metered(&Limits::default(), || {
+        let value = run.json(plain)?;
+        budget::spend(0)?;
+        Ok::<_, EvaluateError>(value)
+    })?;
+    run.sensitive.dedup();
+    let output = EvaluatedOutput {
+        value,
+        unknown: run.unknown,
+        sensitive: run.sensitive,
+    };
+    Ok((output, run.missing))
+}
+
+struct Run<'a> {
+    lookup: &'a dyn Lookup,
+    /// JSON pointer to the value being evaluated.
+    pointer: String,
+    unknown: Vec<String>,
+    sensitive: Vec<String>,
+    missing: Option<Reference>,
+}
+
+/// A translated node.
+struct Node {
+    expr: Expr,
+    /// A bit for the level of each `for` variable that the node uses but does not bind.
+    free: u64,
+}
+
+impl Run<'_> {
+    fn json(&mut self, plain: &Plain) -> Result<Json, EvaluateError> {
+        match plain {
+            Plain::Call(call) => {
+                let value = self.call(&call.arguments)?;
+                budget::spend(value.size())?;
+                self.json(&to_plain(&value))
+            }
+            Plain::Sensitive(inner) => {
+                self.sensitive.push(self.pointer.clone());
+                self.json(inner)
+            }
+            Plain::Unknown => {
+                self.unknown.push(self.pointer.clone());
+                Ok(Json::Null)
+            }
+            Plain::List(items) => {
+                let items = items.iter().enumerate();
+                items
+                    .map(|(at, item)| self.child(&at.to_string(), item))
+                    .collect()
+            }
+            Plain::Map(entries) => {
+                let entries = entries.iter();
+                let entries = entries.map(|(key, item)| Ok((key.clone(), self.child(key, item)?)));
+                entries.collect::<Result<_, _>>().map(Json::Object)
+            }
+            scalar => Ok(scalar.to_json()),
+        }
+    }
+
+    fn child(&mut self, key: &str, plain: &Plain) -> Result<Json, EvaluateError> {
+        let length = self.pointer.len();
+        push_pointer(&mut self.pointer, key);
+        let json = self.json(plain)?;
+        self.pointer.truncate(length);
+        Ok(json)
+    }
+
+    /// Evaluates each node once, in order. A node that uses a `for` variable stays an expression
+    /// until its `For` node is reached. A failure counts only if a later node does not hide it.
+    fn call(&mut self, nodes: &Plain) -> Result<Value, EvaluateError> {
+        let mut machine = Machine::default();
+        let mut built: Vec<Node> = Vec::new();
+        for node in as_list(nodes).ok_or(MALFORMED)? {
+            let Some([Plain::Text(name), parameter, operands @ ..]) = as_list(node) else {
+                return Err(MALFORMED.into());
+            };
+            let operands = operands
+                .iter()
+                .map(|operand| built.get(as_integer(operand)?));
+            let operands: Vec<&Node> = operands.collect::<Option<_>>().ok_or(MALFORMED)?;
+            let mut free = operands.iter().fold(0, |all, operand| all | operand.free);
+            let operation = match Operation::decode(name, parameter).ok_or(MALFORMED)? {
+                Operation::Attribute(attribute) => Operation::Constant(self.read(&attribute)?),
+                operation => operation,
+            };
+            match operation {
+                Operation::Variable { level, .. } => free |= 1 << level,
+                Operation::For { level, .. } => free &= !(1 << level),
+                _ => {}
+            }
+            let operands = operands.iter().map(|operand| operand.expr.clone());
+            let mut expr = machine
+                .build(&operation, operands.collect())
+                .ok_or(MALFORMED)?;
+            if expr.height() > MAX_DEPTH {
+                return Err(self.error(format!("nested more than {MAX_DEPTH} levels deep")));
+            }
+            if free == 0 {
+                expr = machine.operand(machine.run(&expr));
+            }
+            built.push(Node { expr, free });
+        }
+        let result = machine.run(&built.last().ok_or(MALFORMED)?.expr);
+        result.map_err(|message| self.error(message))
+    }
+
+    fn read(&mut self, reference: &AttributeRef) -> Result<Value, EvaluateError> {
+        let (resource, attribute) = (&*reference.resource, &*reference.attribute);
+        let Some(known) = self.lookup.attribute(resource, attribute) else {
+            self.missing.get_or_insert_with(|| Reference {
+                resource: resource.to_owned(),
+                attribute: Some(attribute.to_owned()),
+            });
+            return Ok(Value::unknown(reference.ty.clone()).with_marks(reference.marks()));
+        };
+        let plain = Plain::from_json(&known.value).marked(known.sensitive || reference.sensitive);
+        from_plain(&plain, &reference.ty).ok_or_else(|| {
+            self.error(format!(
+                "`{attribute}` of {resource} is not of type {}",
+                reference.ty
+            ))
+        })
+    }
+
+    fn error(&self, message: String) -> EvaluateError {
+        let path = self.pointer.clone();
+        EvaluateError::Value { path, message }
+    }
+}

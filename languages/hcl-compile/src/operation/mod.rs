@@ -1,0 +1,245 @@
+//! The operations of a stored expression, and their translation to syntax for the evaluator.
+
+mod codec;
+
+use std::sync::{Arc, LazyLock};
+
+use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
+use anneal_hcl_functions::Error;
+use anneal_hcl_syntax::{
+    Accessor, AccessorKind, BinaryOp, Call, Diagnostic, Expr, ExprKind, For, Ident, ObjectItem,
+    Source, Span, Traversal, UnaryOp,
+};
+use anneal_hcl_value::{Constraint, Marks, Name, Type, Value};
+
+/// Maximum nesting of stored `for` expressions, so that a set of levels fits in a `u64`.
+pub(crate) const MAX_LEVELS: usize = 64;
+
+/// Stored expressions have no location.
+static NO_SPAN: LazyLock<Span> = LazyLock::new(|| Source::new("", "").span(0..0));
+
+#[derive(Clone, Debug)]
+pub(crate) enum Operation {
+    Constant(Value),
+    /// An attribute of another resource.
+    Attribute(Arc<AttributeRef>),
+    /// The key or the element of the enclosing `For` with this level.
+    Variable {
+        level: usize,
+        is_key: bool,
+    },
+    /// An expression that fails for all values. `try` or an untaken branch may hide the error.
+    Failure(String),
+    Tuple,
+    /// The operands alternate between keys and values.
+    Object,
+    Template,
+    TemplateJoin,
+    /// The operands are the base, followed by the key of each [`Hop::Index`].
+    Access(Vec<Hop>),
+    Call {
+        name: Name,
+        expand_last: bool,
+    },
+    Unary(UnaryOp),
+    Binary(BinaryOp),
+    Conditional,
+    /// The operands are the collection, the condition, the value and, for an object, the key.
+    /// The level is the number of enclosing `For` operations.
+    For {
+        level: usize,
+        group: bool,
+    },
+    Convert(Constraint),
+    /// The first operand, or the second if the first is null.
+    Default,
+}
+
+impl Operation {
+    pub(crate) fn call(name: &str) -> Self {
+        Self::Call {
+            name: name.into(),
+            expand_last: false,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct AttributeRef {
+    pub(crate) resource: Arc<str>,
+    pub(crate) attribute: Name,
+    pub(crate) ty: Type,
+    pub(crate) sensitive: bool,
+}
+
+impl AttributeRef {
+    pub(crate) fn marks(&self) -> Marks {
+        Marks {
+            sensitive: self.sensitive,
+            ephemeral: false,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Hop {
+    Attribute(Name),
+    Index,
+    Splat(Vec<Hop>),
+}
+
+fn expr(kind: ExprKind) -> Expr {
+    Expr::new(kind, NO_SPAN.clone())
+}
+
+fn ident(name: impl Into<Name>) -> Ident {
+    Ident {
+        name: name.into(),
+        span: NO_SPAN.clone(),
+    }
+}
+
+fn name_expr(name: String) -> Expr {
+    let (root, steps) = (ident(name), Vec::new());
+    expr(ExprKind::Traversal(Traversal { root, steps }))
+}
+
+fn call(name: Name, args: Vec<Expr>, expand_last: bool) -> ExprKind {
+    let name = ident(name);
+    ExprKind::Call(Box::new(Call {
+        name,
+        args,
+        expand_last,
+    }))
+}
+
+/// Returns a call whose arguments are the names `0`, `1` and so on.
+pub(crate) fn call_of_positions(name: &str, count: usize, expand_last: bool) -> Expr {
+    let arguments = (0..count).map(|position| name_expr(position.to_string()));
+    expr(call(name.into(), arguments.collect(), expand_last))
+}
+
+fn variable_name(level: usize, is_key: bool) -> String {
+    format!("{}{level}", if is_key { 'k' } else { 'v' })
+}
+
+fn accessors(hops: &[Hop], keys: &mut dyn Iterator<Item = Expr>) -> Option<Vec<Accessor>> {
+    let accessor = |hop: &Hop| {
+        let kind = match hop {
+            Hop::Attribute(name) => AccessorKind::Attr(name.clone()),
+            Hop::Index => AccessorKind::Index(keys.next()?),
+            Hop::Splat(each) => AccessorKind::Splat(accessors(each, keys)?),
+        };
+        let span = NO_SPAN.clone();
+        Some(Accessor { kind, span })
+    };
+    hops.iter().map(accessor).collect()
+}
+
+/// Builds expressions from operations, and serves as the scope in which they are evaluated.
+#[derive(Default)]
+pub(crate) struct Machine {
+    /// The values of the operands. The name of each is its position.
+    values: Vec<Value>,
+    /// The operations that the language has no syntax for. They are called as provider functions.
+    natives: Vec<Operation>,
+}
+
+impl Machine {
+    /// Returns an expression that has the given outcome.
+    pub(crate) fn operand(&mut self, outcome: Result<Value, String>) -> Expr {
+        match outcome {
+            Ok(value) => {
+                self.values.push(value);
+                name_expr((self.values.len() - 1).to_string())
+            }
+            Err(message) => expr(ExprKind::Invalid(Box::new(Diagnostic::error(message)))),
+        }
+    }
+
+    /// Returns `None` if the operands do not fit the operation, or for an `Attribute`.
+    pub(crate) fn build(&mut self, operation: &Operation, operands: Vec<Expr>) -> Option<Expr> {
+        let mut rest = operands.into_iter();
+        let mut next = || rest.next();
+        Some(expr(match operation {
+            Operation::Constant(value) => return Some(self.operand(Ok(value.clone()))),
+            Operation::Failure(message) => return Some(self.operand(Err(message.clone()))),
+            Operation::Attribute(_) => return None,
+            Operation::Variable { level, is_key } => {
+                return Some(name_expr(variable_name(*level, *is_key)));
+            }
+            Operation::Tuple => ExprKind::Tuple(rest.collect()),
+            Operation::Object => {
+                let item = || {
+                    next()
+                        .zip(next())
+                        .map(|(key, value)| ObjectItem { key, value })
+                };
+                ExprKind::Object(std::iter::from_fn(item).collect())
+            }
+            Operation::Template => ExprKind::Template(rest.collect()),
+            Operation::TemplateJoin => ExprKind::TemplateJoin(next()?),
+            Operation::Access(hops) => ExprKind::Access {
+                base: next()?,
+                accessors: accessors(hops, &mut rest)?,
+            },
+            Operation::Call { name, expand_last } => {
+                call(name.clone(), rest.collect(), *expand_last)
+            }
+            Operation::Unary(operator) => ExprKind::Unary(*operator, next()?),
+            Operation::Binary(operator) => ExprKind::Binary(*operator, next()?, next()?),
+            Operation::Conditional => ExprKind::Conditional {
+                condition: next()?,
+                then: next()?,
+                otherwise: next()?,
+            },
+            Operation::For { level, group } => ExprKind::For(Box::new(For {
+                key_var: Some(variable_name(*level, true).into()),
+                value_var: variable_name(*level, false).into(),
+                collection: next()?,
+                condition: Some(next()?),
+                value: next()?,
+                key: next(),
+                group: *group,
+            })),
+            Operation::Convert(_) | Operation::Default => {
+                self.natives.push(operation.clone());
+                let name = format!("provider::::{}", self.natives.len() - 1);
+                call(name.into(), rest.collect(), false)
+            }
+        }))
+    }
+
+    pub(crate) fn run(&self, expr: &Expr) -> Result<Value, String> {
+        anneal_hcl_eval::evaluate(expr, self).map_err(|error| error.summary.into_owned())
+    }
+}
+
+impl Scope for Machine {
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
+        let position = traversal.root.as_str().parse::<usize>().ok();
+        let value = position.and_then(|position| self.values.get(position).cloned());
+        let value = value.ok_or_else(|| Diagnostic::error("a stored variable is not bound"))?;
+        Ok(Resolved { value, consumed: 0 })
+    }
+
+    fn call_provider(
+        &self,
+        function: ProviderFunction<'_>,
+        arguments: &[Value],
+    ) -> Result<Value, ProviderCallError> {
+        let position = function.name.parse::<usize>().ok();
+        let position = position.filter(|_| function.provider.is_empty());
+        match (position.and_then(|at| self.natives.get(at)), arguments) {
+            (Some(Operation::Convert(constraint)), [value]) => (constraint.apply(value))
+                .map_err(|error| ProviderCallError::Failed(Error::new(error.to_string()))),
+            (Some(Operation::Default), [value, default]) => Ok(match value.is_null() {
+                true => default.clone(),
+                false => value.clone(),
+            }),
+            _ => Err(ProviderCallError::Unavailable(Diagnostic::error(
+                "a stored expression cannot call a provider function",
+            ))),
+        }
+    }
+}

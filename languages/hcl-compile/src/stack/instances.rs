@@ -1,0 +1,130 @@
+//! Decides which instances become definitions, and which data sources become constants.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_hcl_config::Resource;
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceMode};
+use anneal_hcl_plan::{Action, Context, Plan, ProviderInstance, resource_schema};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::schema::Schema;
+use anneal_hcl_value::{Marks, Step, Type, Value};
+
+use crate::symbolic::not_planned;
+use crate::term::Term;
+
+/// An instance that becomes a definition.
+pub(super) struct Instance<'a> {
+    pub(super) address: &'a InstanceAddress,
+    pub(super) name: Arc<str>,
+    pub(super) block: &'a Resource,
+    pub(super) provider: &'a ProviderInstance,
+    pub(super) schema: Arc<Schema>,
+}
+
+pub(super) type Terms<'a> = BTreeMap<&'a InstanceAddress, Term>;
+
+/// Returns the instances that become definitions, and the value of every instance.
+pub(super) fn collect<'a>(
+    context: Context<'a>,
+    plan: &'a Plan,
+) -> Result<(Vec<Instance<'a>>, Terms<'a>), Diagnostic> {
+    let live = dependents_of_managed(plan);
+    let stored = plan.prior_state.resources.iter();
+    let mut planned: BTreeMap<_, _> = stored
+        .filter(|(address, _)| address.resource.mode == ResourceMode::Data)
+        .map(|(address, object)| (address, (&*object.provider, &object.value)))
+        .collect();
+    let changes = plan.resources.iter();
+    let changes = changes.filter(|change| !matches!(change.action, Action::Delete | Action::Open));
+    planned.extend(changes.map(|change| (&change.address, (&*change.provider, &change.after))));
+    let (mut instances, mut terms) = (Vec::new(), Terms::new());
+    for (resource, keys) in &plan.resource_keys {
+        let declaration = resource.config_resource();
+        let block = context.config.resource(&declaration);
+        let block = block.ok_or_else(|| not_planned(resource))?;
+        if block.check.is_some() || block.address.mode == ResourceMode::Ephemeral {
+            continue;
+        }
+        let mut known_type: Option<(Arc<Schema>, Value)> = None;
+        for key in keys {
+            let wanted = resource.instance(key.clone());
+            let found = planned.get_key_value(&wanted);
+            let (&address, &(provider, value)) = found.ok_or_else(|| not_planned(&wanted))?;
+            if !live.contains(&declaration) && value.is_wholly_known() {
+                terms.insert(address, value.clone().into());
+                continue;
+            }
+            let (schema, unknown) = match &known_type {
+                Some(known) => known,
+                None => known_type.insert(schema_and_estimate(context, provider, block)?),
+            };
+            let name: Arc<str> = address.to_resource_name().into();
+            terms.insert(
+                address,
+                Term::resource(name.clone(), with_marks_of(unknown, value)),
+            );
+            instances.push(Instance {
+                address,
+                name,
+                block,
+                provider,
+                schema: schema.clone(),
+            });
+        }
+    }
+    Ok((instances, terms))
+}
+
+/// Returns the managed resources, and the blocks that depend on a managed resource.
+fn dependents_of_managed(plan: &Plan) -> BTreeSet<&ConfigResource> {
+    let mut dependents = BTreeMap::<_, Vec<_>>::new();
+    for (block, needed) in &plan.dependencies {
+        needed
+            .iter()
+            .for_each(|needed| dependents.entry(needed).or_default().push(block));
+    }
+    let blocks = plan.dependencies.keys();
+    let mut open: Vec<_> = blocks
+        .filter(|it| it.resource.mode == ResourceMode::Managed)
+        .collect();
+    let mut live = BTreeSet::new();
+    while let Some(block) = open.pop() {
+        if live.insert(block) {
+            open.extend(dependents.remove(block).unwrap_or_default());
+        }
+    }
+    live
+}
+
+/// Returns the schema of a block, and the object in which every attribute is unknown.
+fn schema_and_estimate(
+    context: Context<'_>,
+    provider: &ProviderInstance,
+    block: &Resource,
+) -> Result<(Arc<Schema>, Value), Diagnostic> {
+    let (address, provider) = (&block.address, &provider.config.provider);
+    let schema = resource_schema(
+        context.providers,
+        provider,
+        address.mode,
+        &address.type_name,
+    );
+    let schema = schema
+        .map_err(Diagnostic::error)?
+        .ok_or_else(|| not_planned(address))?;
+    let ty: Type = schema.block.implied_type();
+    let attributes = ty.attributes().into_iter().flatten();
+    let unknown = attributes.map(|(name, ty)| (name.clone(), Value::unknown(ty.clone())));
+    let estimate = Value::object(unknown);
+    Ok((schema, estimate))
+}
+
+/// Marks the attributes that are sensitive as a whole in the `planned` object.
+fn with_marks_of(unknown: &Value, planned: &Value) -> Value {
+    if !planned.contains_marks() {
+        return unknown.clone();
+    }
+    let marks = |step: &Step| planned.child(step).map_or(Marks::NONE, Value::marks);
+    unknown.map_children(|step, attribute| attribute.clone().with_marks(marks(&step)))
+}

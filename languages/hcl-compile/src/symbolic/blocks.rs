@@ -1,0 +1,160 @@
+//! Evaluates the body of a block to the properties of a definition.
+//!
+//! Properties hold only the members that the body sets. Nested blocks are a list, a map by label or
+//! a single object, as in a template. The plan has already checked the body against its schema.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_plan::{argument_constraint, attribute_as_blocks};
+use anneal_hcl_syntax::{Block as SyntaxBlock, Body, Expr};
+use anneal_hcl_value::schema::{Block, NestedBlock, Nesting};
+use anneal_hcl_value::{Marks, Name, Value};
+
+use super::iteration::{Row, Shape};
+use super::{Outcome, Site, Symbolic, not_planned, unsupported};
+use crate::term::Term;
+
+const DYNAMIC: &str = "dynamic";
+
+fn is_absent(term: &Term) -> bool {
+    term.known().is_some_and(Value::is_null)
+}
+
+impl<'a> Symbolic<'a> {
+    /// `marks` are those of the collection that generated the block.
+    pub(crate) fn body(
+        &self,
+        site: &Site<'a>,
+        body: &Body,
+        schema: &Block,
+        marks: Marks,
+    ) -> Outcome<BTreeMap<Name, Term>> {
+        let labels = |name: &str| match schema.blocks.get(name) {
+            Some(nested) => Some(usize::from(nested.nesting == Nesting::Map)),
+            None => (name == DYNAMIC && !schema.attributes.contains_key(name)).then_some(1),
+        };
+        let content = body.content(labels, &mut Vec::new());
+        let mut members = BTreeMap::new();
+        for argument in &content.attributes {
+            let attribute = schema.attributes.get(argument.name.as_str());
+            let attribute = attribute.ok_or_else(|| not_planned(&argument.name))?;
+            let term = self.evaluate(site, &argument.expr)?;
+            if is_absent(&term) {
+                continue;
+            }
+            if attribute.write_only {
+                return Err(unsupported("a write-only argument")
+                    .at(&argument.name.span)
+                    .into());
+            }
+            let term = term.convert(&argument_constraint(attribute));
+            members.insert(argument.name.name.clone(), term.marked(marks));
+        }
+        let mut groups = BTreeMap::<&Name, Vec<&SyntaxBlock>>::new();
+        for block in &content.blocks {
+            let label = block
+                .labels
+                .first()
+                .filter(|_| block.kind.as_str() == DYNAMIC);
+            groups
+                .entry(&label.unwrap_or(&block.kind).name)
+                .or_default()
+                .push(block);
+        }
+        for (name, blocks) in groups {
+            let written = schema.attributes.get(&**name).and_then(attribute_as_blocks);
+            let nested = written.as_ref().or(schema.blocks.get(&**name));
+            let term = self.blocks(site, &blocks, nested.ok_or_else(|| not_planned(name))?)?;
+            members.extend(term.map(|term| (name.clone(), term)));
+        }
+        Ok(members)
+    }
+
+    /// Returns `None` if `dynamic` blocks generate nothing.
+    fn blocks(
+        &self,
+        site: &Site<'a>,
+        blocks: &[&SyntaxBlock],
+        schema: &NestedBlock,
+    ) -> Outcome<Option<Term>> {
+        let mut lists = Vec::new();
+        for block in blocks {
+            lists.push(match block.kind.as_str() {
+                DYNAMIC => self.dynamic(site, block, schema)?,
+                _ => {
+                    let label = block
+                        .labels
+                        .first()
+                        .map(|label| Value::string(label.as_str()).into());
+                    Term::tuple(vec![self.block(
+                        site,
+                        &block.body,
+                        label,
+                        schema,
+                        Marks::NONE,
+                    )?])
+                }
+            });
+        }
+        let list = match lists.len() {
+            1 => lists.swap_remove(0),
+            _ => Term::call("concat", lists, false),
+        };
+        if list.known().is_some_and(|list| list.items().is_empty()) {
+            return Ok(None);
+        }
+        Ok(Some(match schema.nesting {
+            Nesting::List | Nesting::Set => list,
+            Nesting::Single | Nesting::Group => Term::call("one", vec![list], false),
+            Nesting::Map => Term::call("merge", vec![list], true),
+        }))
+    }
+
+    /// Returns the object of a block. A labelled block is wrapped in an object with a single key.
+    fn block(
+        &self,
+        site: &Site<'a>,
+        body: &Body,
+        label: Option<Term>,
+        schema: &NestedBlock,
+        marks: Marks,
+    ) -> Outcome {
+        let object =
+            self.deeper(|| Ok(Term::object(self.body(site, body, &schema.block, marks)?)))?;
+        Ok(match label {
+            Some(label) => super::expression::object(vec![label, object]),
+            None => object,
+        })
+    }
+
+    fn dynamic(&self, site: &Site<'a>, block: &SyntaxBlock, schema: &NestedBlock) -> Outcome {
+        let arguments = ["for_each", "iterator", "labels"];
+        let content = block
+            .body
+            .decode(&arguments, &[("content", 0)], &mut Vec::new());
+        let (Some(for_each), [body], [kind]) = (
+            content.expr("for_each"),
+            &content.blocks[..],
+            &block.labels[..],
+        ) else {
+            return Err(not_planned(&block.kind).into());
+        };
+        let iterator = content.expr("iterator").and_then(Expr::as_keyword);
+        let iterator = iterator.unwrap_or_else(|| kind.name.clone());
+        let label = content
+            .expr("labels")
+            .and_then(Expr::as_list)
+            .and_then(<[_]>::first);
+        let collection = self.evaluate(site, for_each)?;
+        let marks = collection.estimate().marks();
+        self.iterate(site, collection, Shape::Tuple, &|mut site, key, value| {
+            let entry = Term::object([("key".into(), key), ("value".into(), value)].into());
+            site.bindings.push((iterator.clone(), entry.marked(marks)));
+            let label = label.map(|label| self.evaluate(&site, label)).transpose()?;
+            Ok(Row::always(
+                None,
+                self.block(&site, &body.body, label, schema, marks)?,
+            ))
+        })
+    }
+}

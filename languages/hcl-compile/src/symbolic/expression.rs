@@ -1,0 +1,264 @@
+//! Translates each form of expression to an operation on terms.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
+use anneal_hcl_functions::Host;
+use anneal_hcl_syntax::{
+    Accessor, AccessorKind, Call, Diagnostic, Expr, ExprKind, ObjectItem, StepKind, Traversal,
+};
+use anneal_hcl_value::{Marks, Number, Value};
+
+use super::{Outcome, Site, Symbolic, unsupported};
+use crate::operation::{Hop, Operation, call_of_positions};
+use crate::term::{Term, as_key};
+
+/// Functions whose result differs between a plan and an apply.
+const IMPURE_FUNCTIONS: [&str; 3] = ["bcrypt", "timestamp", "uuid"];
+
+fn address_of<T>(value: &T) -> usize {
+    std::ptr::from_ref(value).addr()
+}
+
+/// The scope of an expression whose references are all constants.
+struct Constants<'s, 'a> {
+    symbolic: &'s Symbolic<'a>,
+    site: &'s Site<'a>,
+    /// The values of the references, by the address of their syntax.
+    values: BTreeMap<usize, Resolved>,
+}
+
+impl Scope for Constants<'_, '_> {
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
+        let resolved = self.values.get(&address_of(traversal)).cloned();
+        resolved.ok_or_else(|| super::not_planned(traversal))
+    }
+
+    fn host(&self) -> &dyn Host {
+        self.symbolic.context.host
+    }
+
+    fn call_provider(
+        &self,
+        function: ProviderFunction<'_>,
+        arguments: &[Value],
+    ) -> Result<Value, ProviderCallError> {
+        let (providers, module) = (self.symbolic.context.providers, &self.site.node.module);
+        anneal_hcl_plan::call_provider_function(providers, module, function, arguments)
+    }
+}
+
+fn step(term: Term, step: &StepKind) -> Term {
+    match step {
+        StepKind::Attr(name) => term.access(&[Hop::Attribute(name.clone())], &[]),
+        StepKind::Key(key) => term.index(Value::string(&**key)),
+        StepKind::Index(digits) => match Number::parse(digits) {
+            Some(index) => term.index(index.into()),
+            None => Term::failure("the index is out of range"),
+        },
+    }
+}
+
+/// Builds an object from alternating keys and values.
+pub(super) fn object(operands: Vec<Term>) -> Term {
+    let mut marks = Marks::NONE;
+    let entries = operands.chunks_exact(2).map(|pair| {
+        marks |= pair[0].estimate().marks();
+        Some((as_key(pair[0].known()?)?, pair[1].clone()))
+    });
+    match entries.collect() {
+        Some(entries) => Term::object(entries).marked(marks),
+        None => Term::apply(Operation::Object, operands),
+    }
+}
+
+impl<'a> Symbolic<'a> {
+    pub(crate) fn evaluate(&self, site: &Site<'a>, expr: &Expr) -> Outcome {
+        let traversals = expr.traversals();
+        let varies = |traversal: &&Traversal| {
+            let root = traversal.root.as_str();
+            matches!(root, "count" | "each")
+                || site.bindings.iter().any(|(name, _)| **name == *root)
+        };
+        let is_repeated = !site.key.is_none() || !site.bindings.is_empty();
+        let is_simple = traversals.is_empty() && expr.height() == 1;
+        let key = (is_repeated && !is_simple && !traversals.iter().any(varies))
+            .then(|| (address_of(expr.kind()), site.module.clone()));
+        if let Some(term) = key
+            .as_ref()
+            .and_then(|key| self.shared.borrow().get(key).cloned())
+        {
+            return Ok(term);
+        }
+        let term = self.deeper(|| match self.constant(site, expr, &traversals)? {
+            Some(term) => Ok(term),
+            None => self.translate(site, expr),
+        })?;
+        self.shared
+            .borrow_mut()
+            .extend(key.map(|key| (key, term.clone())));
+        Ok(term)
+    }
+
+    /// Hands the whole expression to the evaluator, if all references are constants.
+    fn constant(
+        &self,
+        site: &Site<'a>,
+        expr: &Expr,
+        traversals: &[&Traversal],
+    ) -> Outcome<Option<Term>> {
+        let mut values = BTreeMap::new();
+        for traversal in traversals {
+            let (term, consumed) = self.follow(site, traversal)?;
+            let Some(value) = term.known().cloned() else {
+                return Ok(None);
+            };
+            values.insert(address_of(*traversal), Resolved { value, consumed });
+        }
+        let scope = Constants {
+            symbolic: self,
+            site,
+            values,
+        };
+        Ok(match anneal_hcl_eval::evaluate(expr, &scope) {
+            Ok(value) if value.deep_marks().ephemeral => {
+                return Err(unsupported("an ephemeral value").at(expr.span()).into());
+            }
+            Ok(value) => value.is_wholly_known().then(|| value.into()),
+            Err(error) => Some(Term::failure(error.summary)),
+        })
+    }
+
+    /// Follows a traversal until it reaches a constant. Returns the number of steps taken.
+    fn follow(&self, site: &Site<'a>, traversal: &Traversal) -> Outcome<(Term, usize)> {
+        let (mut term, mut consumed) = self.resolve(site, traversal)?;
+        while let Some(next) = traversal
+            .steps
+            .get(consumed)
+            .filter(|_| term.known().is_none())
+        {
+            term = step(term, &next.kind);
+            consumed += 1;
+        }
+        Ok((term, consumed))
+    }
+
+    fn translate(&self, site: &Site<'a>, expr: &Expr) -> Outcome {
+        let operation = match expr.kind() {
+            ExprKind::Traversal(traversal) => return Ok(self.follow(site, traversal)?.0),
+            ExprKind::Parens(inner) | ExprKind::TemplateWrap(inner) => {
+                return self.evaluate(site, inner);
+            }
+            ExprKind::Access { base, accessors } => return self.access(site, base, accessors),
+            ExprKind::For(each) => return self.for_expression(site, each),
+            ExprKind::Call(call) => return self.call(site, call),
+            ExprKind::Tuple(elements) => return Ok(Term::tuple(self.all(site, elements)?)),
+            ExprKind::Object(items) => {
+                let pairs = items
+                    .iter()
+                    .flat_map(|ObjectItem { key, value }| [key, value]);
+                return Ok(object(self.all(site, pairs)?));
+            }
+            ExprKind::Conditional { .. } => Operation::Conditional,
+            ExprKind::TemplateJoin(_) => Operation::TemplateJoin,
+            ExprKind::Unary(operator, _) => Operation::Unary(*operator),
+            ExprKind::Binary(operator, ..) => Operation::Binary(*operator),
+            // Literals are constants, so only a template remains.
+            _ => Operation::Template,
+        };
+        let mut children = Vec::new();
+        expr.kind()
+            .for_each_child(&mut |child| children.push(child));
+        let operands = self.all(site, children)?;
+        Ok(match (&operation, operands.as_slice()) {
+            (Operation::Conditional, [condition, then, otherwise]) => {
+                Term::conditional(condition.clone(), then.clone(), otherwise.clone())
+            }
+            _ => Term::apply(operation, operands),
+        })
+    }
+
+    fn all<'e>(
+        &self,
+        site: &Site<'a>,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+    ) -> Outcome<Vec<Term>> {
+        let mut terms = Vec::new();
+        for expr in exprs {
+            terms.push(self.evaluate(site, expr)?);
+        }
+        Ok(terms)
+    }
+
+    fn access(&self, site: &Site<'a>, base: &Expr, accessors: &[Accessor]) -> Outcome {
+        let mut keys = Vec::new();
+        let hops = hops(accessors, &mut keys);
+        Ok(self
+            .evaluate(site, base)?
+            .access(&hops, &self.all(site, keys)?))
+    }
+
+    fn call(&self, site: &Site<'a>, call: &Call) -> Outcome {
+        let name = call.name.as_str();
+        let name = name.strip_prefix("core::").unwrap_or(name);
+        let arguments = self.all(site, &call.args)?;
+        if let Some(failed) = arguments.iter().find(|argument| argument.is_failure())
+            && !matches!(name, "try" | "can")
+        {
+            return Ok(failed.clone());
+        }
+        let has_effects = name.starts_with("provider::")
+            || name.starts_with("file")
+            || matches!(name, "templatefile" | "abspath" | "pathexpand");
+        if IMPURE_FUNCTIONS.contains(&name) {
+            return Err(unsupported(&format!("the result of `{name}`"))
+                .at(&call.name.span)
+                .into());
+        }
+        match has_effects {
+            true => self.call_with_effects(site, call, name, arguments),
+            false => Ok(Term::call(name, arguments, call.expand_last)),
+        }
+    }
+
+    /// Performs a call now, because neither files nor providers are available to a stored body.
+    fn call_with_effects(
+        &self,
+        site: &Site<'a>,
+        call: &Call,
+        name: &str,
+        arguments: Vec<Term>,
+    ) -> Outcome {
+        let perform = |function: &str, arguments: &[Term], expand_last| {
+            let names = (0..arguments.len()).map(|position| position.to_string().into());
+            let site = Site {
+                bindings: names.zip(arguments.iter().cloned()).collect(),
+                ..site.clone()
+            };
+            let expr = call_of_positions(function, arguments.len(), expand_last);
+            self.constant(&site, &expr, &expr.traversals())
+        };
+        let result = match (perform(name, &arguments, call.expand_last)?, &arguments[..]) {
+            (None, [path, variables]) if name == "templatefile" => {
+                let template = perform("file", std::slice::from_ref(path), false)?;
+                template
+                    .map(|text| Term::call("templatestring", vec![text, variables.clone()], false))
+            }
+            (result, _) => result,
+        };
+        let feature = format!("a call of `{name}` that depends on a managed resource");
+        Ok(result.ok_or_else(|| unsupported(&feature).at(&call.name.span))?)
+    }
+}
+
+fn hops<'e>(accessors: &'e [Accessor], keys: &mut Vec<&'e Expr>) -> Vec<Hop> {
+    let hops = accessors.iter().map(|accessor| match &accessor.kind {
+        AccessorKind::Attr(name) => Hop::Attribute(name.clone()),
+        AccessorKind::Index(key) => {
+            keys.push(key);
+            Hop::Index
+        }
+        AccessorKind::Splat(each) => Hop::Splat(hops(each, keys)),
+    });
+    hops.collect()
+}

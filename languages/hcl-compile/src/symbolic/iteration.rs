@@ -1,0 +1,172 @@
+//! Unrolls `for` expressions over collections of known shape, and stores the others.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_syntax::{Diagnostic, For};
+use anneal_hcl_value::{Marks, Name, Type, Value, convert};
+
+use super::{Outcome, Site, Symbolic};
+use crate::operation::{MAX_LEVELS, Operation};
+use crate::term::{Term, as_key};
+
+/// The contribution of an element to the result.
+pub(super) struct Row {
+    pub(super) condition: Term,
+    /// Present if the result is an object.
+    pub(super) key: Option<Term>,
+    pub(super) value: Term,
+}
+
+impl Row {
+    pub(super) fn always(key: Option<Term>, value: Term) -> Self {
+        Self {
+            condition: Value::bool(true).into(),
+            key,
+            value,
+        }
+    }
+
+    /// Returns the stored `for` expression that yields this row for each element of `collection`.
+    fn over(self, collection: Term, level: usize, group: bool) -> Term {
+        let operands = [collection, self.condition, self.value]
+            .into_iter()
+            .chain(self.key);
+        Term::deferred(Operation::For { level, group }, operands.collect())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Shape {
+    Tuple,
+    Object,
+    Groups,
+}
+
+fn truth(condition: &Term) -> Option<bool> {
+    convert(condition.known()?, &Type::Bool).ok()?.as_bool()
+}
+
+fn variable(level: usize, is_key: bool) -> Term {
+    Term::leaf(Operation::Variable { level, is_key }, Value::dynamic())
+}
+
+/// Builds the result if all conditions and keys are known.
+fn collect_known(rows: &[Row], shape: Shape) -> Option<Term> {
+    let mut marks = Marks::NONE;
+    let mut elements = Vec::new();
+    let mut groups = BTreeMap::<Name, Vec<Term>>::new();
+    for row in rows {
+        marks |= row.condition.estimate().marks();
+        match (truth(&row.condition)?, &row.key) {
+            (false, _) => {}
+            (true, None) => elements.push(row.value.clone()),
+            (true, Some(key)) => {
+                marks |= key.estimate().marks();
+                groups
+                    .entry(as_key(key.known()?)?)
+                    .or_default()
+                    .push(row.value.clone());
+            }
+        }
+    }
+    let entries = groups.into_iter().map(|(key, mut values)| match shape {
+        Shape::Groups => (key, Term::tuple(values)),
+        _ if values.len() > 1 => (key, Term::failure("the `for` expression repeats a key")),
+        _ => (key, values.swap_remove(0)),
+    });
+    let result = match shape {
+        Shape::Tuple => Term::tuple(elements),
+        _ => Term::object(entries.collect()),
+    };
+    Some(result.marked(marks))
+}
+
+/// Stores each row as a list of at most a single element, so that the result references only the
+/// attributes that the rows use.
+fn collect_pending(rows: Vec<Row>, shape: Shape, level: usize) -> Term {
+    let lists = rows.into_iter().map(|mut row| {
+        if let Some(key) = row.key.take() {
+            row.value = Term::tuple(vec![key, row.value]);
+        }
+        row.over(Value::tuple([Value::bool(true)]).into(), level, false)
+    });
+    let list = Term::deferred(Operation::call("concat"), lists.collect());
+    if shape == Shape::Tuple {
+        return list;
+    }
+    let [key, value] = [0_u64, 1].map(|at| variable(level, false).index(Value::number(at)));
+    Row::always(Some(key), value).over(list, level, shape == Shape::Groups)
+}
+
+impl<'a> Symbolic<'a> {
+    pub(super) fn for_expression(&self, site: &Site<'a>, each: &For) -> Outcome {
+        let shape = match (&each.key, each.group) {
+            (None, _) => Shape::Tuple,
+            (Some(_), false) => Shape::Object,
+            (Some(_), true) => Shape::Groups,
+        };
+        let collection = self.evaluate(site, &each.collection)?;
+        let marks = collection.estimate().marks();
+        let result = self.iterate(site, collection, shape, &|mut site, key, element| {
+            site.bindings
+                .extend(each.key_var.clone().map(|name| (name, key)));
+            site.bindings.push((each.value_var.clone(), element));
+            let mut row = Row::always(None, Value::null(Type::Dynamic).into());
+            if let Some(condition) = &each.condition {
+                row.condition = self.evaluate(&site, condition)?;
+            }
+            if truth(&row.condition) == Some(false) {
+                row.key = each.key.as_ref().map(|_| Value::string("").into());
+                return Ok(row);
+            }
+            row.key = each
+                .key
+                .as_ref()
+                .map(|key| self.evaluate(&site, key))
+                .transpose()?;
+            row.value = self.evaluate(&site, &each.value)?;
+            Ok(row)
+        })?;
+        // The message could quote an element, because iteration variables carry no marks.
+        Ok(match result.is_failure() && marks.sensitive {
+            true => Term::failure("the expression failed for an element of a sensitive collection"),
+            false => result.marked(marks),
+        })
+    }
+
+    /// Calls `row` with the key and the value of each element, or once with variables for them.
+    pub(super) fn iterate(
+        &self,
+        site: &Site<'a>,
+        collection: Term,
+        shape: Shape,
+        row: &dyn Fn(Site<'a>, Term, Term) -> Outcome<Row>,
+    ) -> Outcome {
+        let level = site.level;
+        if level + 1 >= MAX_LEVELS {
+            let summary = format!("`for` expressions are nested {MAX_LEVELS} levels deep");
+            return Err(Diagnostic::error(summary).into());
+        }
+        let Some(parts) = collection.parts() else {
+            if collection.is_failure() {
+                return Ok(collection);
+            }
+            if collection.known().is_some() {
+                return Ok(Term::failure("the value is not a collection"));
+            }
+            let mut inner = site.clone();
+            inner.level += 1;
+            let row = row(inner, variable(level, true), variable(level, false))?;
+            return Ok(row.over(collection, level, shape == Shape::Groups));
+        };
+        let mut rows = Vec::new();
+        for ((key, _), element) in collection.estimate().pairs().zip(parts) {
+            let row = row(site.clone(), key.into(), element)?;
+            if row.condition.is_failure() {
+                return Ok(row.condition);
+            }
+            rows.push(row);
+        }
+        Ok(collect_known(&rows, shape).unwrap_or_else(|| collect_pending(rows, shape, level)))
+    }
+}

@@ -1,0 +1,170 @@
+//! Evaluates the expressions of a configuration to terms.
+
+mod blocks;
+mod expression;
+mod iteration;
+mod names;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use anneal_definition::budget;
+use anneal_hcl_config::ModuleNode;
+use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
+use anneal_hcl_plan::{Context, Plan};
+use anneal_hcl_syntax::{Diagnostic, Expr};
+use anneal_hcl_value::Name;
+
+use self::names::Symbol;
+use crate::term::Term;
+
+/// Maximum height of the term of a named value. Encoding and dropping a term recurse per level.
+const MAX_HEIGHT: usize = 500;
+
+/// A named value is evaluated in place only below this depth of recursion. Otherwise the
+/// evaluation restarts after that value, so that a long chain of locals fits in the stack.
+const MAX_INLINE_DEPTH: usize = 32;
+
+pub(crate) enum Interruption {
+    /// An error that no expression can hide. Other errors are [`Term::failure`].
+    Error(Box<Diagnostic>),
+    /// A named value must be evaluated first.
+    Needs(Box<(ModuleInstance, Symbol)>),
+}
+
+impl From<Diagnostic> for Interruption {
+    fn from(error: Diagnostic) -> Self {
+        Self::Error(Box::new(error))
+    }
+}
+
+pub(crate) type Outcome<T = Term> = Result<T, Interruption>;
+
+/// Returns the error for a feature that a plan supports but a stack does not.
+pub(crate) fn unsupported(feature: &str) -> Diagnostic {
+    Diagnostic::error(format!("{feature} cannot be stored in a stack yet"))
+}
+
+/// The names that are visible to an expression.
+#[derive(Clone)]
+pub(crate) struct Site<'a> {
+    module: ModuleInstance,
+    node: &'a ModuleNode,
+    /// `count.index` or `each.key`.
+    key: InstanceKey,
+    /// The `for_each` argument of the enclosing block.
+    for_each: Option<&'a Expr>,
+    /// Iteration variables, innermost last.
+    bindings: Vec<(Name, Term)>,
+    /// Number of enclosing `for` expressions that are stored instead of unrolled.
+    level: usize,
+}
+
+impl<'a> Site<'a> {
+    /// Returns the site of an instance of a block in this module.
+    pub(crate) fn instance(&self, key: &InstanceKey, for_each: Option<&'a Expr>) -> Self {
+        Self {
+            key: key.clone(),
+            for_each,
+            ..self.clone()
+        }
+    }
+}
+
+pub(crate) struct Symbolic<'a> {
+    context: Context<'a>,
+    plan: &'a Plan,
+    /// The value of each resource and data source instance.
+    instances: BTreeMap<&'a InstanceAddress, Term>,
+    named: RefCell<BTreeMap<(ModuleInstance, Symbol), Term>>,
+    /// Subexpressions that are equal for all instances of a block, by the address of their syntax.
+    /// Without this cache, a splat in a block with `count` would take quadratic time.
+    shared: RefCell<BTreeMap<(usize, ModuleInstance), Term>>,
+    depth: Cell<usize>,
+}
+
+impl<'a> Symbolic<'a> {
+    pub(crate) fn new(
+        context: Context<'a>,
+        plan: &'a Plan,
+        instances: BTreeMap<&'a InstanceAddress, Term>,
+    ) -> Self {
+        Self {
+            context,
+            plan,
+            instances,
+            named: RefCell::default(),
+            shared: RefCell::default(),
+            depth: Cell::new(0),
+        }
+    }
+
+    pub(crate) fn site(&self, module: &ModuleInstance) -> Result<Site<'a>, Diagnostic> {
+        let node = self.context.config.module(&module.path());
+        Ok(Site {
+            module: module.clone(),
+            node: node.ok_or_else(|| not_planned(module))?,
+            key: InstanceKey::None,
+            for_each: None,
+            bindings: Vec::new(),
+            level: 0,
+        })
+    }
+
+    /// Runs `job` until every named value that it needs is available.
+    pub(crate) fn run<T>(&self, job: impl Fn() -> Outcome<T>) -> Result<T, Diagnostic> {
+        let mut waiting: Vec<(ModuleInstance, Symbol)> = Vec::new();
+        loop {
+            let interruption = match waiting.last() {
+                None => match job() {
+                    Ok(result) => return Ok(result),
+                    Err(interruption) => interruption,
+                },
+                Some((module, symbol)) => match self.named(module, symbol) {
+                    Ok(_) => {
+                        waiting.pop();
+                        continue;
+                    }
+                    Err(interruption) => interruption,
+                },
+            };
+            match interruption {
+                // A plan has no cycles, and the budget would end any other endless chain.
+                Interruption::Needs(name) => waiting.push(*name),
+                Interruption::Error(error) => return Err(*error),
+            }
+        }
+    }
+
+    fn named(&self, module: &ModuleInstance, symbol: &Symbol) -> Outcome {
+        let key = (module.clone(), symbol.clone());
+        if let Some(term) = self.named.borrow().get(&key) {
+            return Ok(term.clone());
+        }
+        if self.depth.get() > MAX_INLINE_DEPTH {
+            return Err(Interruption::Needs(Box::new(key)));
+        }
+        budget::credit_resource();
+        let term = self.deeper(|| self.define(&self.site(module)?, symbol))?;
+        if term.height() > MAX_HEIGHT {
+            let summary = format!("a value passes through more than {MAX_HEIGHT} operations");
+            return Err(Diagnostic::error(summary).into());
+        }
+        self.named.borrow_mut().insert(key, term.clone());
+        Ok(term)
+    }
+
+    fn deeper(&self, job: impl FnOnce() -> Outcome) -> Outcome {
+        budget::spend(1).map_err(|error| Diagnostic::error(error.to_string()))?;
+        self.depth.update(|depth| depth + 1);
+        let result = job();
+        self.depth.update(|depth| depth - 1);
+        result
+    }
+}
+
+pub(crate) fn not_planned(address: &dyn std::fmt::Display) -> Diagnostic {
+    Diagnostic::error(format!("the plan does not cover `{address}`")).with_detail(
+        "A stack needs a plan of the whole configuration, without -target or -destroy.",
+    )
+}

@@ -1,0 +1,242 @@
+//! Resolves references to variables, locals, modules and resources.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_config::Repetition;
+use anneal_hcl_config::address::{AbsResource, InstanceKey, ResourceAddress, ResourceMode};
+use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
+use anneal_hcl_value::{Marks, Name, Type, Value};
+
+use super::{Outcome, Site, Symbolic, not_planned, unsupported};
+use crate::term::Term;
+
+/// A value that has a name in a module.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Symbol {
+    Variable(Name),
+    Local(Name),
+    Output(Name),
+    /// All instances of a module call.
+    Call(Name),
+    /// All instances of a resource.
+    Resource(ResourceAddress),
+}
+
+fn key_value(key: &InstanceKey) -> Value {
+    match key {
+        InstanceKey::None => Value::null(Type::Dynamic),
+        InstanceKey::Int(index) => Value::number(*index),
+        InstanceKey::String(key) => Value::string(&**key),
+    }
+}
+
+/// Combines the values of the instances into the value of the whole block.
+fn collect(repetition: &Repetition, keys: &[InstanceKey], mut values: Vec<Term>) -> Term {
+    let names = keys.iter().filter_map(|key| match key {
+        InstanceKey::String(key) => Some(key.clone()),
+        _ => None,
+    });
+    match repetition {
+        Repetition::Count(_) => Term::tuple(values),
+        Repetition::ForEach(_) => Term::object(names.zip(values).collect()),
+        _ => values
+            .pop()
+            .unwrap_or_else(|| Value::null(Type::Dynamic).into()),
+    }
+}
+
+impl<'a> Symbolic<'a> {
+    /// Returns the value of the leading names, and the number of steps that they account for.
+    pub(super) fn resolve(&self, site: &Site<'a>, traversal: &Traversal) -> Outcome<(Term, usize)> {
+        let root = traversal.root.as_str();
+        if let Some((_, bound)) = site.bindings.iter().rfind(|(name, _)| **name == *root) {
+            return Ok((bound.clone(), 0));
+        }
+        let name = |at| traversal.attr(at).ok_or_else(|| not_planned(traversal));
+        let named = |symbol| self.named(&site.module, &symbol);
+        let resource =
+            |mode, kind, name| named(Symbol::Resource(ResourceAddress::new(mode, kind, name)));
+        let text = |text: &str| Term::from(Value::string(text));
+        let term = match (root, name(0)?) {
+            ("var", name) => named(Symbol::Variable(name.into()))?,
+            ("local", name) => named(Symbol::Local(name.into()))?,
+            ("module", name) => match self.single_output(site, name, traversal)? {
+                Some(output) => return Ok(output),
+                None => named(Symbol::Call(name.into()))?,
+            },
+            ("count", _) | ("each", "key") => key_value(&site.key).into(),
+            ("each", _) => self.each_value(site)?,
+            ("path", "module") => text(&site.node.directory),
+            ("path", "root") => text(&self.context.config.root().directory),
+            ("path", _) => text(self.context.cwd),
+            ("terraform" | "tofu", "workspace") => text(self.context.workspace),
+            ("terraform" | "tofu" | "ephemeral", _) => {
+                return Err(unsupported("an ephemeral value")
+                    .at(&traversal.span())
+                    .into());
+            }
+            ("data", kind) => return Ok((resource(ResourceMode::Data, kind, name(1)?)?, 2)),
+            ("resource", kind) => return Ok((resource(ResourceMode::Managed, kind, name(1)?)?, 2)),
+            (kind, name) => resource(ResourceMode::Managed, kind, name)?,
+        };
+        Ok((term, 1))
+    }
+
+    fn each_value(&self, site: &Site<'a>) -> Outcome {
+        let for_each = site.for_each.ok_or_else(|| not_planned(&"each.value"))?;
+        let outside = Site {
+            bindings: Vec::new(),
+            level: 0,
+            ..site.clone()
+        };
+        let collection = self.evaluate(&outside, for_each)?;
+        let key = key_value(&site.key);
+        Ok(match collection.estimate().ty() {
+            Type::Set(_) => key.into(),
+            // The value may turn out to be a set, which has no indexes.
+            Type::Dynamic => {
+                let element = collection.index(key.clone());
+                Term::call("try", vec![element, key.into()], false)
+            }
+            _ => collection.index(key),
+        })
+    }
+
+    /// Resolves a single output without the others, because modules may use each other's outputs.
+    fn single_output(
+        &self,
+        site: &Site<'a>,
+        call: &str,
+        traversal: &Traversal,
+    ) -> Outcome<Option<(Term, usize)>> {
+        let (key, consumed) = match traversal.steps.get(1).map(|step| &step.kind) {
+            Some(StepKind::Attr(_)) => (InstanceKey::None, 2),
+            Some(StepKind::Index(digits)) if let Ok(index) = digits.parse() => {
+                (InstanceKey::Int(index), 3)
+            }
+            Some(StepKind::Key(key)) => (InstanceKey::String(key.clone()), 3),
+            _ => return Ok(None),
+        };
+        let keys = self.call_keys(site, call)?;
+        if keys.is_empty() {
+            return Ok(None);
+        }
+        let Some(output) = traversal
+            .attr(consumed - 1)
+            .filter(|_| keys.binary_search(&key).is_ok())
+        else {
+            return Ok(None);
+        };
+        let child = site.module.child(call.into(), key);
+        Ok(Some((
+            self.named(&child, &Symbol::Output(output.into()))?,
+            consumed,
+        )))
+    }
+
+    fn call_keys(&self, site: &Site<'a>, call: &str) -> Result<&'a [InstanceKey], Diagnostic> {
+        let keys = self
+            .plan
+            .module_keys
+            .get(&(site.module.clone(), call.into()));
+        Ok(keys.ok_or_else(|| not_planned(&format!("module.{call}")))?)
+    }
+
+    pub(crate) fn output(&self, site: &Site<'a>, name: &Name) -> Outcome {
+        self.named(&site.module, &Symbol::Output(name.clone()))
+    }
+
+    pub(super) fn define(&self, site: &Site<'a>, symbol: &Symbol) -> Outcome {
+        let module = &site.node.module;
+        match symbol {
+            Symbol::Variable(name) => self.variable(site, name),
+            Symbol::Local(name) => {
+                let local = module.locals.get(name).ok_or_else(|| not_planned(name))?;
+                self.evaluate(site, &local.expr)
+            }
+            Symbol::Output(name) => {
+                let Some(output) = module.outputs.get(name) else {
+                    return Ok(Term::failure(format!("the module has no output `{name}`")));
+                };
+                if output.ephemeral {
+                    return Err(unsupported("an ephemeral value").at(&output.span).into());
+                }
+                let marks = if output.sensitive {
+                    Marks::SENSITIVE
+                } else {
+                    Marks::NONE
+                };
+                Ok(self.evaluate(site, &output.value)?.marked(marks))
+            }
+            Symbol::Call(name) => self.whole_call(site, name),
+            Symbol::Resource(address) => Ok(self.whole_resource(site, address)?),
+        }
+    }
+
+    fn variable(&self, site: &Site<'a>, name: &Name) -> Outcome {
+        let variable = site.node.module.variables.get(name);
+        let variable = variable.ok_or_else(|| not_planned(name))?;
+        if variable.ephemeral {
+            return Err(unsupported("an ephemeral value").at(&variable.span).into());
+        }
+        let caller = self.context.config.caller(&site.node.path);
+        let (Some((_, call)), Some(parent), Some(step)) =
+            (caller, site.module.parent(), site.module.steps().last())
+        else {
+            let value = self.plan.variables.get(name).cloned();
+            return Ok(value.ok_or_else(|| not_planned(name))?.into());
+        };
+        let Some(argument) = call.arguments.get(name) else {
+            let default = variable.default.clone().ok_or_else(|| not_planned(name))?;
+            return Ok(default.with_marks(variable.marks()).into());
+        };
+        let caller = self
+            .site(&parent)?
+            .instance(&step.key, call.repetition.expr());
+        let mut term = self.evaluate(&caller, &argument.expr)?;
+        if let Some(constraint) = &variable.constraint {
+            term = term.convert(constraint);
+        }
+        let default = variable.default.as_ref().filter(|_| !variable.nullable);
+        Ok(term.or_default(default).marked(variable.marks()))
+    }
+
+    fn whole_call(&self, site: &Site<'a>, name: &Name) -> Outcome {
+        let call = site.node.module.module_calls.get(name);
+        let call = call.ok_or_else(|| not_planned(name))?;
+        let keys = self.call_keys(site, name)?;
+        let mut objects = Vec::new();
+        for key in keys {
+            let child = self.site(&site.module.child(name.clone(), key.clone()))?;
+            let mut outputs = BTreeMap::new();
+            for output in child.node.module.outputs.keys() {
+                outputs.insert(output.clone(), self.output(&child, output)?);
+            }
+            objects.push(Term::object(outputs));
+        }
+        Ok(collect(&call.repetition, keys, objects))
+    }
+
+    fn whole_resource(
+        &self,
+        site: &Site<'a>,
+        address: &ResourceAddress,
+    ) -> Result<Term, Diagnostic> {
+        let resource = AbsResource {
+            module: site.module.clone(),
+            resource: address.clone(),
+        };
+        let block = site.node.module.resources.get(address);
+        let found = block.zip(self.plan.resource_keys.get(&resource));
+        let (block, keys) = found.ok_or_else(|| not_planned(&resource))?;
+        let instances = keys.iter().map(|key| {
+            let address = resource.instance(key.clone());
+            (self.instances.get(&address).cloned()).ok_or_else(|| not_planned(&address))
+        });
+        Ok(collect(
+            &block.repetition,
+            keys,
+            instances.collect::<Result<_, _>>()?,
+        ))
+    }
+}

@@ -1,0 +1,89 @@
+//! Converts terms part by part, so that a list of references stays a list of references.
+
+use anneal_hcl_value::{Constraint, Step, Type, Value};
+
+use super::{Kind, Term};
+use crate::operation::Operation;
+
+impl Term {
+    pub(crate) fn convert(self, constraint: &Constraint) -> Self {
+        let is_unchanged = constraint.ty().is_dynamic() || constraint.ty() == self.estimate().ty();
+        if self.is_failure() || (is_unchanged && !constraint.has_defaults()) {
+            return self;
+        }
+        let estimate = match constraint.apply(self.estimate()) {
+            Ok(estimate) if estimate.is_wholly_known() => return estimate.into(),
+            Ok(estimate) => estimate,
+            Err(error) => return Self::failure(error.to_string()),
+        };
+        let part = |step: &Step| {
+            let inner = constraint.child(step);
+            let part = self.part(step)?;
+            let default = match step {
+                Step::Attribute(name) | Step::Key(name) => constraint.default_of(name),
+                Step::Index(_) => None,
+            };
+            Some(part.or_default(default).convert(&inner))
+        };
+        let structured = self.has_parts().then(|| Self::assemble(&estimate, part));
+        structured.flatten().unwrap_or_else(|| {
+            let operation = Operation::Convert(constraint.clone());
+            Self::new(Kind::Pending(operation, vec![self]), estimate)
+        })
+    }
+
+    /// Replaces null with `default`, if given.
+    pub(crate) fn or_default(self, default: Option<&Value>) -> Self {
+        match default.filter(|default| !default.is_null()) {
+            Some(default) if self.estimate().is_null() => default.clone().into(),
+            Some(default) if self.is_open() && !self.estimate().is_definitely_not_null() => {
+                // The default may have another type than the value that it replaces.
+                let estimate = match default.ty() == self.estimate().ty() {
+                    true => self.estimate().clone(),
+                    false => Value::dynamic().with_marks(self.estimate().marks()),
+                };
+                let operands = vec![self, default.clone().into()];
+                Self::new(Kind::Pending(Operation::Default, operands), estimate)
+            }
+            _ => self,
+        }
+    }
+
+    /// Gives a selected operand the type and the marks of the evaluator's `estimate`.
+    pub(super) fn fit(self, estimate: &Value) -> Self {
+        match estimate.is_wholly_known() {
+            true => estimate.clone().into(),
+            false => self
+                .convert(&estimate.ty().clone().into())
+                .marked(estimate.marks()),
+        }
+    }
+
+    /// Builds the term for `estimate` from the source of each part that is not known.
+    ///
+    /// Returns `None` if the shape depends on values: for a set, whose order does, and for a
+    /// collection whose element type is not settled.
+    pub(super) fn assemble(estimate: &Value, part: impl Fn(&Step) -> Option<Self>) -> Option<Self> {
+        if estimate.is_unknown() || matches!(estimate.ty(), Type::Set(_)) {
+            return None;
+        }
+        let parts = estimate
+            .steps()
+            .map(|(step, expected)| match expected.is_wholly_known() {
+                true => Some(expected.clone().into()),
+                false => Some(part(&step)?.fit(expected)).filter(|part| !part.is_failure()),
+            });
+        let parts: Vec<Self> = parts.collect::<Option<_>>()?;
+        if estimate.ty().is_collection() && parts.iter().any(|part| part.0.is_untyped) {
+            return None;
+        }
+        // A part may be more precise than the evaluator's estimate of that part.
+        let mut estimates = parts.iter().map(Self::estimate);
+        let estimate = estimate.map_children(|_, old| estimates.next().unwrap_or(old).clone());
+        let kind = match estimate.as_entries() {
+            Some(entries) => Kind::Mapping(entries.keys().cloned().zip(parts).collect()),
+            None => Kind::Sequence(parts),
+        };
+        Some(Self::composite(kind, estimate))
+    }
+}

@@ -1,0 +1,244 @@
+//! Partly known values.
+//!
+//! Each term has an estimate: the result of the real evaluator if every attribute of a resource is
+//! unknown. The estimate decides types, marks and errors, so that this module only has to track
+//! which part of an operand ends up in which part of a result.
+
+mod access;
+mod conversion;
+mod functions;
+
+use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+
+use anneal_definition::budget;
+use anneal_hcl_value::{Marks, Name, Step, Type, Value, convert};
+
+use crate::operation::{AttributeRef, Machine, Operation};
+
+#[derive(Clone)]
+pub(crate) struct Term(Rc<Node>);
+
+struct Node {
+    kind: Kind,
+    estimate: Value,
+    height: usize,
+    /// Whether the evaluation cannot fail.
+    is_total: bool,
+    /// Whether a part has a type that is not known until the apply.
+    is_untyped: bool,
+}
+
+pub(crate) enum Kind {
+    /// The estimate is the value.
+    Known,
+    /// The object of a resource, by name. Its attributes become terms on demand.
+    Resource(Arc<str>),
+    /// A tuple or a list. The parts do not inherit the marks of the estimate.
+    Sequence(Vec<Term>),
+    /// An object or a map.
+    Mapping(BTreeMap<Name, Term>),
+    /// An operation to perform during the apply.
+    Pending(Operation, Vec<Term>),
+}
+
+/// Converts a known value to the key of an object.
+pub(crate) fn as_key(value: &Value) -> Option<Name> {
+    Some(convert(value, &Type::String).ok()?.as_str()?.into())
+}
+
+impl From<Value> for Term {
+    /// The value must be wholly known.
+    fn from(value: Value) -> Self {
+        Self::new(Kind::Known, value)
+    }
+}
+
+impl Term {
+    fn new(kind: Kind, estimate: Value) -> Self {
+        // The caller of the compilation reports an exhausted budget.
+        let _ = budget::spend(1);
+        let parts: Vec<&Self> = match &kind {
+            Kind::Known | Kind::Resource(_) => Vec::new(),
+            Kind::Sequence(parts) | Kind::Pending(_, parts) => parts.iter().collect(),
+            Kind::Mapping(parts) => parts.values().collect(),
+        };
+        let is_total = parts.iter().all(|part| part.0.is_total)
+            && match &kind {
+                Kind::Pending(Operation::Call { name, .. }, _) => &**name == "sensitive",
+                Kind::Pending(operation, _) => {
+                    matches!(operation, Operation::Attribute(_) | Operation::Default)
+                }
+                _ => true,
+            };
+        let is_untyped = match &kind {
+            Kind::Resource(_) | Kind::Pending(..) => estimate.ty().has_dynamic(),
+            _ => parts.iter().any(|part| part.0.is_untyped),
+        };
+        let height = 1 + parts.iter().map(|part| part.height()).max().unwrap_or(0);
+        Self(Rc::new(Node {
+            kind,
+            estimate,
+            height,
+            is_total,
+            is_untyped,
+        }))
+    }
+
+    /// Creates a term with parts, or a constant if the estimate is already complete.
+    fn composite(kind: Kind, estimate: Value) -> Self {
+        match estimate.check_limits() {
+            Err(error) => Self::failure(error.to_string()),
+            Ok(()) if estimate.is_wholly_known() => estimate.into(),
+            Ok(()) => Self::new(kind, estimate),
+        }
+    }
+
+    /// `estimate` is an object whose attributes are unknown.
+    pub(crate) fn resource(name: Arc<str>, estimate: Value) -> Self {
+        Self::composite(Kind::Resource(name), estimate)
+    }
+
+    pub(crate) fn failure(message: impl Into<String>) -> Self {
+        Self::leaf(Operation::Failure(message.into()), Value::dynamic())
+    }
+
+    pub(crate) fn leaf(operation: Operation, estimate: Value) -> Self {
+        Self::new(Kind::Pending(operation, Vec::new()), estimate)
+    }
+
+    pub(crate) fn tuple(elements: Vec<Self>) -> Self {
+        if let Some(failed) = elements.iter().find(|element| element.is_failure()) {
+            return failed.clone();
+        }
+        let estimate = Value::tuple(elements.iter().map(|element| element.estimate().clone()));
+        Self::composite(Kind::Sequence(elements), estimate)
+    }
+
+    pub(crate) fn object(attributes: BTreeMap<Name, Self>) -> Self {
+        if let Some(failed) = attributes.values().find(|value| value.is_failure()) {
+            return failed.clone();
+        }
+        let estimates = attributes.iter();
+        let estimates = estimates.map(|(name, value)| (name.clone(), value.estimate().clone()));
+        let estimate = Value::object(estimates);
+        Self::composite(Kind::Mapping(attributes), estimate)
+    }
+
+    /// Applies an operation without regard to the structure of its operands. The result is a
+    /// constant or a failure if the estimates of the operands suffice.
+    pub(crate) fn apply(operation: Operation, operands: Vec<Self>) -> Self {
+        let mut machine = Machine::default();
+        let exprs = operands
+            .iter()
+            .map(|operand| machine.operand(operand.outcome()));
+        let exprs = exprs.collect();
+        let expr = machine.build(&operation, exprs);
+        match expr.map(|expr| machine.run(&expr)) {
+            Some(Ok(estimate)) => Self::composite(Kind::Pending(operation, operands), estimate),
+            Some(Err(message)) => Self::failure(message),
+            None => Self::failure("an operation has the wrong number of operands"),
+        }
+    }
+
+    /// Stores an operation without trying to evaluate it.
+    pub(crate) fn deferred(operation: Operation, operands: Vec<Self>) -> Self {
+        Self::new(Kind::Pending(operation, operands), Value::dynamic())
+    }
+
+    pub(crate) fn kind(&self) -> &Kind {
+        &self.0.kind
+    }
+
+    pub(crate) fn estimate(&self) -> &Value {
+        &self.0.estimate
+    }
+
+    pub(crate) fn height(&self) -> usize {
+        self.0.height
+    }
+
+    /// Returns a number that no other live term has.
+    pub(crate) fn identity(&self) -> usize {
+        Rc::as_ptr(&self.0).addr()
+    }
+
+    pub(crate) fn known(&self) -> Option<&Value> {
+        matches!(self.kind(), Kind::Known).then(|| self.estimate())
+    }
+
+    /// Returns the estimate, or the message of a failure.
+    pub(crate) fn outcome(&self) -> Result<Value, String> {
+        match self.kind() {
+            Kind::Pending(Operation::Failure(message), _) => Err(message.clone()),
+            _ => Ok(self.estimate().clone()),
+        }
+    }
+
+    pub(crate) fn is_failure(&self) -> bool {
+        matches!(self.kind(), Kind::Pending(Operation::Failure(_), _))
+    }
+
+    /// Returns whether the term is a collection, tuple or object whose parts are terms.
+    pub(crate) fn has_parts(&self) -> bool {
+        let value = self.estimate();
+        !matches!(self.kind(), Kind::Pending(..))
+            && (value.as_slice().is_some() || value.as_entries().is_some())
+    }
+
+    /// Returns a part, without the marks of `self`.
+    pub(crate) fn part(&self, step: &Step) -> Option<Self> {
+        match (self.kind(), step) {
+            (Kind::Known, Step::Index(index)) => {
+                self.estimate().items().get(*index).cloned().map(Self::from)
+            }
+            (Kind::Known, Step::Attribute(name) | Step::Key(name)) => {
+                self.estimate().get(name).cloned().map(Self::from)
+            }
+            (Kind::Sequence(parts), Step::Index(index)) => parts.get(*index).cloned(),
+            (Kind::Mapping(parts), Step::Attribute(name) | Step::Key(name)) => {
+                parts.get(name).cloned()
+            }
+            (Kind::Resource(resource), Step::Attribute(name) | Step::Key(name)) => {
+                let estimate = self.estimate().get(name)?;
+                let attribute = Arc::new(AttributeRef {
+                    resource: resource.clone(),
+                    attribute: name.clone(),
+                    ty: estimate.ty().clone(),
+                    sensitive: estimate.marks().sensitive,
+                });
+                Some(Self::leaf(
+                    Operation::Attribute(attribute),
+                    estimate.clone(),
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the parts in iteration order, or `None` unless [`Self::has_parts`].
+    pub(crate) fn parts(&self) -> Option<Vec<Self>> {
+        let steps = self.has_parts().then(|| self.estimate().steps())?;
+        steps.map(|(step, _)| self.part(&step)).collect()
+    }
+
+    /// Adds the sensitive mark if `marks` has it. Ephemeral values never become terms.
+    pub(crate) fn marked(self, marks: Marks) -> Self {
+        if !marks.sensitive || self.estimate().marks().sensitive || self.is_failure() {
+            return self;
+        }
+        let estimate = self.estimate().clone().with_marks(Marks::SENSITIVE);
+        let kind = match self.kind() {
+            Kind::Known => Kind::Known,
+            Kind::Resource(name) => Kind::Resource(name.clone()),
+            Kind::Sequence(parts) => Kind::Sequence(parts.clone()),
+            Kind::Mapping(parts) => Kind::Mapping(parts.clone()),
+            Kind::Pending(..) => Kind::Pending(Operation::call("sensitive"), vec![self.clone()]),
+        };
+        Self::new(kind, estimate)
+    }
+
+    /// Returns whether the result of [`Self::apply`] could be made more precise.
+    fn is_open(&self) -> bool {
+        self.known().is_none() && !self.is_failure()
+    }
+}

@@ -1,0 +1,275 @@
+//! Evaluating a body with the planned values gives the values that the planner computes.
+
+use std::collections::BTreeMap;
+
+use anneal_definition::{Evaluator, KnownValue, Lookup, Reference};
+use anneal_hcl_compile::{HclEvaluator, compile};
+use anneal_hcl_plan::{Plan, State};
+use anneal_hcl_value::{Step, Value, json};
+use serde_json::Value as Json;
+
+use crate::harness::Setup;
+
+/// Serves the planned attributes, but only those that the definition declares as references.
+struct Planned<'a> {
+    objects: &'a BTreeMap<String, Value>,
+    references: &'a [Reference],
+}
+
+impl Lookup for Planned<'_> {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _: &str) -> Option<KnownValue> {
+        None
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        let is_it =
+            |it: &Reference| it.resource == resource && it.attribute.as_deref() == Some(attribute);
+        assert!(self.references.iter().any(is_it));
+        let value = self.objects[resource].get(attribute).unwrap();
+        Some(KnownValue {
+            value: serde_json::from_str(&json::encode(value).ok()?).unwrap(),
+            sensitive: value.contains_marks(),
+        })
+    }
+}
+
+/// The scalars and unknown parts of a value by JSON pointer, with whether each is masked.
+type Leaves = BTreeMap<String, (Option<Json>, bool)>;
+
+fn expected_leaves(value: &Value, pointer: &str, masked: bool, into: &mut Leaves) {
+    let masked = masked || value.marks().sensitive;
+    if value.is_unknown() || (value.ty().is_primitive() && !value.is_null()) {
+        let json = json::encode(value).ok().map(|text| text.parse().unwrap());
+        into.insert(pointer.to_owned(), (json, masked));
+    }
+    for (step, child) in value.steps() {
+        let pointer = match step {
+            Step::Index(index) => format!("{pointer}/{index}"),
+            Step::Attribute(name) | Step::Key(name) => format!("{pointer}/{name}"),
+        };
+        expected_leaves(child, &pointer, masked, into);
+    }
+}
+
+fn is_within(pointer: &str, outer: &str) -> bool {
+    pointer
+        .strip_prefix(outer)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn actual_leaves(value: &Json, unknown: &[String], sensitive: &[String]) -> Leaves {
+    let mut leaves = Leaves::new();
+    let mut open = vec![(String::new(), value)];
+    while let Some((pointer, value)) = open.pop() {
+        let masked = sensitive.iter().any(|outer| is_within(&pointer, outer));
+        match value {
+            Json::Array(items) => {
+                open.extend(
+                    (0..)
+                        .zip(items)
+                        .map(|(at, it)| (format!("{pointer}/{at}"), it)),
+                );
+            }
+            Json::Object(entries) => {
+                open.extend(
+                    entries
+                        .iter()
+                        .map(|(key, it)| (format!("{pointer}/{key}"), it)),
+                );
+            }
+            Json::Null if !unknown.contains(&pointer) => {}
+            Json::Null => drop(leaves.insert(pointer, (None, masked))),
+            scalar => drop(leaves.insert(pointer, (Some(scalar.clone()), masked))),
+        }
+    }
+    leaves
+}
+
+/// Requires equality, except that a body may resolve parts of a value that the plan leaves unknown.
+fn agrees(actual: &Leaves, expected: &Leaves) -> bool {
+    let unknown = expected.iter().filter(|(_, (value, _))| value.is_none());
+    let unknown: Vec<_> = unknown.map(|(pointer, _)| pointer).collect();
+    let settled = |leaves: &Leaves| {
+        let mut leaves = leaves.clone();
+        leaves.retain(|pointer, _| !unknown.iter().any(|outer| is_within(pointer, outer)));
+        leaves
+    };
+    let stays_masked = |(pointer, (_, masked)): (&String, &(_, bool))| {
+        *masked || expected.get(pointer).is_none_or(|(_, expected)| !expected)
+    };
+    settled(actual) == settled(expected) && actual.iter().all(stays_masked)
+}
+
+/// Returns a line for each instance or output on which the plan and the bodies differ.
+fn differences(setup: &Setup, plan: &Plan) -> Vec<String> {
+    let compiled = compile(setup.context(), plan).unwrap_or_else(|error| panic!("{error}"));
+    let read = plan
+        .prior_state
+        .resources
+        .iter()
+        .map(|(at, it)| (at, &it.value));
+    let objects = read.chain(plan.resources.iter().map(|it| (&it.address, &it.after)));
+    let objects: &BTreeMap<_, _> = &objects
+        .map(|(at, it)| (at.to_resource_name(), it.clone()))
+        .collect();
+    let mut found = Vec::new();
+    let mut compare = |name: &str, actual: Result<Leaves, _>, planned: &Value| {
+        let mut expected = Leaves::new();
+        expected_leaves(planned, "", false, &mut expected);
+        let is_computed = |pointer: &str| {
+            ["/id", "/output", "/content"]
+                .iter()
+                .any(|it| is_within(pointer, it))
+        };
+        expected.retain(|pointer, _| !(objects.contains_key(name) && is_computed(pointer)));
+        if !actual
+            .as_ref()
+            .is_ok_and(|actual| agrees(actual, &expected))
+        {
+            found.push(format!("{name}: {actual:?}, expected {expected:?}"));
+        }
+    };
+    for resource in &compiled.resources {
+        let definition = resource.definition.as_ref().unwrap();
+        let references = &definition.references;
+        let actual = HclEvaluator.evaluate_partial(
+            &definition.body,
+            &Planned {
+                objects,
+                references,
+            },
+        );
+        let actual =
+            actual.map(|it| actual_leaves(&it.properties.into(), &it.unknown, &it.sensitive));
+        compare(&resource.name, actual, &objects[&resource.name]);
+    }
+    for output in &compiled.outputs {
+        let references = &output.references;
+        let actual = HclEvaluator.evaluate_output(
+            &output.body,
+            &Planned {
+                objects,
+                references,
+            },
+        );
+        let actual = actual.map(|it| actual_leaves(&it.value, &it.unknown, &it.sensitive));
+        compare(&output.name, actual, &plan.outputs[&*output.name].after);
+    }
+    found
+}
+
+/// Checks a configuration before and after its apply, and that the apply changes no definition.
+fn check(setup: &Setup) {
+    let plans = [State::default(), setup.apply()].map(|state| setup.plan(&state));
+    for plan in &plans {
+        let found = differences(setup, plan);
+        assert!(found.is_empty(), "{}", found.join("\n"));
+    }
+    let [before, after] = plans
+        .each_ref()
+        .map(|plan| compile(setup.context(), plan).unwrap());
+    assert!(before == after, "the apply changed the definitions");
+}
+
+#[test]
+fn blocks_modules_and_data_sources_agree_with_the_plan() {
+    let files = [
+        ("main.tf", include_str!("../data/main.tf")),
+        ("child/main.tf", include_str!("../data/child.tf")),
+    ];
+    check(&Setup::load(&files, &[]));
+}
+
+const RESOURCES: &str = r#"
+resource "fake_server" "a" {
+  count = 3
+  name  = "${count.index + 9}"
+}
+resource "fake_server" "m" {
+  for_each = { x = "1", y = "2" }
+  name     = each.value
+  password = sensitive("p")
+}
+"#;
+
+const OPERANDS: [&str; 9] = [
+    "fake_server.a[0].id",
+    "fake_server.a[*].id",
+    "fake_server.a[*].name",
+    "{ for k, v in fake_server.m : k => v.id }",
+    "[[fake_server.a[1].id], [], [1, fake_server.m.x.password]]",
+    "{ x = fake_server.a[2].name, y = 1, z = null }",
+    "sensitive([fake_server.a[0].name, \"b\"])",
+    "split(\".\", fake_server.a[0].id)",
+    "[{ x = fake_server.a[0].id }, { x = \"c\" }]",
+];
+
+/// Expressions in which `@` stands for an operand.
+const CONTEXTS: [&str; 33] = [
+    "@",
+    "(@)[1]",
+    "(@).x",
+    "(@)[*]",
+    "(@)[*].x",
+    "(@)[length(fake_server.a[0].name)]",
+    "element(@, 4)",
+    "lookup(@, \"x\", \"d\")",
+    "lookup(@, \"w\", fake_server.a[1].id)",
+    "concat(@, [\"c\"])",
+    "concat(tolist(@), tolist([1]))",
+    "merge(@, null, { y = fake_server.a[1].id })",
+    "merge(@...)",
+    "flatten([@, [2]])",
+    "values(@)",
+    "reverse(@)",
+    "slice(@, 1, 2)",
+    "one(slice(@, 0, 1))",
+    "zipmap([\"q\", \"p\", \"q\"], @)",
+    "coalescelist([], @)",
+    "tomap(@)",
+    "toset(@)",
+    "(true ? @ : [])",
+    "(false ? {} : @)",
+    "(fake_server.a[0].name == \"9\" ? @ : null)",
+    "[for k, v in @ : [k, v]]",
+    "[for v in @ : v if v != \"10\"]",
+    "{ for k, v in @ : jsonencode(v) => k... }",
+    "[for v in @ : [for w in split(\"_\", fake_server.a[0].id) : [v, w]]]",
+    "\"%{for v in @}<${v}>%{endfor}\"",
+    "try(tonumber(@), @)",
+    "can((@)[0])",
+    "(@ == tolist(@))",
+];
+
+#[test]
+fn combinations_of_expressions_agree_with_the_plan() {
+    let simple = OPERANDS
+        .iter()
+        .flat_map(|operand| CONTEXTS.map(|it| it.replace('@', operand)));
+    let simple: Vec<String> = simple.collect();
+    let nested = simple
+        .iter()
+        .flat_map(|inner| CONTEXTS.map(|it| it.replace('@', inner)));
+    let all: Vec<String> = nested.step_by(STRIDE).chain(simple.clone()).collect();
+    let resources = all.iter().enumerate().map(|(number, expr)| {
+        format!("resource \"terraform_data\" \"r{number}\" {{ input = try({expr}, \"failed\") }}\n")
+    });
+    let setup = Setup::new(&(RESOURCES.to_owned() + &resources.collect::<String>()));
+    let state = Setup::new(RESOURCES).apply();
+    for state in [state, State::default()] {
+        let found = differences(&setup, &setup.plan(&state));
+        let found = found.iter().map(|line| {
+            let number = line["terraform_data.r".len()..].split(':').next().unwrap();
+            format!("{}: {line}\n", all[number.parse::<usize>().unwrap()])
+        });
+        let found: String = found.collect();
+        assert!(found.is_empty(), "\n{found}");
+    }
+}
+
+/// Selects a share of the nested combinations, to keep the test short.
+const STRIDE: usize = 13;
