@@ -93,6 +93,8 @@ struct Index {
     /// The length of each file by name. A power failure can leave a file empty.
     #[prost(btree_map = "string, uint64", tag = "3")]
     files: BTreeMap<String, u64>,
+    #[prost(message, repeated, tag = "4")]
+    warnings: Vec<Diagnostic>,
 }
 
 /// The schema response of either protocol version, with each schema left encoded.
@@ -167,6 +169,7 @@ impl SchemaCache {
             return Err(FetchSchemasError::Provider(errors));
         }
         let (version, capabilities) = (client.version(), schemas.capabilities);
+        let warnings = schemas.diagnostics.clone();
         let files = schemas.into_files();
         let lengths = files
             .iter()
@@ -175,6 +178,7 @@ impl SchemaCache {
             protocol: if version == Version::V5 { 5 } else { 6 },
             capabilities,
             files: lengths.collect(),
+            warnings,
         };
         let folder = folder(host_dir, sha256);
         let (into, encoded) = (folder.clone(), index.encode_to_vec());
@@ -192,6 +196,11 @@ impl SchemaCache {
     /// Returns the optional protocol features that the provider supports.
     pub fn capabilities(&self) -> ServerCapabilities {
         self.index.capabilities.unwrap_or_default()
+    }
+
+    /// Returns the warnings that the provider sent with its schemas.
+    pub fn warnings(&self) -> &[Diagnostic] {
+        &self.index.warnings
     }
 
     /// Returns the names of all schemas of a kind, in sorted order.

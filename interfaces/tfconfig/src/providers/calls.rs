@@ -44,6 +44,7 @@ impl Call {
         reporter: &mut Reporter,
     ) -> Result<(), String> {
         let config = encode(config, &self.schema(SchemaKind::Config, "")?.ty)?;
+        reporter.check(self.schemas.cache.warnings())?;
         let response = self.client().prepare_config(config).await;
         reporter.check(&self.session.response(response).await?.diagnostics)
     }

@@ -106,14 +106,14 @@ impl Search {
                     "{} matches none of the hashes in .terraform.lock.hcl",
                     location.display()
                 ),
-                "if you trust this package, remove the provider's entry from the lock file and run \
-                 `anneal init`",
+                "remove the package if it is damaged; if you trust it, remove the provider's entry \
+                 from the lock file and run `anneal init`",
             )),
             (_, Err(error)) => Err(error),
             (LocalMatch::Verified(package), Ok(())) => Ok(package),
             (LocalMatch::Missing, Ok(())) => {
                 let source = &self.wanted.source;
-                let packages: Vec<_> = self.packages()?;
+                let packages = self.packages()?;
                 let request = request(source, &constraint);
                 let servers = self.places.servers_for(source);
                 Err(no_match_error(&self.places, &request, &packages, &servers))

@@ -1,6 +1,10 @@
 //! Tests how many plugin processes run, and that none is left behind.
 
+use std::net::TcpListener;
 use std::path::Path;
+
+use anneal_test_support::{Anneal, Daemon, TEST_TIMEOUT, eventually};
+use rustix::process::Signal;
 
 use super::*;
 use crate::host::kill;
@@ -65,4 +69,45 @@ fn crashes_are_reported_with_the_reason() {
         message.contains("exited with code 2 during startup"),
         "{message}"
     );
+}
+
+#[test]
+fn plugin_dies_with_an_interrupted_plan() {
+    // The endpoint accepts connections and never responds, so the plan waits for the data source.
+    let endpoint = TcpListener::bind("127.0.0.1:0").unwrap();
+    let source = format!(
+        r#"
+        terraform {{
+          required_providers {{
+            rehearsal = {{ source = "anneal/rehearsal" }}
+          }}
+        }}
+        provider "rehearsal" {{ endpoint = "http://{}" }}
+        data "rehearsal_thing" "a" {{ name = provider::rehearsal::repeat("a", 2) }}
+        "#,
+        endpoint.local_addr().unwrap()
+    );
+    for signal in [Signal::TERM, Signal::KILL] {
+        let workspace = Workspace::new("6");
+        fs::write(workspace.path("main.tf"), &source).unwrap();
+        let mut command = Anneal::in_dir(workspace.dir.path()).command(&["plan"]);
+        command.envs(workspace.options().variables);
+        command.env("ANNEAL_HOST_DIR", workspace.path("host"));
+        let mut plan = Daemon::spawn(&command, &workspace.path("plan.log"));
+        let pid = eventually("the data source is being read", TEST_TIMEOUT, || {
+            workspace
+                .calls("ReadDataSource")
+                .pop()
+                .ok_or_else(|| plan.log())
+        });
+        plan.signal(signal);
+        eventually(
+            "the plugin has exited",
+            TEST_TIMEOUT,
+            || match fs::read_to_string(format!("/proc/{pid}/status")) {
+                Ok(status) if !status.contains("State:\tZ") => Err(status),
+                _ => Ok(()),
+            },
+        );
+    }
 }
