@@ -1,6 +1,7 @@
 //! Collects the diagnostics of a run.
 
 use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
@@ -10,6 +11,10 @@ use anneal_hcl_value::{Error, Value};
 const MAX_DIAGNOSTICS: usize = 100;
 /// Maximum number of instances for which the same error is reported.
 const MAX_REPEATS: usize = 5;
+/// Shorter secrets are not masked in messages, because they would match ordinary words.
+const MIN_MASKED_BYTES: usize = 3;
+/// Stands for a secret during masking. Too short to match another secret.
+const MASK: &str = "\0";
 
 /// The severity, the source location and the summary of a diagnostic.
 type Identity = (Severity, Option<(String, usize)>, String);
@@ -90,4 +95,28 @@ pub(crate) fn explain(reason: &Error, value: &Value) -> String {
         true => reason.message.to_string(),
         false => reason.to_string(),
     }
+}
+
+/// Replaces each marked string of `value` in a provider's message, whether plain or escaped.
+pub(crate) fn mask(mut message: String, value: &Value) -> String {
+    let mut secrets = Vec::new();
+    let mut pending = vec![(value, false)];
+    while let Some((part, is_inherited)) = pending.pop() {
+        let is_marked = is_inherited || !part.marks().is_empty();
+        secrets.extend(
+            part.as_str()
+                .filter(|text| is_marked && text.len() >= MIN_MASKED_BYTES),
+        );
+        if is_marked || part.contains_marks() {
+            pending.extend(part.children().map(|child| (child, is_marked)));
+        }
+    }
+    // A secret may contain a shorter secret.
+    secrets.sort_by_key(|secret| (Reverse(secret.len()), *secret));
+    secrets.dedup();
+    for secret in secrets {
+        let quoted = format!("{secret:?}");
+        message = (message.replace(secret, MASK)).replace(&quoted[1..quoted.len() - 1], MASK);
+    }
+    message.replace(MASK, "(sensitive value)")
 }

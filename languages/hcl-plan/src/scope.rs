@@ -93,8 +93,13 @@ impl Values {
                 _ => object,
             });
         };
+        // As in OpenTofu, a repeated module without outputs appears to have no instances.
+        let is_repeated = call.repetition.expr().is_some();
+        let listed = range
+            .clone()
+            .filter(|_| !is_repeated || !symbols.outputs.is_empty());
         let mut ty = Type::Dynamic;
-        let objects = range.clone().map(|instance| {
+        let objects = listed.map(|instance| {
             let values = symbols.outputs.values().map(|id| self.get(*id, instance));
             let object = Value::object_like(&ty, outputs().zip(values));
             ty = object.ty().clone();

@@ -2,12 +2,15 @@
 
 use anneal_definition::budget;
 use anneal_hcl_eval::{Scope, evaluate_with};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Expr};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Expr, Span};
 use anneal_hcl_value::schema::Nesting;
 use anneal_hcl_value::{Entries, Marks, Name, Type, Value, convert};
 
 use super::{Argument, BlockSource, Blocks, Dynamic, Member, Template};
 use crate::report::explain;
+
+/// Steps for planning and printing a part of a value.
+const STEPS_PER_PART: usize = 10;
 
 /// Whether the value of a body is recorded, which rules out ephemeral values.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,6 +50,16 @@ impl Template {
         });
         Value::object_like(&self.ty, members)
     }
+}
+
+/// Charges for a value that is compared, encoded or printed. Parts may be shared, so a cheap
+/// expression can yield a huge value.
+pub(crate) fn charge_traversal(value: &Value, span: &Span) -> Result<(), Diagnostic> {
+    budget::spend(value.size().saturating_mul(STEPS_PER_PART)).map_err(|_| {
+        Diagnostic::error("the plan is too large")
+            .with_detail("Use smaller values or fewer instances, or raise --max-template-steps.")
+            .at(span)
+    })
 }
 
 /// A method that returns `None` has recorded an error.
@@ -94,6 +107,7 @@ impl<'a> Evaluator<'a> {
     fn argument(&self, name: &str, argument: &Argument, marks: Marks) -> Result<Value, Diagnostic> {
         let error = |summary: String| Diagnostic::error(summary).at(argument.expr.span());
         let value = self.expr(&argument.expr)?.with_marks(marks);
+        charge_traversal(&value, argument.expr.span())?;
         let invalid = |reason| format!("invalid value for `{name}`: {}", explain(&reason, &value));
         let value = (argument.constraint.apply(&value)).map_err(|reason| error(invalid(reason)))?;
         if argument.read_only && !value.is_null() && value.is_known() {

@@ -10,7 +10,7 @@ use anneal_hcl_syntax::{Expr, Span, Traversal};
 use anneal_hcl_value::schema::Nesting;
 use anneal_hcl_value::{Constraint, Name, Path, Step, Type, Value};
 pub use compile::{argument_constraint, attribute_as_blocks};
-pub(crate) use evaluate::Storage;
+pub(crate) use evaluate::{Storage, charge_traversal};
 
 /// A body whose arguments and nested blocks are matched with a schema.
 pub(crate) struct Template {

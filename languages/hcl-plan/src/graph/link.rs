@@ -2,7 +2,8 @@
 
 use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_config::{Condition, IgnoreChanges, Import, Repetition, Variable};
-use anneal_hcl_syntax::{Diagnostic, Expr, Traversal};
+use anneal_hcl_syntax::{Diagnostic, Expr, StepKind, Traversal};
+use anneal_hcl_value::schema::Attribute;
 
 use super::reference::check_steps;
 use super::{
@@ -189,13 +190,24 @@ impl Linker<'_, '_> {
         {
             self.exprs([key], Names::of(parent).repeated(&call.repetition));
         }
-        if let IgnoreChanges::Paths(paths) = &block.lifecycle.ignore_changes {
-            for (steps, span) in paths {
-                let checked = check_steps(resource.resource_type.ty(), steps.iter());
-                if let Err((problem, hint)) = checked {
-                    let summary = format!("cannot ignore changes: `{}` {problem}", block.address);
-                    self.push(Diagnostic::error(summary).with_detail(hint).at(span), names);
-                }
+        self.check_ignored(resource, names);
+    }
+
+    fn check_ignored(&self, resource: &ResourceNode<'_>, names: Names) {
+        let IgnoreChanges::Paths(paths) = &resource.block.lifecycle.ignore_changes else {
+            return;
+        };
+        let (address, ty) = (&resource.block.address, &resource.resource_type);
+        for (steps, span) in paths {
+            if let Err((problem, hint)) = check_steps(ty.ty(), steps.iter()) {
+                let summary = format!("cannot ignore changes: `{address}` {problem}");
+                self.push(Diagnostic::error(summary).with_detail(hint).at(span), names);
+            } else if let [StepKind::Attr(name)] = &steps[..]
+                && (ty.schema.block.attributes.get(&**name)).is_some_and(Attribute::is_read_only)
+            {
+                let warning = Diagnostic::warning(format!("ignoring `{name}` has no effect"))
+                    .with_detail("Only the provider sets this attribute.");
+                self.push(warning.at(span), names);
             }
         }
     }
@@ -210,6 +222,14 @@ impl Linker<'_, '_> {
         let start = self.dependencies.len();
         self.traversals(traversals, names);
         self.awaited.extend(&self.dependencies[start..]);
+        for traversal in traversals
+            .iter()
+            .filter(|it| self.graph.selects_part(names.module, it))
+        {
+            let error = Diagnostic::error("`depends_on` accepts only whole objects")
+                .with_detail("Remove the attribute from the reference.");
+            self.push(error.at(&traversal.span()), names);
+        }
     }
 
     fn exprs<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>, names: Names) {

@@ -113,6 +113,20 @@ impl Graph<'_> {
         symbols.outputs.get(name).copied()
     }
 
+    /// Returns whether a reference continues past an object, an instance or a module output.
+    pub(super) fn selects_part(&self, module: ModuleId, traversal: &Traversal) -> bool {
+        let Ok((referent, consumed)) = self.lookup(module, traversal) else {
+            return false;
+        };
+        let has_key = usize::from(traversal.attr(consumed).is_none());
+        let allowed = match referent {
+            Referent::Module(_) => has_key + 1,
+            Referent::Node(id) if self.nodes[id].block().is_some() => has_key,
+            _ => 0,
+        };
+        traversal.steps.len() > consumed + allowed
+    }
+
     /// Checks the instance key and the attributes that follow the name of a resource.
     pub(super) fn check_resource_steps(
         &self,

@@ -84,19 +84,7 @@ impl Walk<'_> {
         let is_planning = self.mode == Mode::Plan;
         let is_enforced =
             is_planning || matches!(subject.kind, CheckKind::Variable | CheckKind::Output);
-        let operands =
-            operand(&condition.condition, "condition", &Type::Bool, scope).and_then(|holds| {
-                Ok((
-                    holds,
-                    operand(
-                        &condition.error_message,
-                        "error_message",
-                        &Type::String,
-                        scope,
-                    )?,
-                ))
-            });
-        let (status, diagnostic) = match operands.map(|(holds, text)| (holds.as_bool(), text)) {
+        let (status, diagnostic) = match operands(condition, scope) {
             Err(error) => (CheckStatus::Error, Some(error)),
             Ok((Some(true), _)) => (CheckStatus::Pass, None),
             Ok((None, _)) => {
@@ -108,14 +96,16 @@ impl Walk<'_> {
             }
             Ok((Some(false), text)) => {
                 let message = message(&text);
-                result.messages.push(message.clone());
+                result
+                    .messages
+                    .extend((!text.contains_marks()).then(|| message.clone()));
                 let error = Diagnostic::error(subject.failure.to_owned()).with_detail(message);
                 (CheckStatus::Fail, is_enforced.then_some(error))
             }
         };
         result.status = result.status.max(status);
         let mut diagnostic = diagnostic?.or_at(condition.condition.span());
-        if is_assertion && is_planning {
+        if is_assertion && status != CheckStatus::Error {
             diagnostic.severity = Severity::Warning;
         }
         Some(diagnostic)
@@ -180,16 +170,20 @@ fn qualified(module: impl Display, name: impl Display) -> String {
     }
 }
 
-fn operand(
-    expr: &Expr,
-    name: &str,
-    ty: &Type,
+/// Returns the result of a condition, or `None` if unknown, and the error message.
+fn operands(
+    condition: &Condition,
     scope: &InstanceScope<'_>,
-) -> Result<Value, Diagnostic> {
-    let value = convert(&evaluate(expr, scope)?, ty).ok();
-    value.filter(|value| !value.is_null()).ok_or_else(|| {
-        Diagnostic::error(format!("`{name}` must be a {ty} that is not null")).at(expr.span())
-    })
+) -> Result<(Option<bool>, Value), Diagnostic> {
+    let operand = |expr: &Expr, name: &str, ty: Type| {
+        let value = convert(&evaluate(expr, scope)?, &ty).ok();
+        value.filter(|value| !value.is_null()).ok_or_else(|| {
+            Diagnostic::error(format!("`{name}` must be a {ty} that is not null")).at(expr.span())
+        })
+    };
+    let holds = operand(&condition.condition, "condition", Type::Bool)?;
+    let text = operand(&condition.error_message, "error_message", Type::String)?;
+    Ok((holds.as_bool(), text))
 }
 
 fn message(text: &Value) -> String {

@@ -22,7 +22,7 @@ impl<'a> Walk<'a> {
             let pending = pending
                 .entry(id)
                 .or_insert_with(|| self.pending_resources(id));
-            let reason = if !task.detail.config.is_wholly_known() {
+            let reason = if !task.config.is_wholly_known() {
                 ActionReason::ReadBecauseConfigUnknown
             } else if pending.iter().any(|other| self.delays(*other, task)) {
                 ActionReason::ReadBecauseDependencyPending
@@ -35,7 +35,7 @@ impl<'a> Walk<'a> {
             (is_read(task) && task.detail.value.is_unknown()).then(|| ReadRequest {
                 provider: task.provider.clone(),
                 address: task.address.clone(),
-                config: task.detail.config.unmark_deep().0,
+                config: task.config.unmark_deep().0,
                 provider_meta: task.provider_meta(),
             })
         };
@@ -55,7 +55,7 @@ impl<'a> Walk<'a> {
                 task.detail.change = Some(Box::new(change));
             } else if let Some(check) = block.check.as_ref().filter(|_| task.failed) {
                 self.fail_check(check, &task.address.module);
-                if task.detail.config.is_known() {
+                if task.config.is_known() {
                     self.defer(task, ActionReason::ReadBecauseCheckNested);
                 }
             }
@@ -76,7 +76,7 @@ impl<'a> Walk<'a> {
     }
 
     fn defer(&self, task: &mut InstanceTask<'a>, reason: ActionReason) {
-        let config = task.detail.config.unmark_deep().0;
+        let config = task.config.unmark_deep().0;
         set_value(task, &task.resource_type.deferred(&config));
         self.plan_read(task, reason);
     }
@@ -95,7 +95,7 @@ fn is_read(task: &InstanceTask<'_>) -> bool {
 }
 
 fn set_value(task: &mut InstanceTask<'_>, value: &Value) {
-    let value = task.resource_type.mark(value, &task.detail.config);
+    let value = task.resource_type.mark(value, &task.config);
     task.detail.value = match task.address.resource.mode {
         ResourceMode::Ephemeral => value.with_marks(Marks::EPHEMERAL),
         _ => value,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{ConfigResource, InstanceAddress, InstanceKey};
 use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::Value;
 
 use super::managed::prevented_destroy;
 use super::task::Task;
@@ -153,6 +154,7 @@ impl<'a> Walk<'a> {
             resource_type,
             resource,
             prior: Some(moved.object),
+            config: Value::dynamic(),
             failed: false,
             detail: (),
         })

@@ -22,10 +22,18 @@ pub(super) struct PendingImport {
 
 impl<'a> Walk<'a> {
     pub(super) fn import_block(&mut self, import: &Import) {
+        let scope = self.scope(Site::ROOT);
+        if self.mode == Mode::Validate {
+            let id = self.accept(
+                &scope,
+                evaluate(&import.id, &scope.with_item(&Item::default())),
+            );
+            self.report
+                .extend(id.filter(Value::contains_marks).map(|_| invalid_id(import)));
+        }
         if self.mode != Mode::Plan {
             return;
         }
-        let scope = self.scope(Site::ROOT);
         let items = self
             .accept(&scope, items(import, &scope))
             .unwrap_or_default();
@@ -130,11 +138,15 @@ fn target(
     let id = id.as_ref().filter(|id| !id.contains_marks());
     match id.and_then(Value::as_str).filter(|id| !id.is_empty()) {
         Some(id) => Ok((address, id.to_owned())),
-        None => Err(Diagnostic::error("invalid import id")
-            .with_detail(
-                "The id is a non-empty string that is known during the plan, and is neither \
-                 sensitive nor ephemeral.",
-            )
-            .at(import.id.span())),
+        None => Err(invalid_id(import)),
     }
+}
+
+fn invalid_id(import: &Import) -> Diagnostic {
+    Diagnostic::error("invalid import id")
+        .with_detail(
+            "The id is a non-empty string that is known during the plan, and is neither sensitive \
+             nor ephemeral.",
+        )
+        .at(import.id.span())
 }

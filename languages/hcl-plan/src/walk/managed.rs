@@ -38,7 +38,7 @@ impl<'a> Walk<'a> {
             Providers::plan,
             |task, planned| {
                 if let Some(change) = &mut task.detail.change {
-                    change.after = task.resource_type.mark(&planned.value, &task.detail.config);
+                    change.after = task.resource_type.mark(&planned.value, &task.config);
                     change.private = planned.private;
                 }
             },
@@ -184,11 +184,11 @@ fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
 /// Returns the configuration after `ignore_changes`. Ignored parts have the prior object's marks.
 fn effective_config(task: &InstanceTask<'_>) -> Value {
     let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) else {
-        return task.detail.config.clone();
+        return task.config.clone();
     };
     match &task.detail.node.block.lifecycle.ignore_changes {
         IgnoreChanges::All => task.resource_type.as_config(&prior.value),
-        IgnoreChanges::Paths(paths) => ignore_paths(&task.detail.config, &prior.value, paths),
+        IgnoreChanges::Paths(paths) => ignore_paths(&task.config, &prior.value, paths),
     }
 }
 
@@ -196,7 +196,7 @@ fn effective_config(task: &InstanceTask<'_>) -> Value {
 fn replacement_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     let is_needed =
         task.detail.change.as_ref()?.action.is_replace() && !task.prior.as_ref()?.tainted;
-    is_needed.then(|| task.plan_request(None, task.detail.config.unmark_deep().0))
+    is_needed.then(|| task.plan_request(None, task.config.unmark_deep().0))
 }
 
 /// Returns whether the part at `path` may change. A missing part counts as null.

@@ -57,12 +57,16 @@ impl Walk<'_> {
         instance: &ProviderInstance,
         scope: &InstanceScope<'_>,
     ) -> Diagnostics {
-        let (config, template) = match &node.body {
+        let (marked, template) = match &node.body {
             ProviderBody::Written(template) => match template.evaluate(scope, Storage::Transient) {
-                Ok(config) => (config.unmark_deep().0, Some(template)),
+                Ok(config) => (config, Some(template)),
                 Err(errors) => return errors,
             },
             ProviderBody::Empty(..) if self.mode == Mode::Validate => return Vec::new(),
+            ProviderBody::Empty(..) if node.block.is_none() && node.address.alias.is_some() => {
+                let error = Diagnostic::error(format!("`{instance}` is not configured"));
+                return vec![error.with_detail("Add a `provider` block with this alias.")];
+            }
             ProviderBody::Empty(config, missing) if missing.is_empty() => (config.clone(), None),
             ProviderBody::Empty(_, missing) => {
                 let provider = node.address.provider.short();
@@ -71,9 +75,14 @@ impl Walk<'_> {
                 return vec![Diagnostic::error(summary).with_detail(hint)];
             }
         };
-        let providers = self.graph.catalog.providers;
+        let (providers, config) = (self.graph.catalog.providers, marked.unmark_deep().0);
         let located = |response: Response<()>| {
-            translate(response.value.is_none(), response.diagnostics, template)
+            translate(
+                response.value.is_none(),
+                response.diagnostics,
+                template,
+                || marked.clone(),
+            )
         };
         let mut diagnostics = located(providers.validate_provider(&node.address.provider, &config));
         if self.mode != Mode::Validate && !diagnostics.iter().any(Diagnostic::is_error) {

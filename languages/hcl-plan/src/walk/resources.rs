@@ -4,9 +4,9 @@ use std::mem;
 
 use anneal_definition::budget;
 use anneal_hcl_config::Resource;
-use anneal_hcl_config::address::{AbsResource, InstanceAddress, InstanceKey};
+use anneal_hcl_config::address::{AbsResource, InstanceAddress, InstanceKey, ResourceMode};
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
+use anneal_hcl_value::{Marks, Value};
 
 use super::conditions::Subject;
 use super::task::{Declared, InstanceTask, Task};
@@ -31,6 +31,9 @@ impl<'a> Walk<'a> {
         let mut tasks = Vec::new();
         for (id, node, site) in self.sites(batch) {
             self.resource_instances(node.block, site);
+            if node.block.address.mode == ResourceMode::Ephemeral {
+                self.values.nodes[id].push(Value::dynamic().with_marks(Marks::EPHEMERAL));
+            }
             if !self.failed[node.provider] {
                 tasks.extend(self.task(id, node, site, Item::default()));
             }
@@ -133,10 +136,10 @@ impl<'a> Walk<'a> {
             node,
             site,
             item,
-            config: unknown.clone(),
+
             import_id: self.imports.remove(&address).map(|import| import.id),
             change: None,
-            value: unknown,
+            value: unknown.clone(),
         };
         Some(Task {
             address,
@@ -145,6 +148,7 @@ impl<'a> Walk<'a> {
             resource_type: node.resource_type.clone(),
             resource: Some(node),
             prior,
+            config: unknown,
             failed: false,
             detail,
         })
@@ -167,16 +171,16 @@ impl<'a> Walk<'a> {
                 continue;
             }
             match node.body.evaluate(&scope, node.storage()) {
-                Ok(config) => task.detail.config = config,
+                Ok(config) => task.config = config,
                 Err(errors) => self.report_for(task, errors),
             }
         }
         let request = |task: &InstanceTask<'a>| {
-            let is_complete = task.detail.config.is_known() && task.detail.node.body.is_valid;
+            let is_complete = task.config.is_known() && task.detail.node.body.is_valid;
             is_complete.then(|| ValidateRequest {
                 provider: task.provider.clone(),
                 address: task.address.clone(),
-                config: task.detail.config.unmark_deep().0,
+                config: task.config.unmark_deep().0,
             })
         };
         self.call(tasks, request, Providers::validate, |_, ()| {});
@@ -230,16 +234,11 @@ impl<'a> Walk<'a> {
             }
             self.plan.resources.push(*change);
         }
-        let Some(prior) = &mut task.prior else {
+        let Some(prior) = &task.prior else {
             return;
         };
-        let is_managed = self.graph.nodes[id].is_managed();
-        if !is_managed || task.detail.import_id.is_some() {
-            let dependencies = self.plan.dependencies.get(&task.address.config_resource());
-            prior.dependencies = dependencies.cloned().unwrap_or_default();
-        }
         (self.plan.prior_state.resources).insert(task.address.clone(), prior.clone());
-        if self.mode == Mode::Destroy && is_managed {
+        if self.mode == Mode::Destroy && self.graph.nodes[id].is_managed() {
             self.doomed.push(task.into_stored());
         }
     }

@@ -17,6 +17,7 @@ use crate::object::ResourceType;
 use crate::providers::{
     PlanRequest, ProviderDiagnostic, ProviderInstance, ProviderObject, Response,
 };
+use crate::report::mask;
 use crate::scope::Site;
 use crate::state::StateObject;
 
@@ -33,6 +34,8 @@ pub(super) struct Task<'a, D> {
     /// `None` if the resource block no longer exists.
     pub(super) resource: Option<&'a ResourceNode<'a>>,
     pub(super) prior: Option<StateObject>,
+    /// The evaluated body with its marks. Unknown before the evaluation, and for a deletion.
+    pub(super) config: Value,
     /// Whether an error excludes the instance from the remaining steps.
     pub(super) failed: bool,
     pub(super) detail: D,
@@ -44,8 +47,7 @@ pub(super) struct Declared<'a> {
     pub(super) node: &'a ResourceNode<'a>,
     pub(super) site: Site,
     pub(super) item: Item,
-    /// The evaluated body, with marks.
-    pub(super) config: Value,
+
     pub(super) import_id: Option<String>,
     /// The planned change of a managed instance, or the deferred read of a data source.
     pub(super) change: Option<Box<ResourceChange>>,
@@ -117,6 +119,7 @@ impl<'a, D> Task<'a, D> {
             resource_type: self.resource_type,
             resource: self.resource,
             prior: self.prior,
+            config: self.config,
             failed: self.failed,
             detail: (),
         }
@@ -150,7 +153,14 @@ impl<'a> Walk<'a> {
             let responses = send(&self.graph.catalog.providers, &requests);
             for (task, Response { value, diagnostics }) in tasks.into_iter().zip(responses) {
                 let template = task.resource.map(|resource| &resource.body);
-                self.report_for(task, translate(value.is_none(), diagnostics, template));
+                let secrets = || {
+                    let declared = task
+                        .resource_type
+                        .mark(&task.config, &task.resource_type.null);
+                    Value::tuple([declared, task.prior_value().clone()])
+                };
+                let diagnostics = translate(value.is_none(), diagnostics, template, secrets);
+                self.report_for(task, diagnostics);
                 if let Some(value) = value.filter(|_| !task.failed) {
                     accept(task, value);
                 }
@@ -180,15 +190,22 @@ impl<'a> Walk<'a> {
 }
 
 /// Converts the diagnostics of a response, and locates them in the body that the request came from.
+/// Providers quote arguments, so the marked strings of `secrets` are masked.
 pub(super) fn translate(
     failed: bool,
     diagnostics: Vec<ProviderDiagnostic>,
     template: Option<&Template>,
+    secrets: impl Fn() -> Value,
 ) -> Diagnostics {
-    let convert = |diagnostic: ProviderDiagnostic| Diagnostic {
-        severity: diagnostic.severity,
-        span: template.map(|template| template.locate(&diagnostic.path).clone()),
-        ..Diagnostic::error(diagnostic.summary).with_detail(diagnostic.detail)
+    let convert = |diagnostic: ProviderDiagnostic| {
+        let secrets = secrets();
+        let [summary, detail] =
+            [diagnostic.summary, diagnostic.detail].map(|it| mask(it, &secrets));
+        Diagnostic {
+            severity: diagnostic.severity,
+            span: template.map(|template| template.locate(&diagnostic.path).clone()),
+            ..Diagnostic::error(summary).with_detail(detail)
+        }
     };
     let mut diagnostics: Diagnostics = diagnostics.into_iter().map(convert).collect();
     if failed && !has_errors(&diagnostics) {

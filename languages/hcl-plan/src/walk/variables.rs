@@ -7,6 +7,7 @@ use anneal_hcl_value::{Marks, Type, Value};
 
 use super::conditions::Subject;
 use super::{Mode, Walk};
+use crate::body::charge_traversal;
 use crate::changes::{Action, CheckKind, OutputChange};
 use crate::graph::{NodeId, ROOT};
 use crate::report::explain;
@@ -165,6 +166,13 @@ fn output_value(output: &Output, scope: &InstanceScope<'_>) -> Result<Value, Dia
     let error = |mark: &str| {
         Diagnostic::error(format!("output `{name}` contains {mark} value")).at(output.value.span())
     };
+    if scope.site.module == ROOT {
+        if output.ephemeral {
+            let summary = format!("output `{name}` of the root module cannot be ephemeral");
+            return Err(Diagnostic::error(summary).at(&output.span));
+        }
+        charge_traversal(&value, output.value.span())?;
+    }
     if marks.ephemeral && !output.ephemeral {
         return Err(error("an ephemeral")
             .with_detail("Ephemeral values require `ephemeral = true`, in a child module."));

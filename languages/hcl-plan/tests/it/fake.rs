@@ -176,7 +176,7 @@ impl Providers for Fake {
             let diagnostic = ProviderDiagnostic {
                 severity,
                 summary: "unsuitable zone".to_owned(),
-                detail: String::new(),
+                detail: render(&request.config),
                 path: Path(vec![Step::Attribute("zone".into())]),
             };
             Response {

@@ -77,3 +77,14 @@ fn an_error_in_every_instance_is_listed_a_few_times() {
         Setup::new("resource \"terraform_data\" \"a\" {\ncount = 500\ninput = [][count.index]\n}");
     assert!((1..=6).contains(&setup.errors().matches("error:").count()));
 }
+
+#[test]
+fn a_huge_value_with_shared_parts_is_rejected() {
+    let doubled = |n: usize| format!("l{} = [local.l{n}, local.l{n}]\n", n + 1);
+    let locals: String = (0..23).map(doubled).collect();
+    let setup = Setup::new(&format!(
+        "locals {{\nl0 = 1\n{locals}}}\nresource \"terraform_data\" \"a\" {{ input = local.l23 }}"
+    ));
+    let errors = Budget::new(&Limits::default()).run(|| setup.errors());
+    assert_contains(&errors, &["the plan is too large"]);
+}

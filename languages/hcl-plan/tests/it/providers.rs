@@ -250,3 +250,61 @@ fn a_target_that_matches_nothing_is_reported() {
     assert_contains(&text, &["-target=fake_server.typo matches no resource"]);
     assert!(!text.contains("-target=fake_server.a "), "{text}");
 }
+
+#[test]
+fn provider_errors_do_not_quote_secrets() {
+    let setup = Setup::new(
+        r#"
+        resource "fake_server" "a" {
+          name     = sensitive("hunter\n${1}")
+          password = "hunter${2}"
+          zone     = "bad"
+        }
+        "#,
+    );
+    let masked = [
+        r#"name="(sensitive value)""#,
+        r#"password="(sensitive value)""#,
+    ];
+    assert_contains(&setup.errors(), &masked);
+}
+
+#[test]
+fn an_alias_that_the_root_module_only_declares_cannot_be_planned() {
+    let setup = Setup::new(
+        r#"
+        terraform {
+          required_providers {
+            fake = { configuration_aliases = [fake.other] }
+          }
+        }
+        resource "fake_server" "a" { provider = fake.other }
+        "#,
+    );
+    assert!(validate(setup.context()).is_empty());
+    assert_contains(&setup.errors(), &[".other` is not configured"]);
+}
+
+#[test]
+fn validate_knows_marks_and_computed_attributes() {
+    let setup = Setup::new(
+        r#"
+        variable "id" { sensitive = true }
+        ephemeral "fake_file" "e" { filename = "f" }
+        resource "fake_server" "a" {
+          name = ephemeral.fake_file.e.content
+          lifecycle { ignore_changes = [id] }
+        }
+        import {
+          to = fake_server.a
+          id = var.id
+        }
+        "#,
+    );
+    let expected = [
+        "an ephemeral value",
+        "invalid import id",
+        "ignoring `id` has no effect",
+    ];
+    assert_contains(&messages(&validate(setup.context())), &expected);
+}
