@@ -141,14 +141,14 @@ impl Installer {
         &self.installed
     }
 
-    /// Writes a manifest that lists exactly the modules of this run. Call this method only after
-    /// the whole configuration has been loaded.
+    /// Adds the modules of this run to the manifest. Other records are kept, because OpenTofu also
+    /// records the modules of test files, which Anneal does not load.
     pub fn save(&self) -> Result<(), Diagnostic> {
         let directory = self.root.join(&self.modules);
         if self.used.is_empty() && !directory.exists() {
             return Ok(());
         }
-        let written = Store::lock(&directory).and_then(|store| store.write_manifest(&self.used));
+        let written = Store::lock(&directory).and_then(|store| store.add_records(&self.used));
         written.map_err(|error| Diagnostic::error(write_error(&directory, &error)))
     }
 
@@ -161,7 +161,14 @@ impl Installer {
         if !key.split('.').all(is_identifier) || key == manifest::FILE_NAME {
             return Err("the name cannot be used as a directory; rename the module".to_owned());
         }
-        let source = ModuleSource::parse(source)?;
+        let source = ModuleSource::parse(source).map_err(|reason| {
+            match self.is_local_directory(key, source) {
+                true => {
+                    format!("A local path must start with ./ or ../. Did you mean `./{source}`?")
+                }
+                false => reason,
+            }
+        })?;
         let constraints = match (version, &source.package) {
             (None, _) => VersionConstraints::default(),
             (Some(text), Package::Registry { .. }) => VersionConstraints::parse_lenient(text)?,
@@ -183,11 +190,38 @@ impl Installer {
         }
         let store = Store::lock(&directory).map_err(|error| write_error(&directory, &error))?;
         // Another run may have installed the module while this run waited for the lock.
-        if let Some(record) = reusable(&manifest::read(&directory)) {
+        let records = manifest::read(&directory);
+        if let Some(record) = reusable(&records) {
             return Ok(record);
         }
+        self.check_ownership(key, &records)?;
         let downloaded = self.download(&store, key, &source, &constraints);
         downloaded.inspect_err(|_| self.fetcher.forget(&directory.join(key)))
+    }
+
+    /// Refuses to replace the user's own files, which a data directory such as `.` may contain.
+    fn check_ownership(&self, key: &str, records: &Manifest) -> Result<(), String> {
+        let place = self.modules.join(key);
+        let is_downloaded = |record: &Record| ModuleSource::parse(&record.source).is_ok();
+        if self.modules.ends_with(".terraform/modules")
+            || records.get(key).is_some_and(is_downloaded)
+            || self.root.join(&place).symlink_metadata().is_err()
+        {
+            return Ok(());
+        }
+        Err(format!(
+            "{} exists but is not an installed module. Move it, or change TF_DATA_DIR.",
+            place.display()
+        ))
+    }
+
+    /// Returns whether `source` is a directory below the module that calls `key`.
+    fn is_local_directory(&self, key: &str, source: &str) -> bool {
+        let caller = key
+            .rsplit_once('.')
+            .and_then(|(caller, _)| self.used.get(caller));
+        let directory = caller.map_or(Path::new("."), |record| &record.dir);
+        self.root.join(directory).join(source).is_dir()
     }
 
     fn download(

@@ -54,7 +54,13 @@ impl Store {
         self.write_manifest(&records)
     }
 
-    pub(super) fn write_manifest(&self, records: &Manifest) -> io::Result<()> {
+    pub(super) fn add_records(&self, added: &Manifest) -> io::Result<()> {
+        let mut records = manifest::read(&self.directory);
+        records.extend(added.clone());
+        self.write_manifest(&records)
+    }
+
+    fn write_manifest(&self, records: &Manifest) -> io::Result<()> {
         manifest::write(&self.directory, records)
     }
 }

@@ -215,7 +215,7 @@ fn installed_module_is_reused_until_an_upgrade() {
 }
 
 #[test]
-fn manifest_lists_the_modules_in_use_and_a_package_is_downloaded_once() {
+fn manifest_keeps_other_records_and_a_package_is_downloaded_once() {
     let fixture = Fixture::new();
     fixture.install(MODULE, Some("1.0.0"));
     fixture.take_requests();
@@ -234,6 +234,7 @@ fn manifest_lists_the_modules_in_use_and_a_package_is_downloaded_once() {
           "Dir": ".terraform/modules/a.b/net-abc" },
         { "Key": "c", "Source": inner, "Version": "2.0.0",
           "Dir": ".terraform/modules/c/net-abc/modules/inner" },
+        { "Key": "m", "Source": MODULE, "Version": "1.0.0", "Dir": ".terraform/modules/m/net-abc" },
     ]);
     assert_eq!(fixture.manifest(), expected);
     let mut downloads = fixture.take_requests();
@@ -313,6 +314,11 @@ fn absolute_path_is_linked_and_survives_a_replacement() {
     let fixture = Fixture::new();
     fs::create_dir(fixture.path("shared")).unwrap();
     fs::write(fixture.path("shared/main.tf"), "shared").unwrap();
+    assert!(
+        fixture
+            .error("shared", None)
+            .contains("Did you mean `./shared`?")
+    );
     let source = fixture.path("shared").display().to_string();
     assert_eq!(fixture.install(&source, None), "shared");
     assert_eq!(fixture.install(MODULE, None), "2.0.0");
@@ -336,5 +342,26 @@ fn concurrent_runs_keep_each_others_records() {
             .filter(|path| path.starts_with("/release"))
             .count(),
         3
+    );
+}
+
+#[test]
+fn own_directory_in_a_custom_data_directory_is_not_replaced() {
+    let fixture = Fixture::new();
+    fs::create_dir_all(fixture.path("modules/own")).unwrap();
+    let options = Options {
+        upgrade: true,
+        data_dir: ".".into(),
+    };
+    let runtime = fixture.runtime.handle().clone();
+    let mut installer = Installer::new(fixture.directory.path(), runtime, options);
+    let source = format!("{}/module.zip", fixture.url);
+    for _ in 0..2 {
+        installer.install("other", &source, None).unwrap();
+    }
+    let error = installer.install("own", &source, None).unwrap_err();
+    assert!(
+        error.detail.contains("is not an installed module"),
+        "{error}"
     );
 }
