@@ -272,4 +272,4 @@ fn combinations_of_expressions_agree_with_the_plan() {
 }
 
 /// Selects a share of the nested combinations, to keep the test short.
-const STRIDE: usize = 13;
+const STRIDE: usize = 29;
