@@ -35,6 +35,19 @@ const RULES: &[Rule] = &[
         &[
             "anneal-definition",
             "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-hcl-compile",
+        &[
+            "anneal-definition",
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-plan",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
         ],
