@@ -297,8 +297,7 @@ impl Drop for Plugins {
         };
         let sessions: Vec<_> = self.plugins.values().flat_map(|it| it.sessions()).collect();
         runtime.block_on(async {
-            // An ephemeral resource may hold the credentials that another provider needs to close its
-            // own, so no process stops before all are closed.
+            // Closing needs the process, so every ephemeral resource is closed first.
             join_all(sessions.iter().map(|session| session.close_ephemerals())).await;
             join_all(sessions.iter().map(|session| session.process.stop())).await;
         });
@@ -315,7 +314,7 @@ fn new_runtime() -> Result<Runtime, Diagnostics> {
         .enable_all()
         .build();
     runtime.map_err(|error| {
-        vec![Diagnostic::error("Cannot start providers").with_detail(error.to_string())]
+        vec![Diagnostic::error("cannot start providers").with_detail(error.to_string())]
     })
 }
 

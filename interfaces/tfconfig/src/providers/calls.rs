@@ -102,10 +102,10 @@ impl Call {
         let (stored, supported) = (request.schema_version, typed.schema.version);
         if stored > supported {
             let detail = format!(
-                "The state has schema version {stored}, but the selected provider supports versions \
-                 up to {supported}. Select a newer provider version."
+                "The state has schema version {stored}, but the selected provider supports \
+                 versions up to {supported}. Select a newer provider version."
             );
-            return Err(reporter.error("State from a newer provider version", detail));
+            return Err(reporter.error("state from a newer provider version", detail));
         }
         let is_current = stored == supported && request.stored.ty().conforms_to(&typed.ty);
         let ty = if is_current {
@@ -279,7 +279,7 @@ impl Call {
                 message.type_name,
                 found.len()
             );
-            return Err(reporter.error("Cannot import the object", detail));
+            return Err(reporter.error("cannot import the object", detail));
         };
         Ok(ProviderObject {
             value: state(object.state.as_ref(), &typed, reporter)?,
@@ -299,7 +299,7 @@ impl Call {
                  `removed` block and an `import` block instead.",
                 request.source_type
             );
-            return Err(reporter.error("Unsupported move between resource types", detail));
+            return Err(reporter.error("unsupported move between resource types", detail));
         }
         let source = &request.source;
         let message = wire::MoveResourceStateRequest {
@@ -374,7 +374,7 @@ impl Call {
         Ok((resource.type_name.to_string(), schema))
     }
 
-    /// Encodes a `provider_meta` block. A provider that accepts such blocks expects at least a null.
+    /// Encodes a `provider_meta` block. A provider with such a schema expects at least a null.
     fn meta(&self, meta: Option<&Value>) -> Result<Option<DynamicValue>, String> {
         let Some(typed) = self.schemas.get(SchemaKind::Meta, "")? else {
             return Ok(None);
@@ -405,7 +405,7 @@ fn decode(
     reporter: &mut Reporter,
 ) -> Result<Value, String> {
     Value::from_wire(value, ty).map_err(|error| {
-        reporter.provider_bug("Invalid response from the provider", &error.to_string())
+        reporter.provider_bug("invalid response from the provider", &error.to_string())
     })
 }
 
@@ -424,7 +424,7 @@ fn known(value: Value, reporter: &mut Reporter) -> Result<Value, String> {
         return Ok(value);
     }
     let detail = "The provider returned unknown values for an existing object.";
-    Err(reporter.provider_bug("Invalid response from the provider", detail))
+    Err(reporter.provider_bug("invalid response from the provider", detail))
 }
 
 fn present(value: Value, reporter: &mut Reporter) -> Result<Value, String> {
@@ -432,14 +432,14 @@ fn present(value: Value, reporter: &mut Reporter) -> Result<Value, String> {
         return Ok(value);
     }
     let detail = "The provider returned neither an object nor an error.";
-    Err(reporter.provider_bug("Invalid response from the provider", detail))
+    Err(reporter.provider_bug("invalid response from the provider", detail))
 }
 
 fn reject_deferral(deferred: Option<Deferred>, reporter: &mut Reporter) -> Result<(), String> {
-    let detail = "The provider needs values that are not known until apply. Use -target to apply the \
-                  resources that supply these values first.";
+    let detail = "The provider needs values that are not known until apply. Use -target to \
+                  apply the resources that supply these values first.";
     match deferred {
-        Some(_) => Err(reporter.error("The provider deferred the request", detail.to_owned())),
+        Some(_) => Err(reporter.error("the provider deferred the request", detail.to_owned())),
         None => Ok(()),
     }
 }
@@ -459,6 +459,6 @@ fn check_plan(
     );
     match faults.join("\n") {
         faults if faults.is_empty() => Ok(()),
-        faults => Err(reporter.provider_bug("The provider produced an invalid plan", &faults)),
+        faults => Err(reporter.provider_bug("the provider produced an invalid plan", &faults)),
     }
 }

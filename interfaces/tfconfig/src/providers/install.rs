@@ -79,7 +79,8 @@ pub struct InstalledProvider {
 ///
 /// # Errors
 ///
-/// Returns a diagnostic for each provider that cannot be installed. The lock file is then unchanged.
+/// Returns a diagnostic for each provider that cannot be installed. The lock file is then
+/// unchanged.
 pub fn init(
     requirements: &Requirements,
     options: &PluginOptions,
@@ -89,18 +90,21 @@ pub fn init(
     let wanted = installer.requirements(requirements, upgrade)?;
     let packages = wanted.values().map(|it| resolve(&installer.sources, it));
     let packages = new_runtime()?.block_on(join_all(packages));
-    let errors = packages.iter().filter_map(|it| it.as_ref().err());
-    let errors: Diagnostics = errors.map(install_error).collect();
+    let errors = wanted
+        .keys()
+        .zip(&packages)
+        .filter_map(|(address, package)| Some(install_error(address, package.as_ref().err()?)));
+    let errors: Diagnostics = errors.collect();
     if !errors.is_empty() {
         return Err(errors);
     }
-    let mut lock_file = LockFile::default();
+    // Entries are never removed: OpenTofu also locks the providers of its state and test files.
+    let mut lock_file = installer.lock_file.clone();
     let mut providers = Vec::new();
     for ((address, requirement), package) in wanted.into_iter().zip(packages.into_iter().flatten())
     {
         let version = package.locked.as_ref().map(|it| it.version.to_string());
-        // An overridden provider keeps its entry, because other users run the released build.
-        if let Some(locked) = package.locked.or(requirement.locked) {
+        if let Some(locked) = package.locked {
             let constraints = requirements[&address].to_string();
             let entry = LockEntry {
                 locked,
@@ -132,7 +136,7 @@ fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagn
         let version = &entry.locked.version;
         let locked = existing.entries.get(address).map(|it| &it.locked.version);
         (locked != Some(version)).then(|| {
-            Diagnostic::error("The lock file is read-only").with_detail(format!(
+            Diagnostic::error("the lock file is read-only").with_detail(format!(
                 "{LOCK_FILE} has no entry for {address} {version}. Run `anneal init` without \
                  -lockfile=readonly to add the entry."
             ))
@@ -153,7 +157,9 @@ pub(super) struct Installer {
 impl Installer {
     pub(super) fn new(options: &PluginOptions) -> Result<Self, Diagnostics> {
         let sources = ProviderSources::of_environment(&options.host_dir, &options.variables);
-        let sources = sources.map_err(|error| vec![install_error(&error)])?;
+        let sources = sources.map_err(|error| {
+            vec![Diagnostic::error("invalid CLI configuration").with_detail(explain(&error))]
+        })?;
         Ok(Self {
             sources: sources
                 .with_folder(options.directory.join("terraform.d/plugins"))
@@ -165,7 +171,7 @@ impl Installer {
     pub(super) fn warnings(&self) -> Diagnostics {
         let warning = self.sources.warning().map(str::to_owned);
         let warning =
-            warning.map(|it| Diagnostic::warning("Invalid CLI configuration").with_detail(it));
+            warning.map(|it| Diagnostic::warning("invalid CLI configuration").with_detail(it));
         warning.into_iter().collect()
     }
 
@@ -201,16 +207,28 @@ impl Installer {
             })
         };
         let all = plugins.map(|(address, constraints)| {
-            Ok((
-                address.clone(),
-                requirement(address, constraints.to_string())?,
-            ))
+            let requirement = requirement(address, constraints.to_string());
+            let requirement = requirement.map_err(|error| vec![install_error(address, &error)])?;
+            Ok((address.clone(), requirement))
         });
-        let all = all.collect::<Result<_, Error>>();
-        all.map_err(|error| vec![install_error(&error)])
+        all.collect()
     }
 }
 
-fn install_error(error: &Error) -> Diagnostic {
-    Diagnostic::error("Cannot install provider").with_detail(error.to_string())
+fn install_error(provider: &ProviderAddress, error: &Error) -> Diagnostic {
+    Diagnostic::error(format!("cannot install the provider {}", provider.short()))
+        .with_detail(explain(error))
+}
+
+/// Formats an installer error as two sentences: the problem and the advice.
+pub(super) fn explain(error: &Error) -> String {
+    let sentence = |text: &str| {
+        let mut characters = text.chars();
+        let first = characters.next()?.to_uppercase();
+        Some(format!("{first}{}.", characters.as_str()))
+    };
+    let sentences = [error.message(), error.advice()]
+        .into_iter()
+        .filter_map(sentence);
+    sentences.collect::<Vec<_>>().join(" ")
 }

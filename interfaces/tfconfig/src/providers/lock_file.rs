@@ -17,12 +17,12 @@ pub const LOCK_FILE: &str = ".terraform.lock.hcl";
 const HEADER: &str = "# Provider versions and package hashes, recorded by \"anneal init\".\n\
                       # Commit this file. OpenTofu and Terraform use the same format.\n";
 
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct LockFile {
     pub(super) entries: BTreeMap<Address, LockEntry>,
 }
 
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct LockEntry {
     pub(super) locked: LockedVersion,
     /// The constraints at the time of the selection. They only inform the reader.
@@ -165,11 +165,11 @@ fn string(expr: &Expr) -> Result<String, Diagnostic> {
 }
 
 fn invalid(detail: impl fmt::Display) -> Diagnostic {
-    Diagnostic::error("Invalid dependency lock file").with_detail(format!(
+    Diagnostic::error("invalid dependency lock file").with_detail(format!(
         "{detail} Correct the file, or delete it and run `anneal init`."
     ))
 }
 
 fn file_error(verb: &str, error: &io::Error) -> Diagnostic {
-    Diagnostic::error(format!("Cannot {verb} {LOCK_FILE}")).with_detail(error.to_string())
+    Diagnostic::error(format!("cannot {verb} {LOCK_FILE}")).with_detail(error.to_string())
 }

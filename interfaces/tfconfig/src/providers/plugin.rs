@@ -11,7 +11,7 @@ use anneal_terraform::wire::Empty;
 use anneal_terraform::{ChildPlugin, SchemaCache, SchemaKind};
 use tokio::sync::OnceCell;
 
-use super::install::PluginOptions;
+use super::install::{PluginOptions, explain};
 use super::lock;
 use super::session::Session;
 
@@ -98,7 +98,7 @@ impl Plugin {
     async fn package(&self) -> Result<Arc<ProviderPackage>, String> {
         let install = async || {
             let package = resolve(&self.sources, &self.requirement).await;
-            package.map(Arc::new).map_err(|error| error.to_string())
+            package.map(Arc::new).map_err(|error| explain(&error))
         };
         self.package.get_or_init(install).await.clone()
     }
@@ -126,8 +126,8 @@ impl Plugin {
         Ok(session)
     }
 
-    /// Returns defaults for the plugin's environment. Without them, the plugin SDKs format a trace of
-    /// every call, which nothing reads.
+    /// Returns defaults for the plugin's environment. Without them, the plugin SDKs format a trace
+    /// of every call, which nothing reads.
     fn variables(&self) -> Vec<(OsString, OsString)> {
         let kind = self
             .requirement

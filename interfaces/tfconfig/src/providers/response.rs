@@ -12,8 +12,8 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    /// Records a provider's diagnostics, and fails if any is an error. The error is empty, because the
-    /// diagnostics explain the failure.
+    /// Records a provider's diagnostics, and fails if any is an error. The error is empty,
+    /// because the diagnostics explain the failure.
     pub(super) fn check(&mut self, diagnostics: &[wire::Diagnostic]) -> Result<(), String> {
         self.diagnostics
             .extend(diagnostics.iter().map(|diagnostic| ProviderDiagnostic {
@@ -51,7 +51,7 @@ impl Reporter {
             Ok(value) => Some(value),
             Err(_) if self.has_errors() => None,
             Err(message) => {
-                self.error("Provider call failed", message);
+                self.error("provider call failed", message);
                 None
             }
         };

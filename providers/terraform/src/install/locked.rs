@@ -35,7 +35,7 @@ pub struct Requirement {
     pub constraint: Constraint,
     /// The entry in the lock file, if any.
     pub locked: Option<LockedVersion>,
-    /// Whether to select the newest version of all sources, instead of the locked or a local version.
+    /// Whether to select the newest version of all sources, even if a version is locked or local.
     pub upgrade: bool,
 }
 
@@ -55,7 +55,8 @@ pub struct ProviderPackage {
 ///
 /// # Errors
 ///
-/// Returns an error if no version matches, or if no package of the locked version has a locked hash.
+/// Returns an error if no version matches, or if no package of the locked version has a locked
+/// hash. The message does not name the provider.
 pub async fn resolve(
     places: &ProviderSources,
     requirement: &Requirement,
@@ -64,8 +65,7 @@ pub async fn resolve(
         places: places.clone(),
         wanted: requirement.clone(),
     };
-    let found = search.run().await;
-    found.map_err(|error| error.for_provider(&requirement.source))
+    search.run().await
 }
 
 #[derive(Clone)]
@@ -103,7 +103,7 @@ impl Search {
         match (self.find_local(&constraint).await?, downloaded) {
             (LocalMatch::Rejected(location), _) => Err(Error::permanent(
                 format!(
-                    "{} matches none of the hashes in .terraform.lock.hcl",
+                    "the package {} matches none of the hashes in .terraform.lock.hcl",
                     location.display()
                 ),
                 "remove the package if it is damaged; if you trust it, remove the provider's entry \

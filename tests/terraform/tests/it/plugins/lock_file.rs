@@ -27,8 +27,9 @@ fn init_records_the_selection_and_keeps_it_until_an_upgrade() {
     assert!(!workspace.path(LOCK_FILE).exists());
 
     assert!(run_init(&workspace, ">=1,<3", false));
-    let expected = "\n\nprovider \"registry.opentofu.org/anneal/rehearsal\" {\n  version     = \"1.0.0\"\n  \
-                    constraints = \">= 1.0.0, < 3.0.0\"\n  hashes = [\n    \"h1:";
+    let expected = "\n\nprovider \"registry.opentofu.org/anneal/rehearsal\" {\n  \
+                    version     = \"1.0.0\"\n  constraints = \">= 1.0.0, < 3.0.0\"\n  \
+                    hashes = [\n    \"h1:";
     assert!(
         lock_file(&workspace).contains(expected),
         "{}",
@@ -41,7 +42,7 @@ fn init_records_the_selection_and_keeps_it_until_an_upgrade() {
 }
 
 #[test]
-fn lock_file_from_terraform_keeps_its_header_and_registry() {
+fn lock_file_from_terraform_keeps_its_header_registry_and_other_entries() {
     let workspace = Workspace::new("5");
     workspace.install("2.0.0", "");
     let entry = |name| {
@@ -56,9 +57,13 @@ fn lock_file_from_terraform_keeps_its_header_and_registry() {
     assert!(run_init(&workspace, "", false));
     let written = lock_file(&workspace);
     assert!(
-        written.starts_with(&format!("{kept}  hashes = [")) && !written.contains("unused"),
+        written.starts_with(&format!("{kept}  hashes = ["))
+            && written.ends_with(&format!("{}}}\n", entry("unused"))),
         "{written}"
     );
+    let report = init(&Requirements::new(), &workspace.options(), true).unwrap();
+    assert!(!report.lock_file_changed);
+    assert_eq!(lock_file(&workspace), written);
 }
 
 #[test]
