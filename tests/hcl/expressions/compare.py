@@ -29,6 +29,7 @@ KNOWN = {
     "a repetition directly after regex flags": re.compile(r"\(\?[imU]\)([*+?]|\{[0-9])"),
     "cidrhost of an IPv4-mapped prefix": re.compile(r'cidrhost\((\w+\()*"::ffff:'),
     "a negative prefix length": re.compile(r'cidrsubnet\((\w+\()*"[^"]*/0"\)*, (\w+\()*\(-'),
+    "a subnet number above 64 bits": re.compile(r"cidrsubnet\(.*, 18446744073709551617\)"),
 }
 
 
@@ -80,6 +81,8 @@ def report(cases: list[str], theirs: dict[str, str], ours: dict[str, str]) -> bo
             counts["agree on " + ("an error" if ours[case] == oracle.ERROR else "a value")] += 1
         elif known := known_difference(case):
             counts[f"differ as documented: {known}"] += 1
+        elif ours[case] in oracle.repeated_answers(case):
+            counts["agree with one of several answers that tofu gives at random"] += 1
         else:
             counts["differ"] += 1
             print(f"{case}\n    tofu:   {theirs[case]}\n    anneal: {ours[case]}")

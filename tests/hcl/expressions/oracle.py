@@ -20,6 +20,7 @@ PLACEHOLDERS = {
     "(sensitive value)": "<S>",
     "(ephemeral value)": "<E>",
 }
+REPETITIONS = 200
 ERROR = "error"
 # The answer for an expression on which tofu panics, or which tofu cannot print.
 CRASH = "crash"
@@ -77,6 +78,11 @@ def ask(expressions: list[str]) -> list[str]:
     ):
         parts[expression].append(output)
     return [join(parts.get(expression, [ERROR])) for expression in expressions]
+
+
+def repeated_answers(expression: str) -> set[str]:
+    """Returns the answers of many runs. tofu compares the attributes of objects in random order."""
+    return set(ask([expression + " " * padding for padding in range(REPETITIONS)]))
 
 
 def join(parts: list[str]) -> str:
