@@ -95,6 +95,13 @@ impl<'a> Walk<'a> {
     }
 }
 
+/// An imported object has no recorded marks, so the object takes those of its configuration.
+pub(super) fn mark_imported(task: &mut InstanceTask<'_>) {
+    if let (Some(prior), Some(_)) = (&mut task.prior, &task.detail.import_id) {
+        prior.value = task.resource_type.mark(&prior.value, &task.config);
+    }
+}
+
 /// Unlike in other blocks, `for_each` may also be a list or a tuple.
 fn items(import: &Import, scope: &InstanceScope<'_>) -> Result<Vec<Item>, Diagnostic> {
     let Some(expr) = &import.for_each else {

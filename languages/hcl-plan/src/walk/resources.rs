@@ -9,6 +9,7 @@ use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Marks, Value};
 
 use super::conditions::Subject;
+use super::imports::mark_imported;
 use super::task::{Declared, InstanceTask, Task};
 use super::{Mode, Walk};
 use crate::body::Storage;
@@ -56,6 +57,7 @@ impl<'a> Walk<'a> {
         self.load_prior(&mut tasks);
         self.import(&mut tasks);
         self.evaluate_configs(&mut tasks);
+        tasks.iter_mut().for_each(mark_imported);
         self.plan_managed(&mut tasks);
         self.read_data(&mut tasks);
         for task in &mut tasks {
