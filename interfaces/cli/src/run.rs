@@ -54,6 +54,15 @@ const TERRAFORM_FLAGS: &[&str] = &[
     "-var-file",
 ];
 
+/// Flags of `plan` and `init` that Terraform also accepts with `=true` or `=false`.
+const TERRAFORM_SWITCHES: [&str; 5] = [
+    "-destroy",
+    "-detailed-exitcode",
+    "-no-color",
+    "-reconfigure",
+    "-upgrade",
+];
+
 /// The commands that share their name with a command of Terraform.
 const TERRAFORM_COMMANDS: [&str; 6] = ["plan", "apply", "destroy", "validate", "init", "console"];
 
@@ -118,6 +127,9 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
         *first = ["-".as_ref(), first.as_os_str()].into_iter().collect();
     }
     let command = subcommand_name(&arguments);
+    if matches!(command.as_deref(), Some("plan" | "init")) {
+        arguments.retain_mut(rewrite_switch);
+    }
     if command.is_some_and(|command| TERRAFORM_COMMANDS.contains(&command.as_str())) {
         for word in arguments.iter_mut().take_while(|word| *word != "--") {
             let text = word.to_str().unwrap_or_default();
@@ -127,6 +139,17 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
         }
     }
     arguments
+}
+
+/// Rewrites `-switch=true` to `-switch`. Returns `false` if `word` only restates a default.
+fn rewrite_switch(word: &mut OsString) -> bool {
+    match word.to_str().and_then(|word| word.split_once('=')) {
+        Some(("-get", "true")) => return false,
+        Some((name, "false")) if TERRAFORM_SWITCHES.contains(&name) => return false,
+        Some((name, "true")) if TERRAFORM_SWITCHES.contains(&name) => *word = name.into(),
+        _ => {}
+    }
+    true
 }
 
 /// Applies Terraform's convention to the commands that share its names. Code 2 means that a plan

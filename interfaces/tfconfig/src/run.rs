@@ -10,7 +10,9 @@ use std::{fs, panic, thread};
 use anneal_definition::budget::{self, Exhausted};
 use anneal_definition::{Budget, Limits};
 use anneal_hcl_config::select_files;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_syntax::{
+    Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Source, has_errors, parse_native,
+};
 use tokio::runtime::Handle;
 
 use self::session::Session;
@@ -82,6 +84,17 @@ pub fn is_configuration(directory: &Path) -> bool {
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect();
     !select_files(names.iter().map(String::as_str)).is_empty()
+}
+
+/// Returns whether `path` is a `.tf` or `.tofu` file with valid syntax, which excludes a template
+/// with such a name.
+pub fn is_module_file(path: &Path) -> bool {
+    let fits = |file: fs::Metadata| file.is_file() && file.len() <= MAX_SOURCE_BYTES as u64;
+    let parses = |text: String| !has_errors(&parse_native(&Source::new("", text)).1);
+    path.extension()
+        .is_some_and(|it| it == "tf" || it == "tofu")
+        && fs::metadata(path).is_ok_and(fits)
+        && fs::read_to_string(path).is_ok_and(parses)
 }
 
 /// Runs a task, and prints its result to standard output and its diagnostics to standard error.

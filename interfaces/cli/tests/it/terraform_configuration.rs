@@ -137,6 +137,7 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
     project.run("plan -detailed-exitcode", 2);
     project.run("plan -detailed-exitcode -replace=terraform_data.first", 2);
     project.run("plan -detailed-exitcode -destroy", 0);
+    project.run("plan -detailed-exitcode=true -destroy=false", 2);
     for (flags, message) in [
         ("--unknown", "--unknown"),
         ("-parallelis=3", "-p and -e"),
@@ -249,6 +250,8 @@ fn templates_and_stacks_take_precedence_over_configurations() {
     assert_contains(&project.run("plan -var name=a", 1).stderr, "such as `.`");
     project.run("plan site -o terraform-json", 1);
     project.run("validate", 2);
+    project.write("other/template.tf", TEMPLATE);
+    project.run("validate other/template.tf", 0);
     project.run("up site", 0);
     fs::remove_file(project.0.path().join("anneal.yaml")).unwrap();
     assert!(plans_template("plan site"));
@@ -320,7 +323,10 @@ fn init_locks_a_provider_and_plan_masks_its_secrets() {
     symlink(anneal_test_support::provider(), program).unwrap();
 
     project.run("init -lockfile=readonly", 1);
-    let result = project.run("init -backend=false -input=false", 0);
+    let result = project.run(
+        "init -backend=false -input=false -get=true -upgrade=false",
+        0,
+    );
     assert_contains(&result.stdout, "example.test/anneal/rehearsal 1.0.0");
     assert!(project.0.path().join(".terraform.lock.hcl").exists());
 

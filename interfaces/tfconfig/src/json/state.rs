@@ -154,13 +154,10 @@ fn prior_resource(
     address: &InstanceAddress,
     object: &StateObject,
 ) {
-    let mut dependencies: BTreeSet<_> = object
-        .dependencies
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let mut dependencies = BTreeSet::new();
     // The refresh adds the dependencies of the current configuration to the stored dependencies.
     if address.resource.mode == ResourceMode::Managed {
+        dependencies.extend(object.dependencies.iter().map(ToString::to_string));
         let current = transitive_dependencies(plan, &address.config_resource());
         dependencies.extend(current.iter().map(ToString::to_string));
     }

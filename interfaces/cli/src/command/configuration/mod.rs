@@ -81,9 +81,9 @@ impl Init {
 /// Arguments of `anneal console`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Reads expressions from the terminal or from standard input. Expressions can refer \
-     to the variables, locals and modules of the configuration in DIR, if any. Resource attributes \
-     are unknown."
+    after_help = "Reads expressions from the terminal or from standard input. Expressions can \
+     refer to the variables, locals and modules of the configuration in DIR, if any. Resource \
+     attributes are unknown."
 )]
 pub(crate) struct Console {
     /// Directory of .tf files

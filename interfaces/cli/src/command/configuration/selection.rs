@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use anneal_node::submit::check_name;
-use anneal_tfconfig::run::is_configuration;
+use anneal_tfconfig::run::{is_configuration, is_module_file};
 
 use crate::command::target::{DEFAULT_TEMPLATE, is_existing_stack};
 use crate::context::CliContext;
@@ -52,10 +52,7 @@ pub(crate) fn wrong_path(path: &Path) -> Option<String> {
         return Some(no_configuration(path));
     }
     let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
-    let is_module_file = path
-        .extension()
-        .is_some_and(|it| it == "tf" || it == "tofu");
-    is_module_file.then(|| {
+    is_module_file(path).then(|| {
         format!(
             "{} is part of a Terraform configuration; pass its directory `{}` instead",
             path.display(),

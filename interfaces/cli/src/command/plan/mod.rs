@@ -29,9 +29,9 @@ use crate::output::Out;
     after_help = "A plan changes no object. Exits with code 0 on success and 1 on any error, including \
      invalid arguments. With --detailed-exitcode, exits with code 2 if the plan has \
      changes.\n\nA saved plan contains the template and its inputs, including secrets, and is \
-     readable only by its owner.\n\nA directory of .tf files is planned against an empty state, and \
-     cannot be applied yet. For such a directory, -o terraform-json prints Terraform's plan format. \
-     Terraform's flags also work with a single dash."
+     readable only by its owner.\n\nA directory of .tf files is planned against an empty state, \
+     and cannot be applied yet. For such a directory, -o terraform-json prints Terraform's plan \
+     format. Terraform's flags also work with a single dash."
 )]
 pub(crate) struct Plan {
     /// Template file, name of the stack, or directory of .tf files [default: anneal.yaml, as for
