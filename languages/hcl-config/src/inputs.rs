@@ -32,8 +32,8 @@ pub struct InputValue {
     pub value: Value,
     /// A phrase for messages, such as `TF_VAR_zone`, `-var zone` or `prod.tfvars:3:8`.
     pub origin: String,
-    /// The expression in a variable definitions file. `None` for a sensitive variable, so that no
-    /// excerpt shows the value.
+    /// The expression in a variable definitions file. `None` if any root variable is sensitive or
+    /// ephemeral, because an excerpt shows the whole line, which may set several variables.
     pub span: Option<Span>,
 }
 
@@ -66,9 +66,10 @@ pub fn resolve_inputs(
 ) -> InputValues {
     let mut values = InputValues::new();
     let mut undeclared = Vec::new();
+    let has_secrets = root.variables.values().any(|it| !it.marks().is_empty());
     for (name, assignment) in assignments(sources, diagnostics) {
         match (root.variables.get(&name), assignment) {
-            (Some(variable), assignment) => match parse(variable, &assignment) {
+            (Some(variable), assignment) => match parse(variable, &assignment, has_secrets) {
                 Ok(input) => drop(values.insert(name, input)),
                 Err(errors) => diagnostics.extend(errors),
             },
@@ -136,7 +137,12 @@ fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
     diagnostic
 }
 
-fn parse(variable: &Variable, assignment: &Assignment<'_>) -> Result<InputValue, Diagnostics> {
+/// With `has_secrets`, neither the result nor an error points into a variable definitions file.
+fn parse(
+    variable: &Variable,
+    assignment: &Assignment<'_>,
+    has_secrets: bool,
+) -> Result<InputValue, Diagnostics> {
     let name = &variable.name;
     let is_secret = !variable.marks().is_empty();
     let (origin, span, value) = match assignment {
@@ -151,8 +157,11 @@ fn parse(variable: &Variable, assignment: &Assignment<'_>) -> Result<InputValue,
             (origin, None, value)
         }
         Assignment::File(expr, _) => {
-            let value = evaluate_constant(expr).map_err(Diagnostics::from);
-            let span = (!is_secret).then(|| expr.span().clone());
+            let value = evaluate_constant(expr).map_err(|error| match has_secrets {
+                true => without_excerpt(error).into(),
+                false => error.into(),
+            });
+            let span = (!has_secrets).then(|| expr.span().clone());
             (expr.span().to_string(), span, value)
         }
     };

@@ -81,3 +81,19 @@ fn errors_do_not_show_sensitive_values() {
         assert!(!errors.contains("hunter2"), "{errors}");
     }
 }
+
+#[test]
+fn inputs_have_no_excerpt_if_any_variable_is_sensitive() {
+    let sources = [file("a.json", r#"{"secret": ["hunter2"], "size": "x"}"#)];
+    let size = &load(&ROOT, &sources).inputs["size"];
+    assert!(size.span.is_none());
+    assert_eq!(size.origin, "a.json:1:33");
+
+    let errors = errors(&ROOT, &[file("a.tfvars", "size = f() # hunter2")]);
+    assert!(errors.contains("a.tfvars:1:8"), "{errors}");
+    assert!(!errors.contains("hunter2"), "{errors}");
+
+    let public = [("main.tf", r#"variable "size" {}"#)];
+    let sources = [file("a.tfvars", "size = 1")];
+    assert!(load(&public, &sources).inputs["size"].span.is_some());
+}
