@@ -75,7 +75,8 @@ struct Evaluator<'a> {
 struct Expanded {
     values: Vec<Value>,
     labels: Vec<Name>,
-    /// Whether a `dynamic` block generates an unknown number of blocks.
+    /// Whether a `dynamic` block generates an unknown number of blocks. A single block with
+    /// unknown arguments is assumed in their place.
     is_unknown: bool,
 }
 
@@ -127,7 +128,7 @@ impl<'a> Evaluator<'a> {
         let mut is_valid = true;
         for source in &blocks.sources {
             let result = match &source.dynamic {
-                Some(dynamic) => self.dynamic(source, dynamic, blocks, &mut expanded),
+                Some(dynamic) => self.dynamic(source, dynamic, &mut expanded),
                 None => self.block(source, Marks::NONE, &mut expanded),
             };
             is_valid &= result.is_some();
@@ -158,17 +159,13 @@ impl<'a> Evaluator<'a> {
         &mut self,
         source: &'a BlockSource,
         dynamic: &'a Dynamic,
-        blocks: &Blocks,
         into: &mut Expanded,
     ) -> Option<()> {
         let collection = self.record(self.collection(&dynamic.for_each))?;
         let marks = collection.marks();
         if collection.is_unknown() {
-            if blocks.is_attribute {
-                into.values.push(source.template.unknown_object());
-            } else {
-                into.is_unknown = true;
-            }
+            into.is_unknown = true;
+            into.values.push(source.template.unknown_object());
         }
         for (key, value) in collection.pairs() {
             let iterator = Value::object([("key", key), ("value", value.clone())]);
@@ -198,13 +195,17 @@ impl Blocks {
     }
 
     fn collect(&self, name: &str, expanded: Expanded) -> Result<Value, String> {
-        if expanded.is_unknown {
+        // Like OpenTofu, keep the assumed block unless the schema declares a collection of blocks.
+        let is_single = matches!(self.nesting, Nesting::Single | Nesting::Group);
+        if expanded.is_unknown && !is_single && !self.is_attribute {
             return Ok(Value::unknown(self.collection_type()));
         }
         let Expanded {
             mut values, labels, ..
         } = expanded;
-        self.check_count(name, values.len() as u64)?;
+        if !expanded.is_unknown {
+            self.check_count(name, values.len() as u64)?;
+        }
         let item = self.item_type.clone();
         Ok(match self.nesting {
             _ if self.is_attribute && values.is_empty() => Value::null(self.collection_type()),

@@ -51,6 +51,8 @@ fn unknown_for_each_makes_the_blocks_unknown() {
     assert_planned(&body, "disk", "?");
     let body = dynamic("disk", "sensitive(split(\",\", terraform_data.u.id))", "");
     assert_planned(&body, "disk", "?");
+    let body = dynamic("login", "split(\",\", terraform_data.u.id)", "key = 1");
+    assert_planned(&body, "login", "{key=?,secret=!null}");
 }
 
 #[test]
