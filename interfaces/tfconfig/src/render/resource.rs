@@ -28,6 +28,8 @@ pub(super) fn change(printer: &mut Printer, change: &ResourceChange) {
             .import_id
             .as_ref()
             .map(|id| format!("imported from {}", quote(id))),
+        (change.import_id.is_some() && change.action.is_replace())
+            .then(|| "warning: the replacement destroys the imported object".to_owned()),
     ];
     for remark in remarks.into_iter().flatten() {
         printer.heading(&format!("  # ({remark})"));

@@ -271,3 +271,14 @@ fn long_sequences_align_without_a_table() {
         .filter(|pair| pair.0.is_none() || pair.1.is_none());
     assert_eq!(unpaired.count(), 4);
 }
+
+#[test]
+fn replacement_of_an_imported_object_has_a_warning() {
+    let object = r#"{"id": "i-1", "zone": "a"}"#;
+    for (action, warns) in [(Action::DeleteThenCreate, true), (Action::Update, false)] {
+        let mut imported = change("x_server.a", action, object, object);
+        imported.import_id = Some("i-1".into());
+        let text = text([imported]);
+        assert_eq!(text.contains("destroys the imported object"), warns);
+    }
+}
