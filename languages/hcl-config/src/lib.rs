@@ -1,6 +1,6 @@
 //! Decodes and checks the modules of a Terraform configuration.
 //!
-//! [`load`] decodes each directory into a [`Module`], follows the module calls to build a
+//! [`load()`] decodes each directory into a [`Module`], follows the module calls to build a
 //! [`Config`], and determines the values of the root variables. Files come from a
 //! [`ModuleLoader`]. Expressions stay unevaluated, except for constants and module sources.
 //!

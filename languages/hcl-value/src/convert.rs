@@ -132,7 +132,7 @@ fn to_collection(value: &Value, target: &Type) -> Result<Value, Error> {
     })
 }
 
-/// Converts the chosen arm of a conditional to `unified`, the result of [`unify`] for both arms.
+/// Converts the chosen arm of a conditional to `unified`, the result of [`unify()`] for both arms.
 ///
 /// If the `other` arm is a list or map without an element type, such as `tomap({})`, OpenTofu does
 /// not convert the members of a chosen tuple or object, so they must already have the same type.

@@ -168,7 +168,7 @@ impl Value {
     }
 
     /// Creates a list. The caller ensures that every element has the type `element`; to unify
-    /// elements of different types, [`convert`](crate::convert) a tuple instead.
+    /// elements of different types, [`convert`](crate::convert()) a tuple instead.
     pub fn list(element: Type, elements: impl IntoIterator<Item = Self>) -> Self {
         let elements = elements.into_iter().map(|value| value.typed_as(&element));
         let data = Data::List(elements.collect());
