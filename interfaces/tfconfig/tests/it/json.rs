@@ -1,5 +1,5 @@
-//! `json/plan.json` is the output of `tofu show -json` for `json/config` with `-var size=2` and the
-//! state of [`prior_state`], without `timestamp` and `relevant_attributes`.
+//! `data/json/plan.json` is the output of `tofu show -json` for `data/json/config` with
+//! `-var size=2` and the state of [`prior_state`], without `timestamp` and `relevant_attributes`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ fn prior_state() -> State {
 }
 
 fn plan_json(size: usize) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/json/config");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/json/config");
     let loaded = load(
         &root,
         &[VariableOption::Assignment(format!("size={size}"))],
@@ -80,7 +80,7 @@ fn plan_equals_the_plan_of_opentofu() {
     let text = plan_json(2);
     assert!(text.contains(r#""big":18446744073709551617"#), "{text}");
     let parse = |text| serde_json::from_str::<serde_json::Map<_, _>>(text).unwrap();
-    let (actual, expected) = (parse(&text), parse(include_str!("json/plan.json")));
+    let (actual, expected) = (parse(&text), parse(include_str!("../data/json/plan.json")));
     for (key, section) in &expected {
         assert!(
             actual[key] == *section,

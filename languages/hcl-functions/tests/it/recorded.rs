@@ -7,7 +7,7 @@ use crate::support::{call, check_recorded};
 
 #[test]
 fn function_names_match_opentofu() {
-    let expected: Vec<_> = include_str!("recorded/names.txt")
+    let expected: Vec<_> = include_str!("../recorded/names.txt")
         .split_whitespace()
         .collect();
     // The removed functions `list` and `map` only fail with a hint at their replacements.
@@ -71,7 +71,7 @@ fn words(count: u64, vocabulary: u64) -> String {
 
 #[test]
 fn gzip_of_long_inputs_matches_opentofu_and_round_trips() {
-    for case in include_str!("recorded/gzip.txt").lines() {
+    for case in include_str!("../recorded/gzip.txt").lines() {
         let [count, vocabulary, expected] = case.split(' ').collect::<Vec<_>>()[..] else {
             panic!("malformed case: {case}");
         };

@@ -28,7 +28,7 @@ pub(crate) fn evaluate(host: &dyn Host, expression: &str) -> String {
 
 /// Checks a file in which each line is `name(arguments)`, a tab, and the answer of OpenTofu 1.11.
 pub(crate) fn check_recorded(host: &dyn Host, file: &str) {
-    let cases = std::fs::read_to_string(format!("tests/it/recorded/{file}.txt")).unwrap();
+    let cases = std::fs::read_to_string(format!("tests/recorded/{file}.txt")).unwrap();
     assert!(!cases.is_empty());
     let mut mismatches = Vec::new();
     for case in cases.lines() {
