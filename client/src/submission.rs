@@ -179,6 +179,7 @@ impl Submission {
             physical_id: physical_id.clone(),
         };
         v1::SubmitHeader {
+            configuration: None,
             request_id: self.request_id.as_str().to_owned(),
             namespace: self.stack.namespace.clone(),
             name: self.stack.name.clone(),

@@ -160,6 +160,7 @@ pub(crate) fn problems_of(found: impl IntoIterator<Item = Problem>) -> Vec<v1::P
     found
         .into_iter()
         .map(|problem| v1::Problem {
+            rendered: String::new(),
             severity: match problem.severity {
                 Severity::Error => "error".into(),
                 Severity::Warning => "warning".into(),

@@ -1,6 +1,5 @@
 //! Reads a root module, the modules that it calls, and the values of its variables.
 
-mod read;
 mod variables;
 
 use std::ffi::OsString;
@@ -10,9 +9,9 @@ use anneal_hcl_config::{Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
 use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 
-use self::read::Reader;
 pub use self::variables::VariableOption;
 use crate::install::Installer;
+use anneal_hcl_host::sources::Reader;
 
 /// The inputs of [`load`].
 pub struct Request<'a> {

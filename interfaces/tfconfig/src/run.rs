@@ -125,7 +125,8 @@ fn run_and_report(invocation: &Invocation, task: &Task) -> Status {
         Status::Failed
     });
     if let Task::Validate { json: true } = task {
-        let written = report::output(|out| crate::json::write_validation(out, &diagnostics));
+        let written =
+            report::output(|out| anneal_tfplan::json::write_validation(out, &diagnostics));
         let Err(error) = written else {
             return status;
         };

@@ -5,6 +5,7 @@
 //! both on the leader. This crate does not depend on engines, leases or gRPC services, and never
 //! modifies an external object.
 
+pub mod configuration;
 pub mod machine;
 pub mod preview;
 pub mod submit;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anneal_hcl_config::InputSource;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 
-use super::read::Reader;
+use anneal_hcl_host::sources::Reader;
 
 const ENVIRONMENT_PREFIX: &str = "TF_VAR_";
 const DEFAULT_FILES: [&str; 2] = ["terraform.tfvars", "terraform.tfvars.json"];

@@ -9,10 +9,10 @@ use anneal_hcl_plan::Context;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
 
 use super::{Invocation, report};
-use crate::files::LocalHost;
 use crate::install::{self, Installer};
 use crate::load::{self, VariableOption};
-use crate::providers::Plugins;
+use anneal_hcl_host::files::LocalHost;
+use anneal_hcl_host::providers::Plugins;
 
 /// The root module, once [`Session::enter`] has changed the working directory.
 pub(super) const ROOT: &str = ".";

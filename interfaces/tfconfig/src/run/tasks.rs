@@ -13,9 +13,10 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 
 use super::session::{ROOT, Session, ignored_arguments};
 use super::{PlanTask, Status, report};
-use crate::files::{LocalHost, Phase};
-use crate::providers::{self, LOCK_FILE, PluginOptions, Plugins};
-use crate::{console, json, render};
+use crate::console;
+use anneal_hcl_host::files::{LocalHost, Phase};
+use anneal_hcl_host::providers::{self, LOCK_FILE, PluginOptions, Plugins};
+use anneal_tfplan::{json, render};
 
 const EMPTY_STATE: &str = "Existing objects appear as new, and no deletions are shown.";
 

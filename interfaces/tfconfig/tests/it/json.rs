@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use anneal_hcl_config::address::{InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress};
 use anneal_hcl_functions::NoHost;
+use anneal_hcl_host::providers::{PluginOptions, Plugins, Requirements};
 use anneal_hcl_plan::{Context, Options, ProviderInstance, State, StateObject};
 use anneal_hcl_syntax::{Diagnostic, Source};
 use anneal_hcl_value::{Type, Value};
-use anneal_tfconfig::json::{write_plan, write_validation};
 use anneal_tfconfig::load::VariableOption;
-use anneal_tfconfig::providers::{PluginOptions, Plugins, Requirements};
+use anneal_tfplan::json::{write_plan, write_validation};
 use serde_json::json;
 
 use crate::load::{directory, load};

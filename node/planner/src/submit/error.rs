@@ -272,6 +272,7 @@ pub(crate) fn problem_to_proto(problem: &template::Problem) -> v1::Problem {
         template::Severity::Warning => "warning",
     };
     v1::Problem {
+        rendered: String::new(),
         severity: severity.to_owned(),
         source: problem.source.to_string(),
         line: problem.line,

@@ -257,6 +257,8 @@ impl PartialFile {
         let (subject, limit, flag) = match self.kind {
             Kind::File => ("file", limits.scalar_bytes, "--max-scalar-bytes"),
             Kind::Environment => ("environment", limits.text_bytes, TEMPLATE_FLAG),
+            Kind::PlanRecord => ("plan record", limits.text_bytes, TEMPLATE_FLAG),
+            Kind::TerraformState => ("state file", limits.text_bytes, TEMPLATE_FLAG),
             Kind::Template | Kind::Export | Kind::Unspecified => {
                 ("template", limits.text_bytes, TEMPLATE_FLAG)
             }
@@ -434,6 +436,10 @@ impl SubmissionReceiver {
         for text in self.files {
             match text.kind {
                 Kind::Template | Kind::Unspecified => document = Some(text.into_file()),
+                Kind::PlanRecord | Kind::TerraformState => {
+                    let message = "a plan record or a state file requires `configuration`";
+                    return Err(SubmitError::Argument(message.to_owned()));
+                }
                 Kind::Export => {
                     let text = text.into_file();
                     let export = Export::parse(&text)?;

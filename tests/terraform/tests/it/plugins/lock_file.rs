@@ -1,6 +1,6 @@
 //! Tests reading and writing `.terraform.lock.hcl`.
 
-use anneal_tfconfig::providers::{LOCK_FILE, init};
+use anneal_hcl_host::providers::{LOCK_FILE, init};
 
 use super::*;
 

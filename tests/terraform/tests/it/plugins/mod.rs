@@ -11,13 +11,13 @@ use std::sync::Arc;
 use anneal_hcl_config::address::{
     InstanceAddress, InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress,
 };
+use anneal_hcl_host::providers::{PluginOptions, Plugins, Requirements};
 use anneal_hcl_plan::{PlanRequest, ProviderInstance, ProviderObject, Providers as _, Response};
 use anneal_hcl_value::{Type, Value};
 use anneal_provider::Companion;
 use anneal_terraform::install::Platform;
 use anneal_terraform::value::ValueExt as _;
 use anneal_test_support::write_executable;
-use anneal_tfconfig::providers::{PluginOptions, Plugins, Requirements};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 

@@ -12,13 +12,13 @@ use anneal_hcl_syntax::{Diagnostic, MAX_SOURCE_BYTES, Source};
 const MAX_TOTAL_BYTES: usize = 128 << 20;
 
 /// Reads files by their paths from the root module.
-pub(super) struct Reader<'a> {
+pub struct Reader<'a> {
     root: &'a Path,
     total_bytes: usize,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(root: &'a Path) -> Self {
+    pub fn new(root: &'a Path) -> Self {
         Self {
             root,
             total_bytes: 0,
@@ -26,7 +26,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the configuration files of a directory.
-    pub(super) fn module(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
+    pub fn module(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
         let names = self.list(directory)?;
         let selected = select_files(names.iter().map(String::as_str));
         let read = |name: &str| match directory {
@@ -37,7 +37,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the sorted names of a directory's entries, except subdirectories.
-    pub(super) fn list(&self, directory: &str) -> Result<Vec<String>, Diagnostic> {
+    pub fn list(&self, directory: &str) -> Result<Vec<String>, Diagnostic> {
         let list = || {
             let mut names = Vec::new();
             for entry in fs::read_dir(self.root.join(directory))? {
@@ -60,7 +60,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a file that was found in a directory, where opening a named pipe would block forever.
-    pub(super) fn regular_file(&mut self, path: &str) -> Result<Source, Diagnostic> {
+    pub fn regular_file(&mut self, path: &str) -> Result<Source, Diagnostic> {
         let path = Path::new(path);
         match fs::metadata(self.root.join(path)) {
             Ok(metadata) if metadata.is_file() => self.file(path),
@@ -70,7 +70,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a file or a pipe.
-    pub(super) fn file(&mut self, path: &Path) -> Result<Source, Diagnostic> {
+    pub fn file(&mut self, path: &Path) -> Result<Source, Diagnostic> {
         let mut bytes = Vec::new();
         File::open(self.root.join(path))
             .and_then(|file| {

@@ -13,7 +13,7 @@ const MAX_FILE_BYTES: u64 = 256 << 20;
 
 /// The command that evaluates expressions, which determines the results of impure functions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub enum Phase {
     /// `timestamp`, `plantimestamp`, `uuid` and `bcrypt` are unknown.
     Validate,
     /// Only `plantimestamp` is known.
@@ -24,7 +24,7 @@ pub(crate) enum Phase {
 
 /// Gives functions access to the machine on which the command runs.
 #[derive(Debug)]
-pub(crate) struct LocalHost {
+pub struct LocalHost {
     directory: PathBuf,
     phase: Phase,
     /// Creation time of the host, in seconds since the Unix epoch.
@@ -33,7 +33,7 @@ pub(crate) struct LocalHost {
 
 impl LocalHost {
     /// Creates a host that resolves relative paths from `directory`, the root module's directory.
-    pub(crate) fn new(directory: impl Into<PathBuf>, phase: Phase) -> Self {
+    pub fn new(directory: impl Into<PathBuf>, phase: Phase) -> Self {
         Self {
             directory: directory.into(),
             phase,

@@ -24,15 +24,15 @@ use values::Label;
 
 /// Settings for the text of a plan.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Options {
+pub struct Options {
     /// Emits ANSI colors.
-    pub(crate) color: bool,
+    pub color: bool,
     /// The plan was made with `-destroy`.
-    pub(crate) destroy: bool,
+    pub destroy: bool,
 }
 
 /// Writes the drift, the resource changes, their summary, the output changes and the checks.
-pub(crate) fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Result<()> {
+pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Result<()> {
     let mut printer = Printer::new(options.color);
     let drift = plan
         .drift

@@ -1,0 +1,1 @@
+//! Plans and compiles Terraform configurations on a member.

@@ -1,0 +1,155 @@
+//! The interface to the component that plans Terraform configurations.
+//!
+//! A configuration cannot be compiled without planning it, because its instances depend on data
+//! sources and on existing objects. The planner supplies the stored stack, and turns the result into
+//! log entries. The planner knows nothing about the language.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::{Compiled, Files, Limits, ParameterValues};
+use anneal_proto::v1;
+use anneal_provider::Values;
+use bytes::Bytes;
+
+use crate::submit::SubmitError;
+
+/// Plans and compiles Terraform configurations.
+pub trait ConfigurationPlanner: Send + Sync {
+    /// Plans a configuration against the stored stack. Blocks, and changes no managed object.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the configuration is invalid, or if the reviewed plan is stale.
+    fn plan(&self, request: &ConfigurationRequest<'_>) -> Result<ConfigurationPlan, SubmitError>;
+}
+
+/// The inputs of a plan.
+pub struct ConfigurationRequest<'a> {
+    /// The request header, in which `configuration` is set.
+    pub header: &'a v1::SubmitHeader,
+    pub files: &'a Files,
+    /// A Terraform state file whose objects are imported.
+    pub terraform_state: Option<&'a [u8]>,
+    pub purpose: Purpose<'a>,
+    pub cluster_id: &'a str,
+    /// The id of this member's host.
+    pub host: &'a str,
+    /// `None` if the stack does not exist.
+    pub stack: Option<&'a StoredStack>,
+    pub limits: &'a Limits,
+}
+
+/// The use of a plan.
+#[derive(Clone, Copy)]
+pub enum Purpose<'a> {
+    Preview,
+    /// The plan is committed, provided that it agrees with the [`ConfigurationPlan::record`] of the
+    /// reviewed preview.
+    Apply {
+        record: &'a [u8],
+    },
+}
+
+/// The current revision of a stack, and its objects.
+#[derive(Clone, Debug, Default)]
+pub struct StoredStack {
+    pub id: u64,
+    pub revision: u64,
+    pub is_deleting: bool,
+    pub is_converged: bool,
+    /// When drift detection last read all objects, in milliseconds since the Unix epoch. `None` if
+    /// that result is missing or older than the stack's drift check interval allows.
+    pub observed_ms: Option<u64>,
+    /// The text of the head.
+    pub head: String,
+    pub parameters: ParameterValues,
+    /// The name and encoded body of each output.
+    pub outputs: Vec<(String, Bytes)>,
+    /// The names of the resources that have a definition, whether or not they have an object.
+    pub declared: BTreeSet<String>,
+    /// Every instance that may have an object, including those of removed resources.
+    pub instances: Vec<StoredInstance>,
+}
+
+/// An instance that may have an object.
+#[derive(Clone, Debug, Default)]
+pub struct StoredInstance {
+    /// The name of the instance's resource.
+    pub name: String,
+    pub id: u64,
+    pub type_name: String,
+    /// The text of the resource's fragment. Empty if the resource has been removed.
+    pub fragment: String,
+    /// The body of the definition that was last applied.
+    pub body: Bytes,
+    /// The evaluated properties that were last applied.
+    pub properties: Option<Values>,
+    pub attributes: Values,
+    /// The names of the attributes that must be masked.
+    pub secret_attributes: Vec<String>,
+    /// The provider's record of the object. Empty while the create is in progress.
+    pub private: Bytes,
+    /// Whether a newer instance has replaced this instance, which awaits deletion.
+    pub is_deposed: bool,
+    /// Whether the create failed partway, or an operator marked the object for replacement.
+    pub is_tainted: bool,
+    /// Whether the instance matches its definition, and no action is pending or running.
+    pub is_settled: bool,
+    pub drift: Option<RecordedDrift>,
+}
+
+/// The result of the last drift check, if the object differed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordedDrift {
+    Changed,
+    Vanished,
+}
+
+/// A planned and compiled configuration.
+#[derive(Debug)]
+pub struct ConfigurationPlan {
+    /// The new declaration, or `None` if the plan deletes the whole stack.
+    pub compiled: Option<Compiled>,
+    /// Declared resources that keep their stored definitions, because the plan defers them or does
+    /// not target them.
+    pub retained: BTreeSet<String>,
+    /// The instances that have an action, have moved or have drifted.
+    pub instances: Vec<PlannedInstance>,
+    /// The counts, `plan_id`, `has_changes`, `deferred`, `refreshed` and the warnings.
+    pub summary: v1::PreviewSummary,
+    /// The text or the JSON of a preview.
+    pub document: Vec<u8>,
+    /// The reviewed actions and the results of data sources, for [`Purpose::Apply`].
+    pub record: Vec<u8>,
+}
+
+/// The planned action on a resource's object.
+#[derive(Clone, Debug)]
+pub struct PlannedInstance {
+    /// The resource's name after the change.
+    pub name: String,
+    pub type_name: String,
+    /// The [`StoredInstance::id`] of the existing object.
+    pub instance: Option<u64>,
+    pub action: InstanceAction,
+    /// Whether the refresh found that the object differs from its stored state, or is gone.
+    pub drift: Option<RecordedDrift>,
+    /// The id and the exported state of an object to import before the action.
+    pub import: Option<(String, Bytes)>,
+}
+
+/// An action in a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InstanceAction {
+    Unchanged,
+    /// Creates an object, or recreates an object that has vanished.
+    Create,
+    Update,
+    /// Replaces the object. A forced replacement happens even if the provider does not require one.
+    Replace {
+        is_forced: bool,
+    },
+    Delete,
+    /// Stops managing the object without deleting the object.
+    Forget,
+}

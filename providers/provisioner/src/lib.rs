@@ -1,0 +1,1 @@
+//! Runs Terraform's provisioners: `local-exec`, `remote-exec` and `file`.

@@ -1,0 +1,1 @@
+//! Expressions that are evaluated during the apply.

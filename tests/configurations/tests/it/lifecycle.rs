@@ -1,0 +1,1 @@
+//! Lifecycle settings, drift and consent.

@@ -1,0 +1,12 @@
+//! Applies Terraform configurations with the `anneal` binary.
+
+mod commands;
+mod directories;
+mod expressions;
+mod lifecycle;
+mod moving;
+mod planning;
+mod providers;
+mod provisioners;
+mod remote_state;
+mod transient;

@@ -1,0 +1,1 @@
+//! The provider protocol and the built-in provider.

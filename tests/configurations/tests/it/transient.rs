@@ -1,0 +1,1 @@
+//! Computed provider configurations, and ephemeral and write-only values.
