@@ -80,6 +80,8 @@ pub struct Resource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each: Option<String>,
     /// The provider configuration, such as `provider["registry.terraform.io/hashicorp/aws"].west`.
+    /// Empty if the instances name their providers.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub provider: String,
     /// The objects that belong to the resource.
     #[serde(default)]
@@ -121,6 +123,9 @@ pub struct Instance {
     /// Set if the object has been replaced and is awaiting deletion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deposed: Option<String>,
+    /// The provider instance, if the provider configuration uses OpenTofu's `for_each`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<String>,
     /// The schema version that `attributes` conforms to.
     #[serde(default)]
     pub schema_version: i64,

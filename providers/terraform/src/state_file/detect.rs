@@ -66,8 +66,8 @@ pub(super) fn check_format(text: &str) -> Option<InvalidStateFile> {
     let has = |key: &str| json.get(key).is_some();
     if has("encrypted_data") {
         let message = "the state was encrypted by OpenTofu";
-        let advice = "run `tofu state pull` where the encryption key is configured, and pipe the output \
-         into `--tfstate -`";
+        let advice = "run `tofu state pull` where the encryption key is configured, and import its \
+         output";
         return Some(invalid_state(message, advice));
     }
     if has("format_version") {
@@ -81,8 +81,8 @@ pub(super) fn check_format(text: &str) -> Option<InvalidStateFile> {
     }
     if has("backend") && !has("resources") {
         let message = "the file contains only the backend configuration, not the state";
-        let advice = "run `terraform state pull | anneal stack import STACK --tfstate -` in the \
-         configuration's directory";
+        let advice = "run `terraform state pull` in the configuration's directory, and import its \
+         output";
         return Some(invalid_state(message, advice));
     }
     match json.get("version").and_then(Json::as_u64) {

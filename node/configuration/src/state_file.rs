@@ -1,0 +1,215 @@
+//! Reads a state file of Terraform or OpenTofu as the prior state of a plan.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use anneal_hcl_config::address::{
+    ConfigResource, DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ModuleInstance,
+    ProviderAddress, ProviderConfigAddress, ResourceAddress, ResourceMode,
+};
+use anneal_hcl_plan::{Context, ProviderInstance, State, StateObject, resource_schema};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::{Marks, Path, Step, Value, json};
+use anneal_terraform::state_file::{Instance, Output, Provider, Resource, StateFile};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value as Json;
+
+/// The registry that Terraform records for a provider whose source address names no host.
+const TERRAFORM_REGISTRY: &str = "registry.terraform.io";
+
+/// Reads the managed objects and the outputs of a version 4 state file. The results of data sources
+/// are dropped, because the plan reads them again.
+pub(crate) fn read(bytes: &[u8], context: Context<'_>) -> Result<State, Diagnostic> {
+    let file = StateFile::read(bytes).map_err(|error| {
+        Diagnostic::error(format!("cannot import the state: {}", error.message))
+            .with_detail(format!("To fix this, {}.", error.advice))
+    })?;
+    let reader = Reader {
+        context,
+        required: context.config.provider_requirements().into_keys().collect(),
+    };
+    let mut state = State::default();
+    for resource in file.resources.iter().filter(|it| !it.is_data_source()) {
+        for instance in &resource.instances {
+            let address = address(resource, instance)
+                .map_err(|reason| invalid(resource.address_of(instance), reason))?;
+            reject_unsupported(&address, instance)?;
+            let object = reader.object(resource, instance);
+            let object = object.map_err(|reason| invalid(&address, reason))?;
+            if state.resources.insert(address.clone(), object).is_some() {
+                return Err(invalid(address, "the address appears twice"));
+            }
+        }
+    }
+    for (name, output) in &file.outputs {
+        let value = output_value(output);
+        let value = value.map_err(|reason| invalid(format!("output {name:?}"), reason))?;
+        state.outputs.insert(name.as_str().into(), value);
+    }
+    Ok(state)
+}
+
+fn invalid(subject: impl Display, reason: impl Display) -> Diagnostic {
+    Diagnostic::error(format!("cannot import {subject} from the state: {reason}"))
+}
+
+fn reject_unsupported(address: &InstanceAddress, instance: &Instance) -> Result<(), Diagnostic> {
+    if let Some(key) = &instance.deposed {
+        let reason = format!("the deposed object {key} awaits deletion");
+        return Err(invalid(address, reason).with_detail(
+            "Run `terraform apply` to finish the replacement, and import the resulting state.",
+        ));
+    }
+    if instance.attributes_flat.is_some() {
+        let reason = "the attributes have the format of Terraform 0.11";
+        return Err(invalid(address, reason)
+            .with_detail("Run `terraform apply -refresh-only`, and import the resulting state."));
+    }
+    Ok(())
+}
+
+struct Reader<'a> {
+    context: Context<'a>,
+    /// The providers that the configuration uses.
+    required: BTreeSet<ProviderAddress>,
+}
+
+impl Reader<'_> {
+    fn object(&self, resource: &Resource, instance: &Instance) -> Result<StateObject, String> {
+        let provider = self.provider(instance.provider.as_ref().unwrap_or(&resource.provider))?;
+        let value = self.attributes(&provider.config.provider, &resource.kind, instance)?;
+        let private = STANDARD.decode(instance.private.as_deref().unwrap_or_default());
+        let dependencies = instance.dependencies.iter().map(|it| dependency(it));
+        Ok(StateObject {
+            provider: Arc::new(provider),
+            value: mark_sensitive(&value, &instance.sensitive_attributes)?,
+            schema_version: instance.schema_version,
+            private: private.map_err(|_| "`private` is not valid base64")?,
+            tainted: match instance.status.as_deref() {
+                None | Some("") => false,
+                Some("tainted") => true,
+                Some(other) => return Err(format!("unknown status {other:?}")),
+            },
+            create_before_destroy: instance.create_before_destroy,
+            dependencies: Arc::new(dependencies.collect::<Result<_, _>>()?),
+        })
+    }
+
+    /// Parses a provider address. A provider of Terraform's registry moves to the default registry,
+    /// unless the configuration names Terraform's registry explicitly.
+    fn provider(&self, text: &str) -> Result<ProviderInstance, String> {
+        // Terraform 0.12 wrote `provider.aws`.
+        let legacy =
+            || ProviderConfigAddress::parse_instance(&Provider::read(text)?.to_string()).ok();
+        let parsed = ProviderConfigAddress::parse_instance(text)
+            .ok()
+            .or_else(legacy);
+        let (mut config, key) = parsed.ok_or(format!("invalid provider address {text:?}"))?;
+        let source = &mut config.provider;
+        if &*source.hostname == TERRAFORM_REGISTRY && !self.required.contains(source) {
+            source.hostname = DEFAULT_REGISTRY.into();
+        }
+        Ok(ProviderInstance { config, key })
+    }
+
+    /// Decodes the attributes with the provider's schema. Attributes that were written for another
+    /// schema keep the types of JSON, which the provider converts when it upgrades the object.
+    fn attributes(
+        &self,
+        provider: &ProviderAddress,
+        type_name: &str,
+        instance: &Instance,
+    ) -> Result<Value, String> {
+        let text = instance.attributes.as_ref().map(|raw| raw.get());
+        let text = text.filter(|text| text.starts_with('{'));
+        let text = text.ok_or("`attributes` is not an object")?;
+        let providers = self.context.providers;
+        // The plan reports a missing provider or type.
+        let schema = resource_schema(providers, provider, ResourceMode::Managed, type_name);
+        let schema = schema.ok().flatten();
+        let typed = schema
+            .filter(|schema| schema.version == instance.schema_version)
+            .and_then(|schema| json::decode_typed(text, &schema.block.implied_type()).ok());
+        typed.map_or_else(|| json::decode(text).map_err(|error| error.to_string()), Ok)
+    }
+}
+
+fn address(resource: &Resource, instance: &Instance) -> Result<InstanceAddress, String> {
+    if resource.mode != "managed" {
+        return Err(format!("unknown mode {:?}", resource.mode));
+    }
+    let module = resource.module.as_deref().unwrap_or_default();
+    let module = module.parse::<ModuleInstance>();
+    let module = module.map_err(|error| error.to_string())?;
+    let key = match &instance.index_key {
+        None => InstanceKey::None,
+        Some(Json::String(key)) => InstanceKey::String(key.as_str().into()),
+        Some(index) => InstanceKey::Int(index.as_u64().ok_or("invalid `index_key`")?),
+    };
+    let block = ResourceAddress::new(ResourceMode::Managed, &*resource.kind, &*resource.name);
+    let address = block.instance(&module, key);
+    match address.to_string().parse::<InstanceAddress>() {
+        Ok(parsed) if parsed.resource == address.resource => Ok(address),
+        _ => Err("invalid resource type or name".to_owned()),
+    }
+}
+
+fn dependency(text: &str) -> Result<ConfigResource, String> {
+    let address = text.parse::<InstanceAddress>();
+    let address = address.map_err(|_| format!("invalid dependency {text:?}"))?;
+    Ok(address.config_resource())
+}
+
+/// Marks the parts that `sensitive_attributes` lists.
+fn mark_sensitive(value: &Value, paths: &Json) -> Result<Value, String> {
+    let paths = match paths {
+        Json::Null => Some(Vec::new()),
+        paths => paths.as_array().and_then(|paths| {
+            let paths = paths.iter().map(|path| marked_path(value, path));
+            paths.collect()
+        }),
+    };
+    let paths = paths.ok_or("invalid `sensitive_attributes`")?;
+    Ok(value.mark_paths(&paths))
+}
+
+/// Converts a path of the state file. A path into a dynamically typed value that is still wrapped
+/// as `{"value": ..., "type": ...}` ends at the wrapper, so that the mark survives the upgrade.
+fn marked_path(value: &Value, steps: &Json) -> Option<(Path, Marks)> {
+    let mut path = Path::default();
+    for step in steps.as_array()? {
+        let key = &step["value"];
+        let step = match (step["type"].as_str()?, &key["value"]) {
+            ("get_attr", _) => Step::Attribute(key.as_str()?.into()),
+            ("index", Json::String(key)) => Step::Key(key.as_str().into()),
+            ("index", Json::Number(index)) => match index.as_u64() {
+                Some(index) => Step::Index(index.try_into().ok()?),
+                None => break,
+            },
+            // Any other key is an element of a set, and a set is marked as a whole.
+            ("index", _) => break,
+            _ => return None,
+        };
+        let part = value.at(&path);
+        if part.is_some_and(|part| is_wrapper(part) && part.child(&step).is_none()) {
+            break;
+        }
+        path.0.push(step);
+    }
+    Some((path, Marks::SENSITIVE))
+}
+
+fn is_wrapper(part: &Value) -> bool {
+    let names = part.as_entries().into_iter().flat_map(|it| it.keys());
+    names.map(|name| &**name).eq(["type", "value"])
+}
+
+fn output_value(output: &Output) -> Result<Value, anneal_hcl_value::Error> {
+    let value = json::decode_typed(&output.value.to_string(), &json::decode_type(&output.kind)?)?;
+    Ok(match output.sensitive {
+        true => value.with_marks(Marks::SENSITIVE),
+        false => value,
+    })
+}
