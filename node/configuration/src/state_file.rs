@@ -1,6 +1,6 @@
 //! Reads a state file of Terraform or OpenTofu as the prior state of a plan.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use anneal_hcl_config::address::{
 };
 use anneal_hcl_plan::{Context, ProviderInstance, State, StateObject, resource_schema};
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Path, Step, Value, json};
+use anneal_hcl_value::{Marks, Name, Path, Step, Value, json};
 use anneal_terraform::state_file::{Instance, Output, Provider, Resource, StateFile};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -22,10 +22,7 @@ const TERRAFORM_REGISTRY: &str = "registry.terraform.io";
 /// Reads the managed objects and the outputs of a version 4 state file. The results of data sources
 /// are dropped, because the plan reads them again.
 pub(crate) fn read(bytes: &[u8], context: Context<'_>) -> Result<State, Diagnostic> {
-    let file = StateFile::read(bytes).map_err(|error| {
-        Diagnostic::error(format!("cannot import the state: {}", error.message))
-            .with_detail(format!("To fix this, {}.", error.advice))
-    })?;
+    let file = parse(bytes)?;
     let reader = Reader {
         context,
         required: context.config.provider_requirements().into_keys().collect(),
@@ -43,16 +40,33 @@ pub(crate) fn read(bytes: &[u8], context: Context<'_>) -> Result<State, Diagnost
             }
         }
     }
-    for (name, output) in &file.outputs {
-        let value = output_value(output);
-        let value = value.map_err(|reason| invalid(format!("output {name:?}"), reason))?;
-        state.outputs.insert(name.as_str().into(), value);
-    }
+    state.outputs = outputs(&file)?;
     Ok(state)
 }
 
+/// Reads only the outputs of a state file, whatever the state of its objects.
+pub(crate) fn read_outputs(bytes: &[u8]) -> Result<BTreeMap<Name, Value>, Diagnostic> {
+    outputs(&parse(bytes)?)
+}
+
+fn parse(bytes: &[u8]) -> Result<StateFile, Diagnostic> {
+    StateFile::read(bytes).map_err(|error| {
+        Diagnostic::error(format!("cannot read the state: {}", error.message))
+            .with_detail(format!("Hint: {}.", error.advice))
+    })
+}
+
+fn outputs(file: &StateFile) -> Result<BTreeMap<Name, Value>, Diagnostic> {
+    let outputs = file.outputs.iter().map(|(name, output)| {
+        let value = output_value(output);
+        let value = value.map_err(|reason| invalid(format!("output {name:?}"), reason))?;
+        Ok((name.as_str().into(), value))
+    });
+    outputs.collect()
+}
+
 fn invalid(subject: impl Display, reason: impl Display) -> Diagnostic {
-    Diagnostic::error(format!("cannot import {subject} from the state: {reason}"))
+    Diagnostic::error(format!("cannot read {subject} from the state: {reason}"))
 }
 
 fn reject_unsupported(address: &InstanceAddress, instance: &Instance) -> Result<(), Diagnostic> {
