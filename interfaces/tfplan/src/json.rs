@@ -2,6 +2,7 @@
 //! `validate -json`.
 //!
 //! As in Terraform, the plan contains sensitive values in clear text, next to masks that mark them.
+//! The fields `deferred_resources` and `deposed_objects` are specific to Anneal.
 
 mod changes;
 mod checks;
@@ -48,6 +49,12 @@ pub fn write_plan(
         });
         json.unless_empty("output_changes", |json| {
             json.map(&plan.outputs, changes::output_change);
+        });
+        json.unless_empty("deferred_resources", |json| {
+            json.array(&plan.deferred, changes::deferred_block);
+        });
+        json.unless_empty("deposed_objects", |json| {
+            json.array(&plan.deposed, changes::deposed_object);
         });
         json.unless_empty("prior_state", |json| state::prior_state(json, plan));
         configuration::write(json.key("configuration"), context);

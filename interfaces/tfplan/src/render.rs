@@ -16,7 +16,7 @@ mod values;
 
 use std::io::{self, Write};
 
-use anneal_hcl_plan::{Action, CheckKind, CheckStatus, Plan, ResourceChange};
+use anneal_hcl_plan::{Action, CheckKind, CheckStatus, DeposedObject, Plan, ResourceChange};
 
 use diff::Diff;
 use printer::{Printer, Symbol};
@@ -31,7 +31,8 @@ pub struct Options {
     pub destroy: bool,
 }
 
-/// Writes the drift, the resource changes, their summary, the output changes and the checks.
+/// Writes the drift, the resource changes, their summary, the output changes, the checks, and
+/// the work that is not part of the plan.
 pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Result<()> {
     let mut printer = Printer::new(options.color);
     let drift = plan
@@ -60,6 +61,8 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
         printer.heading(&summary(&changes));
     } else if plan.has_changes() {
         printer.heading("No resources will change.");
+    } else if !plan.deferred.is_empty() {
+        printer.heading("No changes can be planned yet.");
     } else if options.destroy {
         printer.heading("No changes. No objects need to be destroyed.");
     } else if plan.resources.is_empty() {
@@ -69,6 +72,8 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
     }
     outputs(&mut printer, plan);
     checks(&mut printer, plan);
+    deferred(&mut printer, plan);
+    deposed(&mut printer, plan);
     printer.flush(out)
 }
 
@@ -149,6 +154,27 @@ fn outputs(printer: &mut Printer, plan: &Plan) {
             &Label::named(name, width),
             &Diff::new(before, after),
         );
+    }
+}
+
+fn deferred(printer: &mut Printer, plan: &Plan) {
+    if !plan.deferred.is_empty() {
+        printer.blank();
+        printer.heading("Deferred until these changes are applied:");
+    }
+    for (block, reason) in &plan.deferred {
+        printer.line(Symbol::UNCHANGED, &format!("{block}: {reason}"));
+    }
+}
+
+fn deposed(printer: &mut Printer, plan: &Plan) {
+    if !plan.deposed.is_empty() {
+        printer.blank();
+        printer.heading("Replaced by an earlier apply, and still to be destroyed:");
+    }
+    for DeposedObject { address, key } in &plan.deposed {
+        let line = format!("{address} (deposed object {key})");
+        printer.line(Symbol::of(Action::Delete), &line);
     }
 }
 

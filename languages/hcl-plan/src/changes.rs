@@ -9,6 +9,7 @@ use anneal_hcl_config::address::{
 use anneal_hcl_value::schema::Schema;
 use anneal_hcl_value::{Path, Value};
 
+use crate::coverage::{Coverage, DeferralReason, keep_dependencies};
 use crate::providers::ProviderInstance;
 use crate::state::State;
 
@@ -36,9 +37,69 @@ pub struct Plan {
     pub resource_keys: BTreeMap<AbsResource, Vec<InstanceKey>>,
     /// The instance keys of each module call, by the calling instance and the name of the call.
     pub module_keys: BTreeMap<(ModuleInstance, Name), Vec<InstanceKey>>,
+    /// The blocks that can be planned only after this plan is applied. They have no changes and no
+    /// instance keys, and the root outputs that depend on them are missing from `outputs`.
+    pub deferred: BTreeMap<ConfigResource, DeferralReason>,
+    /// The evaluated body of each planned instance of any mode, before `ignore_changes`.
+    pub configs: BTreeMap<InstanceAddress, Value>,
+    /// The evaluated configuration of each provider instance that is not deferred.
+    pub provider_configs: BTreeMap<ProviderInstance, Value>,
+    /// The blocks that have `create_before_destroy`, or inherit the setting from a dependent.
+    pub create_before_destroy: BTreeSet<ConfigResource>,
+    /// Replaced objects whose deletion is still pending. The caller adds them for display.
+    pub deposed: Vec<DeposedObject>,
+    pub coverage: Coverage,
+}
+
+/// An object that an earlier apply has replaced, but not yet deleted.
+#[derive(Clone, Debug)]
+pub struct DeposedObject {
+    pub address: InstanceAddress,
+    /// Distinguishes the objects of an address.
+    pub key: String,
 }
 
 impl Plan {
+    /// Returns whether the plan decides about any instance of a block, which may be undeclared. A
+    /// deferred or untargeted block is not covered.
+    pub fn covers(&self, block: &ConfigResource) -> bool {
+        !self.deferred.contains_key(block) && self.coverage.includes(block)
+    }
+
+    /// Like [`Self::covers`], for a declared or stored instance. Targets may select only some
+    /// instances of a block, and an object does not move to a deferred block.
+    pub fn covers_instance(&self, address: &InstanceAddress) -> bool {
+        !self.deferred.contains_key(&address.config_resource())
+            && self.coverage.includes_instance(address)
+    }
+
+    /// Defers a block and its transitive dependents, and removes their changes. Deletions of the
+    /// removed blocks that their stored objects depend on are deferred too. The caller is
+    /// responsible for `outputs`.
+    pub fn defer(&mut self, block: ConfigResource, reason: DeferralReason) {
+        let mut pending = vec![(block, reason)];
+        while let Some((block, reason)) = pending.pop() {
+            if self.deferred.contains_key(&block) {
+                continue;
+            }
+            let dependents = self.dependencies.iter();
+            let dependents = dependents.filter(|(_, all)| all.contains(&block));
+            let inherited = DeferralReason::Dependency(block.clone());
+            pending.extend(dependents.map(|(it, _)| (it.clone(), inherited.clone())));
+            self.deferred.insert(block, reason);
+        }
+        let declared = |block: &_| self.dependencies.contains_key(block);
+        let objects = self.prior_state.resources.iter();
+        keep_dependencies(&mut self.deferred, objects, declared);
+        let is_deferred = |it: &InstanceAddress| self.deferred.contains_key(&it.config_resource());
+        let removed = self.resources.extract_if(.., |it| is_deferred(&it.address));
+        (self.coverage.unmoved).extend(removed.filter_map(|change| change.previous_address));
+        self.drift.retain(|change| !is_deferred(&change.address));
+        self.configs.retain(|address, _| !is_deferred(address));
+        self.resource_keys
+            .retain(|it, _| !is_deferred(&it.resource.instance(&it.module, InstanceKey::None)));
+    }
+
     /// Returns whether applying the plan would change an object, an address or an output.
     pub fn has_changes(&self) -> bool {
         let changes = |change: &ResourceChange| {

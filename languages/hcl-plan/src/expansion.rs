@@ -47,7 +47,7 @@ pub(crate) fn expand(repetition: &Repetition, scope: &dyn Scope) -> Result<Expan
     expansion.map_err(|problem| Diagnostic::error(summary(problem)).at(expr.span()))
 }
 
-fn argument_name(repetition: &Repetition) -> &'static str {
+pub(crate) fn argument_name(repetition: &Repetition) -> &'static str {
     match repetition {
         Repetition::Count(_) => "count",
         Repetition::ForEach(_) => "for_each",

@@ -11,6 +11,7 @@ mod body;
 mod builtin;
 mod catalog;
 mod changes;
+mod coverage;
 mod expansion;
 mod graph;
 mod moves;
@@ -25,11 +26,13 @@ mod state;
 mod walk;
 
 pub use body::{argument_constraint, attribute_as_blocks};
+pub use builtin::{connection_schema, provisioner_schema};
 pub use changes::{
-    Action, ActionReason, CheckKind, CheckResult, CheckStatus, InstanceCheck, OutputChange, Plan,
-    ResourceChange,
+    Action, ActionReason, CheckKind, CheckResult, CheckStatus, DeposedObject, InstanceCheck,
+    OutputChange, Plan, ResourceChange,
 };
-pub use options::{Context, Options};
+pub use coverage::{Coverage, DeferralReason};
+pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};
 pub use provider_function::call_provider_function;
 pub use providers::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderDiagnostic, ProviderInstance,

@@ -1,10 +1,15 @@
 //! The inputs of a run.
 
+use std::fmt;
+use std::sync::Arc;
+
 use anneal_hcl_config::address::{InstanceAddress, Target};
 use anneal_hcl_config::{Config, InputValues};
 use anneal_hcl_functions::Host;
+use anneal_hcl_value::Value;
+use anneal_hcl_value::schema::Schema;
 
-use crate::providers::Providers;
+use crate::providers::{ProviderInstance, Providers};
 
 /// A configuration and the effects that its evaluation may use.
 #[derive(Clone, Copy)]
@@ -31,4 +36,36 @@ pub struct Options {
     pub destroy: bool,
     /// Trusts the prior state instead of reading the actual state of each object.
     pub skip_refresh: bool,
+    /// Defers the blocks whose instances or providers are unknown until other changes are applied.
+    /// See [`Plan::deferred`](crate::Plan::deferred).
+    pub allow_deferral: bool,
+    /// Identifies the instances that are planned as unchanged without any provider call.
+    pub applied: Option<Arc<dyn AppliedConfigs>>,
+}
+
+/// The configurations with which the stored objects were last applied.
+pub trait AppliedConfigs: Send + Sync {
+    /// Returns whether the object is known to match its stored state, and was applied with this
+    /// configuration, this provider configuration and the current provider version.
+    ///
+    /// The planner itself accounts for taints, forced replacements and changes of sensitivity.
+    fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool;
+}
+
+impl fmt::Debug for dyn AppliedConfigs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AppliedConfigs")
+    }
+}
+
+/// A managed instance that has a stored object, with its evaluated configuration.
+#[derive(Clone, Copy, Debug)]
+pub struct ConfiguredInstance<'a> {
+    /// The address in the prior state.
+    pub address: &'a InstanceAddress,
+    pub schema: &'a Schema,
+    /// The wholly known body with its marks, before `ignore_changes`.
+    pub config: &'a Value,
+    pub provider: &'a ProviderInstance,
+    pub provider_config: &'a Value,
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_definition::budget;
-use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
+use anneal_hcl_config::address::{ConfigResource, ProviderAddress, ResourceMode};
 use anneal_hcl_eval::Scope;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::schema::Schema;
@@ -24,14 +24,18 @@ pub fn validate(context: Context<'_>) -> Diagnostics {
     let report = Report::default();
     Refactorings::new(context.config, &report);
     if let Some(graph) = Graph::new(context, &[], &report) {
-        validate_graph(&graph, &report);
+        validate_graph(&graph, &report, [].into_iter());
     }
     finish(report)
 }
 
-fn validate_graph(graph: &Graph<'_>, report: &Report) {
+fn validate_graph(
+    graph: &Graph<'_>,
+    report: &Report,
+    stored: impl Iterator<Item = ConfigResource>,
+) {
     let (options, state) = (Options::default(), State::default());
-    Walk::new(graph, report, Mode::Validate, &options, &state).evaluate();
+    Walk::new(graph, report, Mode::Validate, &options, &state).evaluate_except(stored);
 }
 
 /// Validates a configuration, then plans its changes. The plan is `None` if there are errors.
@@ -64,7 +68,12 @@ fn try_plan(
     stored.sort();
     stored.dedup();
     let graph = Graph::new(context, &stored, report)?;
-    validate_graph(&graph, report);
+    let may_be_unchanged = objects.keys().filter(|_| options.applied.is_some());
+    validate_graph(
+        &graph,
+        report,
+        may_be_unchanged.map(|it| it.config_resource()),
+    );
     if report.error_count() > 0 {
         return None;
     }

@@ -27,8 +27,9 @@ pub enum Phase {
 pub struct LocalHost {
     directory: PathBuf,
     phase: Phase,
-    /// Creation time of the host, in seconds since the Unix epoch.
+    /// The result of `plantimestamp`, in seconds since the Unix epoch.
     started: i64,
+    reported_directory: Option<String>,
 }
 
 impl LocalHost {
@@ -38,7 +39,29 @@ impl LocalHost {
             directory: directory.into(),
             phase,
             started: unix_time(),
+            reported_directory: None,
         }
+    }
+
+    /// Sets the result of `plantimestamp`, in seconds since the Unix epoch. The default is now.
+    #[must_use]
+    pub fn with_plan_time(mut self, seconds: i64) -> Self {
+        self.started = seconds;
+        self
+    }
+
+    /// Makes `abspath` resolve paths from the absolute path `directory`. Files below that path are
+    /// still read from the real directory.
+    #[must_use]
+    pub fn with_reported_directory(mut self, directory: impl Into<String>) -> Self {
+        self.reported_directory = Some(directory.into());
+        self
+    }
+
+    fn locate(&self, path: &str) -> PathBuf {
+        let (path, reported) = (Path::new(path), self.reported_directory.as_ref());
+        let relative = reported.and_then(|reported| path.strip_prefix(reported).ok());
+        self.directory.join(relative.unwrap_or(path))
     }
 }
 
@@ -47,14 +70,14 @@ impl Host for LocalHost {
         // The kind is checked first, because opening a named pipe blocks.
         match self.file_kind(path)? {
             None => Ok(None),
-            Some(FileKind::File) => read(&self.directory.join(path)).map(Some).map_err(reason),
+            Some(FileKind::File) => read(&self.locate(path)).map(Some).map_err(reason),
             Some(FileKind::Directory) => Err("the path is a directory".into()),
             Some(FileKind::Other) => Err("the path is not a regular file".into()),
         }
     }
 
     fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String> {
-        match fs::metadata(self.directory.join(path)) {
+        match fs::metadata(self.locate(path)) {
             Ok(metadata) if metadata.is_file() => Ok(Some(FileKind::File)),
             Ok(metadata) if metadata.is_dir() => Ok(Some(FileKind::Directory)),
             Ok(_) => Ok(Some(FileKind::Other)),
@@ -64,12 +87,15 @@ impl Host for LocalHost {
     }
 
     fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
-        let entries = fs::read_dir(self.directory.join(path)).map_err(reason)?;
+        let entries = fs::read_dir(self.locate(path)).map_err(reason)?;
         let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         names.collect::<io::Result<_>>().map_err(reason)
     }
 
     fn working_directory(&self) -> Result<String, String> {
+        if let Some(reported) = &self.reported_directory {
+            return Ok(reported.clone());
+        }
         let physical = fs::canonicalize(&self.directory).map_err(reason)?;
         // Terraform keeps the symbolic links of the shell's path, and paths end up in attributes.
         let logical = std::env::var_os("PWD").map(PathBuf::from).filter(|path| {
@@ -142,6 +168,16 @@ mod tests {
         assert_eq!(host.read_file("b.txt"), Ok(None));
         assert_eq!(host.list_directory("."), Ok(vec!["a.txt".to_owned()]));
         assert_eq!(host.list_directory("a.txt"), Err("not a directory".into()));
+    }
+
+    #[test]
+    fn reported_directory_is_read_from_the_real_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("a.txt"), "text").unwrap();
+        let host = LocalHost::new(directory.path(), Phase::Plan).with_reported_directory("/x/app");
+        assert_eq!(host.working_directory(), Ok("/x/app".into()));
+        assert_eq!(host.read_file("/x/app/a.txt"), Ok(Some(b"text".to_vec())));
+        assert_eq!(host.read_file("/x/app2/a.txt"), Ok(None));
     }
 
     #[test]

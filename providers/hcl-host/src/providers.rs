@@ -1,4 +1,4 @@
-//! Runs the provider plugins of a configuration for `validate`, `plan` and `console`.
+//! Runs the provider plugins of a configuration while the configuration is validated or planned.
 //!
 //! Starting a large plugin takes seconds, so each plugin is started once, as early as possible, and
 //! the same process serves schemas, validation, functions and the first provider configuration.
@@ -8,10 +8,13 @@ mod calls;
 mod install;
 mod lock_file;
 mod plugin;
+mod pool;
 mod response;
+mod selection;
 mod session;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anneal_hcl_config::VersionConstraints;
@@ -27,28 +30,37 @@ use anneal_terraform::SchemaKind;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
 
 use calls::Call;
 use install::Installer;
 pub use install::{InitReport, InstalledProvider, PluginOptions, init};
 pub use lock_file::LOCK_FILE;
 use plugin::Plugin;
+use pool::Processes;
+pub use pool::{PluginPool, PoolLimits};
 use response::Reporter;
 use session::Session;
 
 /// The providers that a configuration uses, with the versions that it accepts.
 pub type Requirements = BTreeMap<ProviderAddress, VersionConstraints>;
 
-/// The provider plugins of a configuration. Dropping this value stops their processes.
+/// The providers of a stack's stored objects, each with its earlier [`Plugins::program`] if known.
+pub type StoredPrograms = BTreeMap<ProviderAddress, Option<serde_json::Value>>;
+
+/// The provider plugins of a configuration. Dropping this value stops their processes, or returns
+/// them to their [`PluginPool`].
 ///
-/// All methods block, and must not be called from an asynchronous task.
+/// All methods and the drop block, and must not be called from an asynchronous task.
 pub struct Plugins {
     plugins: BTreeMap<ProviderAddress, Arc<Plugin>>,
     instances: Mutex<BTreeMap<ProviderInstance, Arc<Session>>>,
     warnings: Diagnostics,
     parallelism: usize,
-    /// `None` only while dropping.
-    runtime: Option<Runtime>,
+    /// Whether a call has failed. The cause may be expired credentials, so no process is reused.
+    has_failed: AtomicBool,
+    starting: Mutex<JoinSet<()>>,
+    processes: Arc<Processes>,
 }
 
 impl Plugins {
@@ -59,10 +71,24 @@ impl Plugins {
     ///
     /// Returns diagnostics if the lock file or the CLI configuration is invalid.
     pub fn new(requirements: &Requirements, options: &PluginOptions) -> Result<Self, Diagnostics> {
+        let processes = Processes::new(PoolLimits {
+            max_idle: 0,
+            ..PoolLimits::default()
+        })?;
+        Self::with_processes(processes, requirements, &StoredPrograms::new(), options)
+    }
+
+    fn with_processes(
+        processes: Arc<Processes>,
+        requirements: &Requirements,
+        stored: &StoredPrograms,
+        options: &PluginOptions,
+    ) -> Result<Self, Diagnostics> {
         let installer = Installer::new(options)?;
         let mut plugins = BTreeMap::new();
-        for (address, requirement) in installer.requirements(requirements, false)? {
-            let plugin = Plugin::new(requirement, installer.sources.clone(), options.clone());
+        for (address, requirement) in installer.stack_requirements(requirements, stored)? {
+            let (sources, processes) = (installer.sources.clone(), Arc::clone(&processes));
+            let plugin = Plugin::new(requirement, sources, options.clone(), processes);
             plugins.insert(address, Arc::new(plugin));
         }
         Ok(Self {
@@ -70,7 +96,9 @@ impl Plugins {
             instances: Mutex::default(),
             warnings: installer.warnings(),
             parallelism: options.parallelism.max(1),
-            runtime: Some(new_runtime()?),
+            has_failed: AtomicBool::new(false),
+            starting: Mutex::default(),
+            processes,
         })
     }
 
@@ -78,9 +106,25 @@ impl Plugins {
     pub fn start_all(&self) {
         for plugin in self.plugins.values().map(Arc::clone) {
             // A failure is remembered, and reported by the first call that needs the plugin.
-            self.runtime()
-                .spawn(async move { drop(plugin.loaded().await) });
+            let start = async move { drop(plugin.loaded().await) };
+            lock(&self.starting).spawn_on(start, self.runtime().handle());
         }
+    }
+
+    /// Returns the selected plugin in the form that engines read from `$program`, and makes the
+    /// package available to the engines of this host.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the provider is not required or cannot be installed.
+    pub fn program(&self, provider: &ProviderAddress) -> Result<serde_json::Value, String> {
+        if provider.is_builtin() {
+            return Ok("builtin".into());
+        }
+        let selected = self
+            .runtime()
+            .block_on(self.plugin(provider)?.selection())?;
+        serde_json::to_value(selected).map_err(|error| error.to_string())
     }
 
     /// Returns warnings about the CLI configuration.
@@ -89,9 +133,7 @@ impl Plugins {
     }
 
     fn runtime(&self) -> &Runtime {
-        self.runtime
-            .as_ref()
-            .expect("the runtime exists until the drop")
+        self.processes.runtime()
     }
 
     fn plugin(&self, provider: &ProviderAddress) -> Result<&Arc<Plugin>, String> {
@@ -124,7 +166,7 @@ impl Plugins {
             .map(|(position, request)| async move {
                 let mut reporter = Reporter::default();
                 let result = call(request, &mut reporter).await;
-                (position, reporter.finish(result))
+                (position, self.finish(reporter, result))
             });
         let responses = stream::iter(calls).buffer_unordered(self.parallelism);
         let responses: BTreeMap<_, _> = self.runtime().block_on(responses.collect());
@@ -134,6 +176,11 @@ impl Plugins {
     fn single<T>(&self, call: impl AsyncFnOnce(&mut Reporter) -> Result<T, String>) -> Response<T> {
         let mut reporter = Reporter::default();
         let result = self.runtime().block_on(call(&mut reporter));
+        self.finish(reporter, result)
+    }
+
+    fn finish<T>(&self, reporter: Reporter, result: Result<T, String>) -> Response<T> {
+        self.has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
         reporter.finish(result)
     }
 
@@ -292,17 +339,11 @@ impl Providers for Plugins {
 
 impl Drop for Plugins {
     fn drop(&mut self) {
-        let Some(runtime) = self.runtime.take() else {
-            return;
-        };
-        let sessions: Vec<_> = self.plugins.values().flat_map(|it| it.sessions()).collect();
-        runtime.block_on(async {
-            // Closing needs the process, so every ephemeral resource is closed first.
-            join_all(sessions.iter().map(|session| session.close_ephemerals())).await;
-            join_all(sessions.iter().map(|session| session.process.stop())).await;
-        });
-        // Kills plugins that are still starting, without waiting for a download or a digest.
-        runtime.shutdown_background();
+        // An unfinished start would otherwise continue in the pool's runtime.
+        lock(&self.starting).abort_all();
+        let sessions = self.plugins.values().flat_map(|it| it.sessions());
+        let may_reuse = !*self.has_failed.get_mut();
+        self.processes.release(sessions.collect(), may_reuse);
     }
 }
 

@@ -76,6 +76,11 @@ impl ChildPlugin {
         }
     }
 
+    /// Returns whether the process has not exited yet.
+    pub fn is_running(&self) -> bool {
+        self.process.is_running()
+    }
+
     /// Shuts the plugin down and waits until the process has exited.
     pub async fn stop(&self) {
         self.process.stop().await;

@@ -1,7 +1,9 @@
 //! Writes the entries of `resource_changes`, `resource_drift` and `output_changes`.
 
-use anneal_hcl_config::address::{InstanceAddress, ResourceAddress};
-use anneal_hcl_plan::{Action, OutputChange, ProviderInstance, ResourceChange};
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceAddress};
+use anneal_hcl_plan::{
+    Action, DeferralReason, DeposedObject, OutputChange, ProviderInstance, ResourceChange,
+};
 use anneal_hcl_value::{Path, Step, Value};
 
 use super::values::{instance_key, known, sensitive_mask, unknown_mask};
@@ -44,6 +46,24 @@ pub(super) fn resource_change(json: &mut Json<'_>, change: &ResourceChange) {
             }
         });
         json.optional("action_reason", change.reason.map(|it| it.as_str()));
+    });
+}
+
+pub(super) fn deferred_block(
+    json: &mut Json<'_>,
+    (block, reason): (&ConfigResource, &DeferralReason),
+) {
+    json.object(|json| {
+        json.key("address").display(block);
+        resource_fields(json, &block.resource);
+        json.key("reason").display(reason);
+    });
+}
+
+pub(super) fn deposed_object(json: &mut Json<'_>, object: &DeposedObject) {
+    json.object(|json| {
+        json.key("address").display(&object.address);
+        json.key("deposed").string(&object.key);
     });
 }
 

@@ -7,10 +7,10 @@ mod schemas;
 use std::sync::Arc;
 
 use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
-use anneal_hcl_syntax::Severity;
 use anneal_hcl_value::Value;
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
-pub(crate) use schemas::{connection_schema, optional, provisioner_schema};
+pub(crate) use schemas::optional;
+pub use schemas::{connection_schema, provisioner_schema};
 
 use crate::providers::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
@@ -42,24 +42,6 @@ fn dispatch<R: Clone, T>(
             .unwrap_or_else(|| Response::error("the provider did not respond", "")),
     };
     requests.iter().map(respond).collect()
-}
-
-fn remote_state_error<T>() -> Response<T> {
-    Response::error(
-        "the data source `terraform_remote_state` is not supported",
-        "Pass the outputs of the other configuration as variables.",
-    )
-}
-
-/// Only warns about `terraform_remote_state`, because the block may have no instances.
-fn validate(request: &ValidateRequest) -> Response<()> {
-    if request.address.resource.mode == ResourceMode::Managed {
-        return Response::ok(());
-    }
-    let mut response = remote_state_error();
-    response.value = Some(());
-    (response.diagnostics.iter_mut()).for_each(|it| it.severity = Severity::Warning);
-    response
 }
 
 impl Providers for WithBuiltin<'_> {
@@ -115,7 +97,7 @@ impl Providers for WithBuiltin<'_> {
 
     fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {
         let plugins = |batch: &[_]| self.0.validate(batch);
-        dispatch(requests, |r| &r.provider, validate, plugins)
+        dispatch(requests, |r| &r.provider, |_| Response::ok(()), plugins)
     }
 
     fn upgrade(&self, requests: &[UpgradeRequest]) -> Vec<Response<Value>> {
@@ -135,9 +117,8 @@ impl Providers for WithBuiltin<'_> {
     }
 
     fn read(&self, requests: &[ReadRequest]) -> Vec<Response<Value>> {
-        let unsupported = |_: &ReadRequest| remote_state_error();
-        let plugins = |batch: &[_]| self.0.read(batch);
-        dispatch(requests, |r| &r.provider, unsupported, plugins)
+        // The built-in `terraform_remote_state` needs I/O, so the caller implements it.
+        self.0.read(requests)
     }
 
     fn import(&self, requests: &[ImportRequest]) -> Vec<Response<ProviderObject>> {

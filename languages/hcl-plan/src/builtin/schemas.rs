@@ -98,7 +98,8 @@ pub(super) fn resource_schema(mode: ResourceMode, type_name: &str) -> Option<Sch
     Some(Schema { version: 0, block })
 }
 
-pub(crate) fn provisioner_schema(type_name: &str) -> Option<Block> {
+/// Returns the arguments of a built-in provisioner, or `None` for an unknown type.
+pub fn provisioner_schema(type_name: &str) -> Option<Block> {
     let strings = || optional(Type::list(Type::String));
     Some(match type_name {
         "file" => block([
@@ -123,7 +124,8 @@ pub(crate) fn provisioner_schema(type_name: &str) -> Option<Block> {
 }
 
 /// No argument is required, because a provisioner's block is merged with the resource's block.
-pub(crate) fn connection_schema() -> Block {
+/// Returns the arguments of a `connection` block.
+pub fn connection_schema() -> Block {
     let strings = CONNECTION_STRINGS.map(|name| (name, optional(Type::String)));
     let flags = ["agent", "https", "insecure", "use_ntlm"].map(|name| (name, optional(Type::Bool)));
     block(strings.into_iter().chain(flags))

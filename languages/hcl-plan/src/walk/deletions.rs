@@ -28,7 +28,7 @@ impl<'a> Walk<'a> {
         for address in stored.into_iter().flatten() {
             if self.mode == Mode::Plan
                 && self.unclaimed.contains_key(address)
-                && self.may_delete(address)
+                && self.plan.covers_instance(address)
             {
                 self.changed[id].insert(address.module.clone());
             }
@@ -52,24 +52,12 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns whether the targets include an instance, or depend on the instance's resource.
-    fn may_delete(&self, address: &InstanceAddress) -> bool {
-        let is_dependency =
-            |id: NodeId| self.selected[id] && !self.graph.is_targeted(id, &self.options.targets);
-        self.is_selected(address)
-            || (self.mode == Mode::Plan
-                && (self.graph.find_resource(&address.config_resource()))
-                    .is_some_and(is_dependency))
-    }
-
     pub(super) fn plan_deletions(&mut self, refactorings: &Refactorings<'_>) {
         let dependents = self.dependents_of_targets();
-        let is_deleted = |walk: &Self, address: &InstanceAddress| {
-            walk.may_delete(address) || dependents.contains(&address.config_resource())
-        };
+        self.plan.coverage.related.extend(dependents);
         let unclaimed = mem::take(&mut self.unclaimed).into_iter();
         let (orphans, others): (BTreeMap<_, _>, _) =
-            unclaimed.partition(|(address, _)| is_deleted(self, address));
+            unclaimed.partition(|(address, _)| self.plan.covers_instance(address));
         self.unclaimed = others;
         let orphans = orphans.into_iter();
         let tasks = orphans.filter_map(|(address, moved)| self.deletion(address, moved));
@@ -80,7 +68,7 @@ impl<'a> Walk<'a> {
             (tasks.iter()).filter_map(|it| Some((it.address.clone(), it.prior.clone()?)));
         self.plan.prior_state.resources.extend(refreshed);
         let doomed = mem::take(&mut self.doomed).into_iter();
-        tasks.extend(doomed.filter(|task| is_deleted(self, &task.address)));
+        tasks.extend(doomed.filter(|task| self.plan.covers_instance(&task.address)));
         let (forgotten, mut tasks): (Vec<_>, Vec<_>) = (tasks.into_iter()).partition(|task| {
             self.mode == Mode::Plan && refactorings.is_forgotten(&task.address.config_resource())
         });
@@ -156,6 +144,7 @@ impl<'a> Walk<'a> {
             prior: Some(moved.object),
             config: Value::dynamic(),
             failed: false,
+            is_settled: false,
             detail: (),
         })
     }

@@ -88,7 +88,8 @@ impl<'a> Walk<'a> {
         if !self.options.targets.is_empty() {
             return;
         }
-        for (address, import) in &self.imports {
+        let imports = self.imports.iter();
+        for (address, import) in imports.filter(|(it, _)| self.plan.covers_instance(it)) {
             let summary = format!("cannot import to `{address}`: no such instance is declared");
             (self.report).push(Diagnostic::error(summary).at(&import.span));
         }

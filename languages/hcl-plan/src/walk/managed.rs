@@ -98,7 +98,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns the reason to replace an object regardless of its attributes.
-    fn requested_replacement(
+    pub(super) fn requested_replacement(
         &self,
         task: &InstanceTask<'a>,
     ) -> Result<Option<ActionReason>, Diagnostic> {

@@ -5,6 +5,7 @@
 
 mod conditions;
 mod data;
+mod deferral;
 mod deletions;
 mod imports;
 mod managed;
@@ -14,6 +15,7 @@ mod providers;
 mod resources;
 mod targets;
 mod task;
+mod unchanged;
 mod variables;
 
 use std::cell::{Cell, RefCell};
@@ -29,6 +31,7 @@ use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 
 use crate::changes::Plan;
+use crate::coverage::DeferralReason;
 use crate::graph::{Graph, NodeId, NodeKind};
 use crate::moves::{MovedObject, Refactorings};
 use crate::options::Options;
@@ -63,6 +66,7 @@ pub(crate) struct Walk<'a> {
     selected: Vec<bool>,
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
+    deferred: BTreeMap<NodeId, DeferralReason>,
     /// Number of resource and module instances so far.
     instance_count: Cell<usize>,
     providers: BTreeMap<(NodeId, InstanceKey), Arc<ProviderInstance>>,
@@ -100,6 +104,7 @@ impl<'a> Walk<'a> {
             values: Values::new(graph),
             selected: vec![true; graph.nodes.len()],
             failed: vec![false; graph.nodes.len()],
+            deferred: BTreeMap::new(),
             instance_count: Cell::new(0),
             providers: BTreeMap::new(),
             unclaimed: BTreeMap::new(),
@@ -120,6 +125,12 @@ impl<'a> Walk<'a> {
         self.values
     }
 
+    /// Evaluates every node, but leaves the provider's validation of `stored` blocks to the plan.
+    pub(crate) fn evaluate_except(mut self, stored: impl Iterator<Item = ConfigResource>) {
+        self.stored.extend(stored.map(|block| (block, Vec::new())));
+        self.run();
+    }
+
     /// Plans the changes to `objects`. `providers` are the nodes that deletions need.
     pub(crate) fn plan(
         mut self,
@@ -134,6 +145,8 @@ impl<'a> Walk<'a> {
         self.unclaimed = objects;
         self.plan.dependencies = self.graph.by_resource(&self.graph.nearest_resources());
         self.selected = self.selection(providers);
+        self.plan.coverage.targets = self.options.targets.clone();
+        self.describe_blocks();
         self.declare_checks();
         self.note_undeclared();
         self.run();
@@ -145,6 +158,7 @@ impl<'a> Walk<'a> {
                 instances.iter().map(|instance| &instance.address).collect()
             };
             refactorings.check_sources(&self.plan, instances, self.report);
+            self.defer_deletions();
             self.plan_deletions(refactorings);
             self.plan_output_deletions();
             self.check_options();
@@ -162,6 +176,19 @@ impl<'a> Walk<'a> {
         needed.collect()
     }
 
+    /// Records the properties of blocks that follow from the graph alone.
+    fn describe_blocks(&mut self) {
+        let blocks = self.graph.order();
+        for (id, block) in blocks.filter_map(|id| Some((id, self.graph.config_resource(id)?))) {
+            if self.create_before_destroy[id] {
+                self.plan.create_before_destroy.insert(block.clone());
+            }
+            if self.is_dependency_of_target(id) {
+                self.plan.coverage.related.insert(block);
+            }
+        }
+    }
+
     fn finish(mut self) -> Plan {
         let untouched = self.unclaimed.into_iter();
         let state = &mut self.plan.prior_state;
@@ -177,14 +204,16 @@ impl<'a> Walk<'a> {
     fn run(&mut self) {
         for stage in &self.graph.stages {
             for &id in &stage.values {
-                if self.selected[id] && self.is_ready(id) {
+                if self.selected[id] && self.is_ready(id) && !self.defer_if_unknown(id) {
                     let errors = self.report.error_count();
                     self.evaluate_node(id);
                     self.failed[id] = self.report.error_count() > errors;
                 }
             }
             let mut batch = stage.resources.clone();
-            batch.retain(|id| self.selected[*id] && self.is_ready(*id));
+            batch.retain(|id| {
+                self.selected[*id] && self.is_ready(*id) && !self.defer_if_unknown(*id)
+            });
             match self.mode {
                 Mode::Validate => self.validate_resources(&batch),
                 _ => self.plan_resources(&batch),

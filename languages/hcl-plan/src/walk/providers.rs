@@ -1,5 +1,6 @@
 //! Configures providers, and selects the provider instance of a resource instance.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anneal_hcl_config::Repetition;
@@ -12,7 +13,7 @@ use super::task::translate;
 use super::{Mode, Walk};
 use crate::body::Storage;
 use crate::expansion::{Item, expand, unknown_error};
-use crate::graph::{NodeId, NodeKind, ProviderBody, ProviderNode, ResourceNode};
+use crate::graph::{ModuleId, NodeId, NodeKind, ProviderBody, ProviderNode, ResourceNode};
 use crate::providers::{ProviderInstance, Providers, Response};
 use crate::scope::InstanceScope;
 
@@ -24,18 +25,35 @@ impl Walk<'_> {
         };
         let scope = self.scope(site);
         let items = self.accept(&scope, self.provider_items(node, &scope));
-        let mut configured = Vec::new();
+        let (mut configured, mut configs) = (Vec::new(), BTreeMap::new());
         for item in items.unwrap_or_default() {
             let instance = ProviderInstance {
                 config: node.address.clone(),
                 key: item.key.clone(),
             };
-            let diagnostics = self.configure(node, &instance, &scope.with_item(&item));
+            let diagnostics =
+                self.configure(node, &instance, &scope.with_item(&item), &mut configs);
             let describe = |it: Diagnostic| it.in_module(scope.module()).for_address(&instance);
             self.report.extend(diagnostics.into_iter().map(describe));
             configured.push(((id, item.key), Arc::new(instance)));
         }
         self.providers.extend(configured);
+        self.plan.provider_configs.extend(configs);
+    }
+
+    /// Returns whether the instances or the arguments of a provider are unknown.
+    pub(super) fn has_unknown_config(&self, node: &ProviderNode<'_>, module: ModuleId) -> bool {
+        self.values.sites(module).any(|site| {
+            let scope = self.scope(site);
+            let is_unknown = |item: &Item| match &node.body {
+                ProviderBody::Written(template) => template
+                    .evaluate(&scope.with_item(item), Storage::Transient)
+                    .is_ok_and(|config| !config.is_wholly_known()),
+                ProviderBody::Empty(..) => false,
+            };
+            expand(&repetition(node), &scope)
+                .is_ok_and(|items| items.is_none_or(|items| items.iter().any(is_unknown)))
+        })
     }
 
     fn provider_items(
@@ -43,8 +61,7 @@ impl Walk<'_> {
         node: &ProviderNode<'_>,
         scope: &InstanceScope<'_>,
     ) -> Result<Vec<Item>, Diagnostic> {
-        let for_each = node.block.and_then(|block| block.for_each.clone());
-        let repetition = for_each.map_or(Repetition::Single, Repetition::ForEach);
+        let repetition = repetition(node);
         match expand(&repetition, scope)? {
             _ if self.mode == Mode::Validate => Ok(vec![Item::default()]),
             items => items.ok_or_else(|| unknown_error(&repetition)),
@@ -56,6 +73,7 @@ impl Walk<'_> {
         node: &ProviderNode<'_>,
         instance: &ProviderInstance,
         scope: &InstanceScope<'_>,
+        configs: &mut BTreeMap<ProviderInstance, Value>,
     ) -> Diagnostics {
         let (marked, template) = match &node.body {
             ProviderBody::Written(template) => match template.evaluate(scope, Storage::Transient) {
@@ -75,6 +93,7 @@ impl Walk<'_> {
                 return vec![Diagnostic::error(summary).with_detail(hint)];
             }
         };
+        configs.insert(instance.clone(), marked.clone());
         let (providers, config) = (self.graph.catalog.providers, marked.unmark_deep().0);
         let located = |response: Response<()>| {
             translate(
@@ -123,6 +142,11 @@ impl Walk<'_> {
             Diagnostic::error(format!("`{name}{key}` is not configured")).at(span)
         })
     }
+}
+
+fn repetition(node: &ProviderNode<'_>) -> Repetition {
+    let for_each = node.block.and_then(|block| block.for_each.clone());
+    for_each.map_or(Repetition::Single, Repetition::ForEach)
 }
 
 fn provider_key(value: Value, span: &Span) -> Result<InstanceKey, Diagnostic> {

@@ -41,6 +41,10 @@ impl<'a> Walk<'a> {
         }
         self.evaluate_configs(&mut tasks);
         for task in &mut tasks {
+            task.is_settled = self.stored.contains_key(&task.address.config_resource());
+        }
+        self.validate_configs(&mut tasks);
+        for task in &mut tasks {
             task.detail.value = Value::unknown(task.resource_type.ty().clone());
             self.check_postconditions(task);
             let Declared { node, value, .. } = &task.detail;
@@ -54,9 +58,11 @@ impl<'a> Walk<'a> {
 
     pub(super) fn plan_resources(&mut self, batch: &[NodeId]) {
         let (groups, mut tasks) = self.expand_resources(batch);
+        self.evaluate_configs(&mut tasks);
+        self.skip_unchanged(&mut tasks);
         self.load_prior(&mut tasks);
         self.import(&mut tasks);
-        self.evaluate_configs(&mut tasks);
+        self.validate_configs(&mut tasks);
         tasks.iter_mut().for_each(mark_imported);
         self.plan_managed(&mut tasks);
         self.read_data(&mut tasks);
@@ -152,6 +158,7 @@ impl<'a> Walk<'a> {
             prior,
             config: unknown,
             failed: false,
+            is_settled: false,
             detail,
         })
     }
@@ -160,7 +167,7 @@ impl<'a> Walk<'a> {
         self.scope(detail.site).with_item(&detail.item)
     }
 
-    /// Checks the preconditions, evaluates the bodies, and has the providers validate the results.
+    /// Checks the preconditions and evaluates the bodies.
     fn evaluate_configs(&self, tasks: &mut [InstanceTask<'a>]) {
         for task in tasks.iter_mut().filter(|task| !task.failed) {
             let (node, scope) = (task.detail.node, self.task_scope(&task.detail));
@@ -177,6 +184,9 @@ impl<'a> Walk<'a> {
                 Err(errors) => self.report_for(task, errors),
             }
         }
+    }
+
+    fn validate_configs(&self, tasks: &mut [InstanceTask<'a>]) {
         let request = |task: &InstanceTask<'a>| {
             let is_complete = task.config.is_known() && task.detail.node.body.is_valid;
             is_complete.then(|| ValidateRequest {
@@ -227,6 +237,9 @@ impl<'a> Walk<'a> {
 
     fn record_task(&mut self, mut task: InstanceTask<'a>) {
         let id = task.detail.id;
+        if self.mode == Mode::Plan {
+            (self.plan.configs).insert(task.address.clone(), task.config.clone());
+        }
         if let Some(change) = mem::take(&mut task.detail.change) {
             if change.action != Action::NoOp && !self.changed[id].contains(&change.address.module) {
                 self.changed[id].insert(change.address.module.clone());

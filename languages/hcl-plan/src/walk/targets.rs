@@ -3,7 +3,7 @@
 use anneal_hcl_config::address::{InstanceAddress, Target};
 use anneal_hcl_syntax::Diagnostic;
 
-use super::Walk;
+use super::{Mode, Walk};
 use crate::changes::ResourceChange;
 use crate::graph::NodeId;
 
@@ -14,9 +14,20 @@ impl Walk<'_> {
         targets.is_empty() || targets.iter().any(|target| target.contains(address))
     }
 
+    /// Returns whether a node is planned only because a target depends on the node.
+    pub(super) fn is_dependency_of_target(&self, id: NodeId) -> bool {
+        let targets = &self.options.targets;
+        self.mode == Mode::Plan
+            && !targets.is_empty()
+            && self.selected[id]
+            && !self.graph.is_targeted(id, targets)
+    }
+
     pub(super) fn check_options(&self) {
         for (address, moved) in &self.unclaimed {
-            if let Some(previous) = &moved.previous_address {
+            if let Some(previous) = &moved.previous_address
+                && !self.plan.deferred.contains_key(&address.config_resource())
+            {
                 let summary = format!("-target excludes the move of `{previous}` to `{address}`");
                 let hint = format!("Add -target={address}, or plan without -target.");
                 self.report
@@ -48,7 +59,13 @@ impl Walk<'_> {
         }
         for address in &self.options.replace {
             let keys = self.plan.resource_keys.get(&address.abs_resource());
-            if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {
+            if self.plan.deferred.contains_key(&address.config_resource()) {
+                let summary =
+                    format!("-replace={address} has no effect, because the instance is deferred");
+                let hint = "Repeat the option after this plan is applied.";
+                self.report
+                    .push(Diagnostic::warning(summary).with_detail(hint));
+            } else if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {
                 let summary = format!("-replace={address} matches no instance");
                 self.report.push(
                     Diagnostic::warning(summary)

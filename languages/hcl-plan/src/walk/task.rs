@@ -38,6 +38,8 @@ pub(super) struct Task<'a, D> {
     pub(super) config: Value,
     /// Whether an error excludes the instance from the remaining steps.
     pub(super) failed: bool,
+    /// Whether the instance needs no provider call.
+    pub(super) is_settled: bool,
     pub(super) detail: D,
 }
 
@@ -121,6 +123,7 @@ impl<'a, D> Task<'a, D> {
             prior: self.prior,
             config: self.config,
             failed: self.failed,
+            is_settled: self.is_settled,
             detail: (),
         }
     }
@@ -142,7 +145,9 @@ impl<'a> Walk<'a> {
         send: impl Fn(&WithBuiltin<'a>, &[R]) -> Vec<Response<T>>,
         mut accept: impl FnMut(&mut Task<'a, D>, T),
     ) {
-        let mut remaining = tasks.iter_mut().filter(|task| !task.failed);
+        let mut remaining = tasks
+            .iter_mut()
+            .filter(|task| !task.failed && !task.is_settled);
         while !self.should_stop() {
             let requests = remaining.by_ref();
             let requests = requests.filter_map(|task| Some((request(task)?, task)));

@@ -7,11 +7,14 @@ use std::path::{Path, PathBuf};
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_provider::{Companion, default_host_dir};
-use anneal_terraform::install::{Address, Error, ProviderSources, Requirement, resolve};
+use anneal_terraform::install::{
+    Address, Constraint, Error, ProviderSources, Requirement, SelectedProvider, resolve,
+};
 use futures_util::future::join_all;
+use serde::Deserialize as _;
 
 use super::lock_file::{LOCK_FILE, LockEntry, LockFile};
-use super::{Requirements, new_runtime};
+use super::{Requirements, StoredPrograms, new_runtime};
 
 /// The default number of concurrent provider calls. Matches OpenTofu, and is tolerated by the rate
 /// limits of cloud APIs.
@@ -88,7 +91,9 @@ pub fn init(
 ) -> Result<InitReport, Diagnostics> {
     let installer = Installer::new(options)?;
     let wanted = installer.requirements(requirements, upgrade)?;
-    let packages = wanted.values().map(|it| resolve(&installer.sources, it));
+    let packages = wanted
+        .values()
+        .map(|it| resolve(&installer.sources.all, it));
     let packages = new_runtime()?.block_on(join_all(packages));
     let errors = wanted
         .keys()
@@ -148,9 +153,18 @@ fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagn
     }
 }
 
+/// The places in which providers are searched.
+#[derive(Clone)]
+pub(super) struct Sources {
+    /// The sources that engines search too.
+    pub(super) host: ProviderSources,
+    /// The host's sources and the plugin directories of the configuration.
+    pub(super) all: ProviderSources,
+}
+
 /// The sources and locked versions of a configuration's providers.
 pub(super) struct Installer {
-    pub(super) sources: ProviderSources,
+    pub(super) sources: Sources,
     lock_file: LockFile,
 }
 
@@ -160,19 +174,46 @@ impl Installer {
         let sources = sources.map_err(|error| {
             vec![Diagnostic::error("invalid CLI configuration").with_detail(explain(&error))]
         })?;
+        let all = (sources.clone())
+            .with_folder(options.directory.join("terraform.d/plugins"))
+            .with_folder(options.data_dir().join("providers"));
         Ok(Self {
-            sources: sources
-                .with_folder(options.directory.join("terraform.d/plugins"))
-                .with_folder(options.data_dir().join("providers")),
+            sources: Sources { host: sources, all },
             lock_file: LockFile::read(&options.directory)?,
         })
     }
 
     pub(super) fn warnings(&self) -> Diagnostics {
-        let warning = self.sources.warning().map(str::to_owned);
+        let warning = self.sources.host.warning().map(str::to_owned);
         let warning =
             warning.map(|it| Diagnostic::warning("invalid CLI configuration").with_detail(it));
         warning.into_iter().collect()
+    }
+
+    /// Adds the providers that only stored objects need. Without an entry in the lock file, a
+    /// provider keeps its earlier version for as long as the configuration accepts that version.
+    pub(super) fn stack_requirements(
+        &self,
+        requirements: &Requirements,
+        stored: &StoredPrograms,
+    ) -> Result<BTreeMap<ProviderAddress, Requirement>, Diagnostics> {
+        let mut requirements = requirements.clone();
+        for address in stored.keys() {
+            requirements.entry(address.clone()).or_default();
+        }
+        let mut requirements = self.requirements(&requirements, false)?;
+        for (address, requirement) in &mut requirements {
+            if requirement.locked.is_none()
+                && let Some(Some(program)) = stored.get(address)
+                && let Ok(SelectedProvider { version, .. }) = SelectedProvider::deserialize(program)
+                // A build from `dev_overrides` has a pre-release version that no source offers.
+                && version.pre.is_empty()
+                && requirement.constraint.allows(&version)
+            {
+                requirement.constraint = Constraint::exactly(&version);
+            }
+        }
+        Ok(requirements)
     }
 
     /// Combines the configuration's constraints with the lock file.

@@ -6,13 +6,15 @@ use std::sync::{Arc, Mutex};
 
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value};
-use anneal_terraform::install::{ProviderPackage, ProviderSources, Requirement, resolve};
+use anneal_terraform::install::{ProviderPackage, Requirement, SelectedProvider, resolve};
 use anneal_terraform::wire::Empty;
 use anneal_terraform::{ChildPlugin, SchemaCache, SchemaKind};
 use tokio::sync::OnceCell;
 
-use super::install::{PluginOptions, explain};
+use super::install::{PluginOptions, Sources, explain};
 use super::lock;
+use super::pool::{Origin, Processes};
+use super::selection::select;
 use super::session::Session;
 
 /// A value that is computed once. A failure is remembered too, so that it is not retried per call.
@@ -20,14 +22,15 @@ type Lazy<T> = OnceCell<Result<Arc<T>, String>>;
 
 pub(super) struct Plugin {
     requirement: Requirement,
-    sources: ProviderSources,
+    sources: Sources,
     options: PluginOptions,
+    processes: Arc<Processes>,
     package: Lazy<ProviderPackage>,
     schemas: Lazy<Schemas>,
-    /// The process for calls that need no configuration. The first configuration also uses it.
+    /// The process for calls that need no configuration. A configuration may share it.
     first: Lazy<Session>,
-    /// The process of each distinct provider configuration.
-    configured: tokio::sync::Mutex<Vec<(Value, Arc<Session>)>>,
+    /// Held while a process is chosen for a provider configuration.
+    choosing: tokio::sync::Mutex<()>,
     /// All processes that have completed their handshake.
     started: Mutex<Vec<Arc<Session>>>,
 }
@@ -35,17 +38,19 @@ pub(super) struct Plugin {
 impl Plugin {
     pub(super) fn new(
         requirement: Requirement,
-        sources: ProviderSources,
+        sources: Sources,
         options: PluginOptions,
+        processes: Arc<Processes>,
     ) -> Self {
         Self {
             requirement,
             sources,
             options,
+            processes,
             package: Lazy::new(),
             schemas: Lazy::new(),
             first: Lazy::new(),
-            configured: tokio::sync::Mutex::default(),
+            choosing: tokio::sync::Mutex::default(),
             started: Mutex::default(),
         }
     }
@@ -78,17 +83,20 @@ impl Plugin {
     /// Returns the process for a provider configuration. A process can be configured only once, so
     /// each distinct configuration needs its own.
     pub(super) async fn session_for(&self, config: &Value) -> Result<Arc<Session>, String> {
-        let mut configured = self.configured.lock().await;
-        if let Some((_, session)) = configured.iter().find(|(other, _)| other == config) {
-            return Ok(Arc::clone(session));
-        }
-        let session = match configured.is_empty() {
-            true => self.first().await?,
-            false => self.start().await?,
+        let _choosing = self.choosing.lock().await;
+        self.first().await?;
+        let session = match self.sessions().into_iter().find(|it| it.accepts(config)) {
+            Some(session) => session,
+            None => self.acquire(Some(config)).await?,
         };
+        session.config.get_or_init(|| config.clone());
         initialize(&*self.schemas().await?, &session).await?;
-        configured.push((config.clone(), Arc::clone(&session)));
         Ok(session)
+    }
+
+    pub(super) async fn selection(&self) -> Result<SelectedProvider, String> {
+        let package = self.package().await?;
+        select(&self.sources, &self.requirement.source, &package).await
     }
 
     pub(super) fn sessions(&self) -> Vec<Arc<Session>> {
@@ -97,18 +105,29 @@ impl Plugin {
 
     async fn package(&self) -> Result<Arc<ProviderPackage>, String> {
         let install = async || {
-            let package = resolve(&self.sources, &self.requirement).await;
+            let package = resolve(&self.sources.all, &self.requirement).await;
             package.map(Arc::new).map_err(|error| explain(&error))
         };
         self.package.get_or_init(install).await.clone()
     }
 
     async fn first(&self) -> Result<Arc<Session>, String> {
-        self.first.get_or_init(|| self.start()).await.clone()
+        self.first.get_or_init(|| self.acquire(None)).await.clone()
     }
 
-    async fn start(&self) -> Result<Arc<Session>, String> {
+    /// Takes a process that accepts `config` from the pool, or starts a process.
+    async fn acquire(&self, config: Option<&Value>) -> Result<Arc<Session>, String> {
         let package = self.package().await?;
+        let origin = Origin::new(&package.sha256, &self.options)?;
+        let session = match self.processes.take(&origin, config) {
+            Some(session) => session,
+            None => Arc::new(Session::new(self.start(package).await?, origin)),
+        };
+        lock(&self.started).push(Arc::clone(&session));
+        Ok(session)
+    }
+
+    async fn start(&self, package: Arc<ProviderPackage>) -> Result<ChildPlugin, String> {
         let (options, variables) = (self.options.clone(), self.variables());
         let name = self.requirement.source.to_string();
         // A separate task runs on the runtime's worker thread, which outlives the calling thread.
@@ -121,9 +140,7 @@ impl Plugin {
             ChildPlugin::start(companion, &name, &package.program, directory, &variables).await
         });
         let process = process.await.map_err(|error| error.to_string())?;
-        let session = Arc::new(Session::new(process.map_err(|error| error.to_string())?));
-        lock(&self.started).push(Arc::clone(&session));
-        Ok(session)
+        process.map_err(|error| error.to_string())
     }
 
     /// Returns defaults for the plugin's environment. Without them, the plugin SDKs format a trace

@@ -1,19 +1,25 @@
 //! A running plugin process and the state that belongs to that process.
 
-use std::sync::Mutex;
-use std::time::Duration;
+use std::sync::{Mutex, OnceLock};
+use std::time::{Duration, Instant};
 
+use anneal_hcl_value::Value;
 use anneal_terraform::wire::{CloseEphemeralResourceRequest, Diagnostic};
 use anneal_terraform::{CallError, ChildPlugin};
 use tokio::sync::OnceCell;
 
 use super::lock;
+use super::pool::Origin;
 
 /// How long a provider may take to close an ephemeral resource at the end of a run.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Session {
     pub(super) process: ChildPlugin,
+    pub(super) origin: Origin,
+    pub(super) started: Instant,
+    /// The provider configuration for which the process is reserved.
+    pub(super) config: OnceLock<Value>,
     pub(super) has_sent_schemas: OnceCell<()>,
     /// The diagnostics of the only request to configure the process.
     pub(super) configuration: OnceCell<Vec<Diagnostic>>,
@@ -22,13 +28,21 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(process: ChildPlugin) -> Self {
+    pub(super) fn new(process: ChildPlugin, origin: Origin) -> Self {
         Self {
             process,
+            origin,
+            started: Instant::now(),
+            config: OnceLock::new(),
             has_sent_schemas: OnceCell::new(),
             configuration: OnceCell::new(),
             ephemerals: Mutex::default(),
         }
+    }
+
+    /// Returns whether the process is unconfigured or has exactly this configuration.
+    pub(super) fn accepts(&self, config: &Value) -> bool {
+        self.config.get().is_none_or(|own| own == config)
     }
 
     /// Converts the error of a call to a message, which includes the output of a crashed plugin.

@@ -175,7 +175,7 @@ impl PluginProcess {
         }
     }
 
-    pub(super) fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.child.ended.borrow().is_none()
     }
 

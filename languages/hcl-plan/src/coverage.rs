@@ -1,0 +1,95 @@
+//! The parts of a configuration that a plan leaves out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, Target};
+
+use crate::state::StateObject;
+
+/// The reason why a block cannot be planned yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DeferralReason {
+    /// Holds the name of the block's unknown argument: `count`, `for_each` or `enabled`.
+    UnknownInstances(&'static str),
+    /// Holds the address of the module whose instances are unknown.
+    UnknownModule(String),
+    /// Holds the address of the provider configuration that has unknown values.
+    UnknownProvider(String),
+    /// An argument is unknown, and cannot be evaluated during the apply.
+    UnknownValue,
+    /// The block depends on this deferred block.
+    Dependency(ConfigResource),
+    /// The block is removed, but an object of this deferred block still depends on its objects.
+    Dependent(ConfigResource),
+}
+
+impl fmt::Display for DeferralReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UnknownInstances(argument) => write!(f, "`{argument}` is not known yet"),
+            Self::UnknownModule(module) => write!(f, "the instances of {module} are not known yet"),
+            Self::UnknownProvider(provider) => {
+                write!(f, "the configuration of {provider} is not known yet")
+            }
+            Self::UnknownValue => f.write_str("an argument needs a value that is not known yet"),
+            Self::Dependency(block) => write!(f, "depends on {block}, which is deferred"),
+            Self::Dependent(block) => write!(f, "still used by {block}, which is deferred"),
+        }
+    }
+}
+
+/// The instances that the targets of a plan select. The default selects all instances.
+#[derive(Clone, Debug, Default)]
+pub struct Coverage {
+    pub(crate) targets: Vec<Target>,
+    /// The blocks that are planned as a whole because of their relation to a target.
+    pub(crate) related: BTreeSet<ConfigResource>,
+    /// The stored addresses of the objects whose move is deferred.
+    pub(crate) unmoved: BTreeSet<InstanceAddress>,
+}
+
+impl Coverage {
+    pub(crate) fn includes(&self, block: &ConfigResource) -> bool {
+        self.includes_whole(block) || self.targets.iter().any(|it| it.may_contain(block))
+    }
+
+    pub(crate) fn includes_instance(&self, address: &InstanceAddress) -> bool {
+        !self.unmoved.contains(address)
+            && (self.includes_whole(&address.config_resource())
+                || self.targets.iter().any(|it| it.contains(address)))
+    }
+
+    fn includes_whole(&self, block: &ConfigResource) -> bool {
+        self.targets.is_empty() || self.related.contains(block)
+    }
+}
+
+/// Defers the deletion of the removed blocks on which the `objects` of deferred blocks depend,
+/// because an object must outlive its dependents.
+pub(crate) fn keep_dependencies<'a>(
+    deferred: &mut BTreeMap<ConfigResource, DeferralReason>,
+    objects: impl Iterator<Item = (&'a InstanceAddress, &'a StateObject)>,
+    is_declared: impl Fn(&ConfigResource) -> bool,
+) {
+    if deferred.is_empty() {
+        return;
+    }
+    let mut stored = BTreeMap::<_, BTreeSet<_>>::new();
+    for (address, object) in objects {
+        let dependencies = stored.entry(address.config_resource()).or_default();
+        dependencies.extend(object.dependencies.iter());
+    }
+    let mut pending: Vec<_> = deferred.keys().cloned().collect();
+    while let Some(block) = pending.pop() {
+        for &dependency in stored.get(&block).into_iter().flatten() {
+            if stored.contains_key(dependency)
+                && !is_declared(dependency)
+                && !deferred.contains_key(dependency)
+            {
+                deferred.insert(dependency.clone(), DeferralReason::Dependent(block.clone()));
+                pending.push(dependency.clone());
+            }
+        }
+    }
+}

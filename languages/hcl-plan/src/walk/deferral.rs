@@ -1,0 +1,107 @@
+//! Defers the nodes that cannot be planned until other changes are applied.
+//!
+//! A deferred node is skipped in all instances of its module, and so are its dependents.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::budget;
+use anneal_hcl_config::Repetition;
+
+use super::{Mode, Walk};
+use crate::coverage::{DeferralReason, keep_dependencies};
+use crate::expansion::{argument_name, expand};
+use crate::graph::{ModuleId, NodeId, NodeKind};
+
+impl Walk<'_> {
+    /// Defers a node if necessary, and returns whether the node is deferred.
+    pub(super) fn defer_if_unknown(&mut self, id: NodeId) -> bool {
+        if self.mode != Mode::Plan || !self.options.allow_deferral {
+            return false;
+        }
+        let reason = self.inherited_reason(id).or_else(|| self.own_reason(id));
+        reason.map(|reason| self.defer_node(id, reason)).is_some()
+    }
+
+    fn defer_node(&mut self, id: NodeId, reason: DeferralReason) {
+        if let Some(block) = self.graph.config_resource(id) {
+            self.plan.deferred.insert(block, reason.clone());
+        }
+        self.deferred.insert(id, reason);
+    }
+
+    fn inherited_reason(&self, id: NodeId) -> Option<DeferralReason> {
+        let mut dependencies = self.graph.nodes[id].dependencies.iter();
+        let (dependency, reason) = dependencies.find_map(|it| self.deferred.get_key_value(it))?;
+        let block = self.graph.config_resource(*dependency);
+        Some(block.map_or_else(|| reason.clone(), DeferralReason::Dependency))
+    }
+
+    fn own_reason(&self, id: NodeId) -> Option<DeferralReason> {
+        let node = &self.graph.nodes[id];
+        let is_unknown = |repetition, module| self.is_expansion_pending(id, repetition, module);
+        match &node.kind {
+            NodeKind::Expand => {
+                let module = &self.graph.modules[node.module];
+                let (parent, call) = module.caller?;
+                is_unknown(&call.repetition, parent)
+                    .then(|| DeferralReason::UnknownModule(module.config.path.to_string()))
+            }
+            NodeKind::Resource(resource) => {
+                let repetition = &resource.block.repetition;
+                is_unknown(repetition, node.module)
+                    .then(|| DeferralReason::UnknownInstances(argument_name(repetition)))
+            }
+            NodeKind::Provider(provider) => (self.awaits_changes(id)
+                && self.has_unknown_config(provider, node.module))
+            .then(|| DeferralReason::UnknownProvider(provider.address.to_string())),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the instances are unknown in any instance of `module`, and the apply may
+    /// change that. Errors are reported later, by the expansion itself.
+    fn is_expansion_pending(&self, id: NodeId, repetition: &Repetition, module: ModuleId) -> bool {
+        let is_unknown = |site| matches!(expand(repetition, &self.scope(site)), Ok(None));
+        repetition.expr().is_some()
+            && self.awaits_changes(id)
+            && self.values.sites(module).any(is_unknown)
+    }
+
+    /// Returns whether a node depends on a managed resource that has changes. Otherwise, an unknown
+    /// value comes from a function such as `timestamp`, and is just as unknown in the next plan.
+    fn awaits_changes(&self, id: NodeId) -> bool {
+        let (mut visited, mut stack) = (BTreeSet::new(), vec![id]);
+        while let Some(next) = stack.pop() {
+            let node = &self.graph.nodes[next];
+            let is_managed = node.is_managed() || matches!(node.kind, NodeKind::Close);
+            if is_managed && !self.changed[next].is_empty() {
+                return true;
+            }
+            if visited.insert(next) && budget::spend(1).is_ok() {
+                stack.extend(&node.dependencies);
+            }
+        }
+        false
+    }
+
+    /// Defers the deletions that need a deferred provider, or that a deferred object must precede.
+    pub(super) fn defer_deletions(&mut self) {
+        let is_declared = |block: &_| self.graph.find_resource(block).is_some();
+        for (address, moved) in &self.unclaimed {
+            let provider = self.graph.providers.get(&moved.object.provider.config);
+            if let Some(reason) = provider.and_then(|id| self.deferred.get(id))
+                && !is_declared(&address.config_resource())
+                && self.is_selected(address)
+            {
+                (self.plan.deferred).insert(address.config_resource(), reason.clone());
+            }
+        }
+        let objects = self.unclaimed.iter().map(|(it, moved)| (it, &moved.object));
+        keep_dependencies(&mut self.plan.deferred, objects, is_declared);
+        for (address, moved) in &self.unclaimed {
+            if self.plan.deferred.contains_key(&address.config_resource()) {
+                (self.plan.coverage.unmoved).extend(moved.previous_address.clone());
+            }
+        }
+    }
+}

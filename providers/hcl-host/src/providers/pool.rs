@@ -1,0 +1,181 @@
+//! Keeps plugin processes running between plans, because a large plugin takes seconds to start and
+//! to authenticate.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, Instant};
+
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::Value;
+use futures_util::future::join_all;
+use tokio::runtime::Runtime;
+
+use super::install::PluginOptions;
+use super::session::Session;
+use super::{Plugins, Requirements, StoredPrograms, lock, new_runtime};
+
+/// The limits of a [`PluginPool`].
+#[derive(Clone, Copy, Debug)]
+pub struct PoolLimits {
+    /// How long an unused process keeps running.
+    pub idle_timeout: Duration,
+    /// The age at which a process is no longer reused. Providers read credentials only once.
+    pub max_age: Duration,
+    /// The maximum number of unused processes. Each may occupy hundreds of megabytes.
+    pub max_idle: usize,
+}
+
+impl Default for PoolLimits {
+    fn default() -> Self {
+        Self {
+            // Long enough to review a plan before applying it.
+            idle_timeout: Duration::from_secs(120),
+            // A third of the shortest lifetime of AWS session credentials.
+            max_age: Duration::from_secs(300),
+            max_idle: 8,
+        }
+    }
+}
+
+/// Plugin processes that earlier plans have left running. A process serves a single plan at a time.
+///
+/// Dropping the pool kills its unused processes without blocking, once no plan uses the pool.
+#[derive(Default)]
+pub struct PluginPool {
+    limits: PoolLimits,
+    /// Created on first use, so that an unused pool costs no thread.
+    processes: Mutex<Option<Arc<Processes>>>,
+}
+
+impl PluginPool {
+    pub fn new(limits: PoolLimits) -> Self {
+        Self {
+            limits,
+            processes: Mutex::default(),
+        }
+    }
+
+    /// Like [`Plugins::new`], but reuses processes, and adds the providers of a stack's state.
+    /// Dropping the result closes its ephemeral resources and returns its processes to the pool.
+    ///
+    /// # Errors
+    ///
+    /// Returns diagnostics if the lock file or the CLI configuration is invalid.
+    pub fn plugins(
+        &self,
+        requirements: &Requirements,
+        stored: &StoredPrograms,
+        options: &PluginOptions,
+    ) -> Result<Plugins, Diagnostics> {
+        let processes = match &mut *lock(&self.processes) {
+            Some(processes) => Arc::clone(processes),
+            unset => Arc::clone(unset.insert(Processes::new(self.limits)?)),
+        };
+        Plugins::with_processes(processes, requirements, stored, options)
+    }
+}
+
+/// The properties of a process that are fixed at its start. Only an equal origin permits reuse.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Origin {
+    sha256: String,
+    /// The device and inode of the working directory, which may be recreated under the same path.
+    directory: (u64, u64),
+    variables: BTreeMap<OsString, OsString>,
+}
+
+impl Origin {
+    pub(super) fn new(sha256: &str, options: &PluginOptions) -> Result<Self, String> {
+        let path = &options.directory;
+        let directory = std::fs::metadata(path)
+            .map_err(|error| format!("cannot use the directory {}: {error}", path.display()))?;
+        Ok(Self {
+            sha256: sha256.to_owned(),
+            directory: (directory.dev(), directory.ino()),
+            variables: options.variables.clone(),
+        })
+    }
+}
+
+/// The runtime that owns plugin processes, and the processes that no plan uses.
+pub(super) struct Processes {
+    limits: PoolLimits,
+    /// Each process with its expiry time, least recently used first.
+    idle: Mutex<Vec<(Arc<Session>, Instant)>>,
+    /// `None` only while dropping.
+    runtime: Option<Runtime>,
+}
+
+impl Processes {
+    pub(super) fn new(limits: PoolLimits) -> Result<Arc<Self>, Vec<Diagnostic>> {
+        Ok(Arc::new(Self {
+            limits,
+            idle: Mutex::default(),
+            runtime: Some(new_runtime()?),
+        }))
+    }
+
+    pub(super) fn runtime(&self) -> &Runtime {
+        let runtime = self.runtime.as_ref();
+        runtime.expect("the runtime exists until the drop")
+    }
+
+    /// Removes a running process from the pool. With `config`, the process must accept that
+    /// provider configuration.
+    pub(super) fn take(&self, origin: &Origin, config: Option<&Value>) -> Option<Arc<Session>> {
+        let mut idle = lock(&self.idle);
+        let position = idle.iter().rposition(|(session, expiry)| {
+            session.origin == *origin
+                && Instant::now() < *expiry
+                && session.process.is_running()
+                && config.is_none_or(|config| session.accepts(config))
+        })?;
+        Some(idle.remove(position).0)
+    }
+
+    /// Keeps the reusable processes of a finished plan, and stops the others. Blocks.
+    pub(super) fn release(self: &Arc<Self>, sessions: Vec<Arc<Session>>, may_reuse: bool) {
+        let runtime = self.runtime();
+        runtime.block_on(join_all(sessions.iter().map(|it| it.close_ephemerals())));
+        let (reusable, mut surplus): (Vec<_>, Vec<_>) = sessions
+            .into_iter()
+            .partition(|it| may_reuse && it.process.is_running());
+        let mut idle = lock(&self.idle);
+        for session in reusable {
+            let expiry = Instant::now() + self.limits.idle_timeout;
+            let expiry = expiry.min(session.started + self.limits.max_age);
+            runtime.spawn(expire(Arc::downgrade(self), expiry));
+            idle.push((session, expiry));
+        }
+        let excess = idle.len().saturating_sub(self.limits.max_idle);
+        surplus.extend(idle.drain(..excess).map(|(session, _)| session));
+        drop(idle);
+        runtime.block_on(stop(surplus));
+    }
+}
+
+impl Drop for Processes {
+    fn drop(&mut self) {
+        // Kills the remaining plugins, without waiting for a download or a digest.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// Waits until `time`, and stops the processes that have expired by then.
+async fn expire(processes: Weak<Processes>, time: Instant) {
+    tokio::time::sleep_until(time.into()).await;
+    let expired = processes.upgrade().map(|processes| {
+        let mut idle = lock(&processes.idle);
+        let expired = idle.extract_if(.., |(_, expiry)| *expiry <= time);
+        expired.map(|(session, _)| session).collect()
+    });
+    stop(expired.unwrap_or_default()).await;
+}
+
+async fn stop(sessions: Vec<Arc<Session>>) {
+    join_all(sessions.iter().map(|session| session.process.stop())).await;
+}
