@@ -87,6 +87,7 @@ pub(super) fn plan(
         replace,
         destroy: task.destroy,
         skip_refresh: task.skip_refresh,
+        ..Options::default()
     };
     let context = session.context(&loaded.config, &plugins, &host);
     let (plan, found) = anneal_hcl_plan::plan(context, &options, &State::default());

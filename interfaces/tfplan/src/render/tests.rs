@@ -226,6 +226,29 @@ fn empty_plan_reports_no_changes() {
 }
 
 #[test]
+fn deferred_blocks_and_deposed_objects_follow_the_summary() {
+    let mut plan = Plan {
+        resources: vec![change("x_server.a", Action::Create, "null", "{}")],
+        ..Plan::default()
+    };
+    let address = change("x_server.b[0]", Action::NoOp, "{}", "{}").address;
+    let reason = anneal_hcl_plan::DeferralReason::UnknownInstances("count");
+    plan.deferred.insert(address.config_resource(), reason);
+    let key = "7".to_owned();
+    (plan.deposed).push(anneal_hcl_plan::DeposedObject { address, key });
+    let text = text_with(&plan, Options::default());
+    let (_, notes) = text.split_once("0 to destroy.").unwrap();
+    assert!(
+        notes.contains("x_server.b: `count` is not known yet"),
+        "{text}"
+    );
+    assert!(
+        notes.contains("- x_server.b[0] (deposed object 7)"),
+        "{text}"
+    );
+}
+
+#[test]
 fn value_is_masked_if_either_side_is_sensitive() {
     for (before, after) in [
         (r#""hunter2""#, r#""!hunter2""#),

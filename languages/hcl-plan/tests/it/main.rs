@@ -1,7 +1,9 @@
 mod bodies;
 mod console;
+mod deferral;
 mod fake;
 mod harness;
 mod limits;
 mod providers;
 mod recorded;
+mod unchanged;

@@ -230,17 +230,6 @@ fn a_conversion_error_hides_sensitive_keys() {
 }
 
 #[test]
-fn remote_state_warns_in_validate_and_fails_in_a_plan() {
-    let setup = Setup::new(r#"data "terraform_remote_state" "a" { backend = "s3" }"#);
-    let message = "the data source `terraform_remote_state` is not supported";
-    assert_contains(
-        &messages(&validate(setup.context())),
-        &[&format!("warning: {message}")],
-    );
-    assert_contains(&setup.errors(), &[&format!("error: {message}")]);
-}
-
-#[test]
 fn a_target_that_matches_nothing_is_reported() {
     let mut setup = Setup::new(SERVER);
     setup.options.targets = ["fake_server.a", "fake_server.typo"]

@@ -2,6 +2,7 @@
 
 mod calls;
 mod lock_file;
+mod pool;
 mod processes;
 
 use std::fs;
