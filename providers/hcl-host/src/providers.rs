@@ -27,7 +27,6 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_terraform::SchemaKind;
-use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
