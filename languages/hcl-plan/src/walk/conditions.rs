@@ -123,18 +123,29 @@ impl Walk<'_> {
 
     /// Lists every selected block that has conditions, because a block may have no instances.
     pub(super) fn declare_checks(&mut self) {
-        let nodes = self.graph.nodes.iter().enumerate();
-        for (id, node) in nodes.filter(|(id, _)| self.selected[*id] && self.mode == Mode::Plan) {
-            let kind = match &node.kind {
-                NodeKind::Variable(it) if !it.validations.is_empty() => CheckKind::Variable,
-                NodeKind::Output(it) if !it.preconditions.is_empty() => CheckKind::Output,
-                NodeKind::Resource(it) if it.has_conditions() => CheckKind::Resource,
-                NodeKind::Check(_) => CheckKind::Check,
-                _ => continue,
-            };
-            let block = (self.graph.describe(id).0, kind);
-            self.checks.get_mut().0.entry(block).or_default();
+        for id in (0..self.selected.len()).filter(|id| self.selected[*id]) {
+            if let Some(block) = self.checked_block(id).filter(|_| self.mode == Mode::Plan) {
+                self.checks.borrow_mut().0.entry(block).or_default();
+            }
         }
+    }
+
+    /// Removes a deferred block from the results, where the block would appear to have passed.
+    pub(super) fn omit_check(&mut self, id: NodeId) {
+        if let Some(block) = self.checked_block(id) {
+            self.checks.get_mut().0.remove(&block);
+        }
+    }
+
+    fn checked_block(&self, id: NodeId) -> Option<(String, CheckKind)> {
+        let kind = match &self.graph.nodes[id].kind {
+            NodeKind::Variable(it) if !it.validations.is_empty() => CheckKind::Variable,
+            NodeKind::Output(it) if !it.preconditions.is_empty() => CheckKind::Output,
+            NodeKind::Resource(it) if it.has_conditions() => CheckKind::Resource,
+            NodeKind::Check(_) => CheckKind::Check,
+            _ => return None,
+        };
+        Some((self.graph.describe(id).0, kind))
     }
 
     /// Records the failure of a `check` block's data source.

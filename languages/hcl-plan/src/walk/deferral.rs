@@ -26,6 +26,7 @@ impl Walk<'_> {
         if let Some(block) = self.graph.config_resource(id) {
             self.plan.deferred.insert(block, reason.clone());
         }
+        self.omit_check(id);
         self.deferred.insert(id, reason);
     }
 
@@ -61,10 +62,13 @@ impl Walk<'_> {
     /// Returns whether the instances are unknown in any instance of `module`, and the apply may
     /// change that. Errors are reported later, by the expansion itself.
     fn is_expansion_pending(&self, id: NodeId, repetition: &Repetition, module: ModuleId) -> bool {
-        let is_unknown = |site| matches!(expand(repetition, &self.scope(site)), Ok(None));
+        let is_unknown = |site| {
+            budget::credit_resource();
+            matches!(expand(repetition, &self.scope(site)), Ok(None))
+        };
         repetition.expr().is_some()
-            && self.awaits_changes(id)
             && self.values.sites(module).any(is_unknown)
+            && self.awaits_changes(id)
     }
 
     /// Returns whether a node depends on a managed resource that has changes. Otherwise, an unknown

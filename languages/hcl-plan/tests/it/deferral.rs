@@ -32,6 +32,12 @@ fn unknown_instances_defer_the_block_and_its_dependents() {
         }
         output "a" { value = fake_server.a.id }
         output "c" { value = fake_server.c.id }
+        check "c" {
+          assert {
+            condition     = fake_server.c.id != ""
+            error_message = "No id."
+          }
+        }
     "#;
     let module = r#"resource "fake_server" "d" {}"#;
     let setup = deferring(&[("main.tf", main), ("m/main.tf", module)]);
@@ -46,6 +52,7 @@ fn unknown_instances_defer_the_block_and_its_dependents() {
         ]
     );
     assert_eq!(Vec::from_iter(plan.outputs.keys().map(|it| &**it)), ["a"]);
+    assert!(plan.checks.is_empty());
     assert_eq!(setup.apply().resources.len(), 4);
 }
 
