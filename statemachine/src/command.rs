@@ -17,7 +17,9 @@ pub use change::{
     ExistingObject, Import, OnFailure, Placement, Policy, ReplacementPolicy, RestrictedActions,
     SetResource, StackAction, StackOptions, StagePart, TypeTraits,
 };
-pub use consent::{Approval, Consent, ConsentScope, MAX_APPROVALS_PER_ENTRY};
+pub use consent::{
+    Approval, Consent, ConsentScope, MAX_APPROVALS_PER_ENTRY, MAX_PLANNED_ACTIONS, PlannedActions,
+};
 pub use engine::{AssignItem, AssignWork, RegisterEngine};
 pub use hook::{Hook, Hooks};
 pub use report::{

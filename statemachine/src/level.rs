@@ -136,6 +136,9 @@ pub enum Feature {
     /// If a resource changes back to an earlier type, the replaced objects of that type are deleted
     /// before the new object is created.
     EarlierTypeDeletedFirst,
+    /// Stacks can be declared by Terraform configurations, whose plans dictate actions. An instance
+    /// that is due for replacement is deleted before a replaced dependency even without a reference.
+    Configurations,
 }
 
 impl Feature {
@@ -185,6 +188,7 @@ impl Feature {
             | Self::SnapshotData
             | Self::RolloutsDelayDeletion
             | Self::EarlierTypeDeletedFirst
+            | Self::Configurations
             | Self::NamedGroupMembers => 2,
         }
     }

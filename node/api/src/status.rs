@@ -54,7 +54,9 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
         // member.
         SubmitError::NoMemory { .. } => status(Code::ResourceExhausted, "no_memory", &message),
         SubmitError::Rejected(rejection) => rejection_status(&rejection),
-        SubmitError::PlanStale { .. } => status(Code::FailedPrecondition, "plan_stale", &message),
+        SubmitError::PlanStale { .. } | SubmitError::PlanOutdated(_) => {
+            status(Code::FailedPrecondition, "plan_stale", &message)
+        }
         SubmitError::PlanUnavailable { .. } => {
             status(Code::FailedPrecondition, "plan_unknown", &message)
         }

@@ -124,7 +124,9 @@ impl ApplyContext<'_> {
     ) -> Result<bool, Rejection> {
         self.check_base(id, base)?;
         let consent = std::mem::take(&mut difference.consent);
+        // Dictated actions get a revision, so that the same plan cannot be applied twice.
         if difference == Difference::default()
+            && consent.actions().is_none_or(|actions| actions.count() == 0)
             && cause == RevisionCause::Declared
             && !self.state.stack(id).row.deleting
         {
@@ -156,7 +158,7 @@ impl ApplyContext<'_> {
             self.end_action(id, StackActionResult::Complete);
         }
         self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
-        self.schedule_marked_replacements(id, consent.scope());
+        self.schedule_marked_replacements(id, consent);
         self.clear_failures(id);
         self.arm_all_hooks(id, consent.scope());
         self.start_timeout(id);

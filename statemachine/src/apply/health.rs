@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::{ConsentScope, DriftPolicy, ReplacementPolicy, StackAction};
+use crate::command::{Consent, DriftPolicy, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
@@ -16,6 +16,8 @@ use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{ObservedState, Origin, ReportedDrift};
 use crate::rules::drift::drift_policy;
+
+const PLANNED_REPLACEMENT: &str = "the plan requires a replacement";
 
 /// The details of a health mark.
 pub(crate) struct HealthMark {
@@ -134,7 +136,7 @@ impl ApplyContext<'_> {
     }
 
     /// Schedules the instance for replacement as soon as its dependencies are settled.
-    fn schedule_replacement(&mut self, id: InstanceId) {
+    pub(crate) fn schedule_replacement(&mut self, id: InstanceId) {
         if self.state.has(Feature::ConsentRequired) {
             let owner = self.state.instance(id).row.resource;
             self.require_consent(self.state.resource(owner).row.stack);
@@ -161,8 +163,9 @@ impl ApplyContext<'_> {
     }
 
     /// Schedules the stack's marked instances for replacement. Called on every change to the stack.
-    pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, consent: ConsentScope) {
-        if self.action == StackAction::Delete {
+    /// A plan that dictates actions lists the marked instances that it replaces.
+    pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, consent: &Consent) {
+        if self.action == StackAction::Delete || consent.actions().is_some() {
             return;
         }
         let drifted = self.state.stack(stack).drifted.iter().copied();
@@ -173,7 +176,7 @@ impl ApplyContext<'_> {
         let marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
         for id in marked {
             // The replacement is now part of the submitted change, whose consent covers dependents.
-            if consent == ConsentScope::Submission {
+            if *consent == Consent::Submission {
                 self.set_cause(self.state.instance(id).row.resource, Origin::Submission);
             }
             self.schedule_replacement(id);
@@ -195,10 +198,14 @@ impl ApplyContext<'_> {
         {
             return false;
         }
+        let reason = match self.state.instance(id).row.has_planned_replacement() {
+            true => Message::external(&PLANNED_REPLACEMENT.into()),
+            false => Message::ReplacingUnhealthy,
+        };
         self.edit_metadata(id, |row| row.drift = None);
         self.track_drift(id, false);
         let has_external_object = !self.state.instance(id).row.traits.derived_id;
-        self.replace(owner, Message::ReplacingUnhealthy, has_external_object);
+        self.replace(owner, reason, has_external_object);
         if self.state.has(Feature::NestedResourcesAreMarked) {
             let dependents = self.marked_dependents(id);
             self.start_cascade(id, &dependents);

@@ -18,6 +18,7 @@ mod import;
 mod observe;
 mod operator;
 mod pause;
+mod planned;
 mod report;
 mod request;
 mod signal;

@@ -3,7 +3,9 @@
 
 use crate::apply::change::RevisionCause;
 use crate::apply::compare::ChangeItem;
-use crate::command::{Change, CommitStaged, ConsentScope, Difference, SetResource, StagePart};
+use crate::command::{
+    Change, CommitStaged, Consent, ConsentScope, Difference, SetResource, StagePart,
+};
 use crate::context::ApplyContext;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::outcome::{Outcome, Rejection};
@@ -179,7 +181,9 @@ impl ApplyContext<'_> {
         if let Some(id) = id {
             self.check_imports(id, &difference.imports)?;
         }
-        let declared = self.check_staged(id, &self.state.stages[&stage], cause)?;
+        self.check_planned_actions(&difference.consent)?;
+        let stage = &self.state.stages[&stage];
+        let declared = self.check_staged(id, stage, cause, &difference.consent)?;
         Ok((difference, cause, declared))
     }
 
@@ -191,18 +195,22 @@ impl ApplyContext<'_> {
         id: Option<StackId>,
         stage: &Stage,
         cause: RevisionCause,
+        consent: &Consent,
     ) -> Result<DeclaredCounts, Rejection> {
         let current = id.map(|id| (id, self.state.stack(id).row.revision));
         let comparison = stage
             .comparison
             .clone()
             .filter(|cached| cached.base == current);
-        let comparison = comparison.unwrap_or_else(|| {
+        let mut comparison = comparison.unwrap_or_else(|| {
             let items = stage
                 .after(None)
                 .map(|(_, item)| self.staged_change_item(item));
             self.compare(id, items)
         });
+        if consent.actions().is_some() {
+            comparison.protection_violation = None;
+        }
         self.check_compared(comparison, cause)
     }
 

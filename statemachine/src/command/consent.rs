@@ -6,6 +6,9 @@ use crate::id::InstanceId;
 /// proposer splits a longer list over several `Approve` commands.
 pub const MAX_APPROVALS_PER_ENTRY: usize = 1_000;
 
+/// Maximum number of instances in [`PlannedActions`], which are applied in a single log entry.
+pub const MAX_PLANNED_ACTIONS: usize = 5_000;
+
 /// The deletions and replacements that a stack change consents to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Consent {
@@ -19,10 +22,46 @@ pub enum Consent {
         /// Instances to replace even if their provider requires no replacement.
         replace: Vec<InstanceId>,
     },
+    /// Like [`Consent::Plan`], for a plan that also dictates actions. The plan has already checked
+    /// the protection of the resources that the change removes.
+    Actions(Box<PlannedActions>),
     /// Only the resources that the change removes. Used when a signal resizes a group.
     Removals,
     /// Nothing, unless the stack or resource allows destructive repairs.
     Withheld,
+}
+
+/// The actions of a reviewed plan that do not follow from the changed definitions alone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PlannedActions {
+    /// Instances that may be deleted or replaced.
+    pub destroy: Vec<InstanceId>,
+    /// Instances to replace because of their new values. The next plan cancels such a replacement
+    /// if the replacement has not started and that plan does not list the instance again.
+    pub replace: Vec<InstanceId>,
+    /// Instances to replace on request, which later plans do not cancel.
+    pub taint: Vec<InstanceId>,
+    /// Instances to update even if their fingerprints are unchanged, whatever the drift policy.
+    pub update: Vec<InstanceId>,
+    /// Instances whose objects no longer exist. Resources that are still declared are recreated.
+    pub vanished: Vec<InstanceId>,
+    /// Instances to remove from the state without deleting their objects.
+    pub forget: Vec<InstanceId>,
+}
+
+impl PlannedActions {
+    /// Returns the total length of the lists.
+    pub fn count(&self) -> usize {
+        let lists = [
+            &self.destroy,
+            &self.replace,
+            &self.taint,
+            &self.update,
+            &self.vanished,
+            &self.forget,
+        ];
+        lists.into_iter().map(Vec::len).sum()
+    }
 }
 
 /// An operator's decision about specific objects. Unused approvals expire when the stack converges.
@@ -49,11 +88,19 @@ pub enum ConsentScope {
 }
 
 impl Consent {
+    /// Returns the actions that the change dictates, if any.
+    pub fn actions(&self) -> Option<&PlannedActions> {
+        match self {
+            Consent::Actions(actions) => Some(actions),
+            _ => None,
+        }
+    }
+
     /// Returns the kind of consent, without its lists.
     pub fn scope(&self) -> ConsentScope {
         match self {
             Consent::Submission => ConsentScope::Submission,
-            Consent::Plan { .. } => ConsentScope::Plan,
+            Consent::Plan { .. } | Consent::Actions(_) => ConsentScope::Plan,
             Consent::Removals => ConsentScope::Removals,
             Consent::Withheld => ConsentScope::Withheld,
         }

@@ -191,6 +191,9 @@ impl ApplyContext<'_> {
 
     /// Applies the explicit approvals and forced replacements of a plan.
     pub(crate) fn apply_plan_consent(&mut self, stack: StackId, consent: &Consent) {
+        if let Some(actions) = consent.actions() {
+            return self.apply_planned_actions(stack, actions);
+        }
         let Consent::Plan { approval, replace } = consent else {
             return;
         };
@@ -243,7 +246,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn belongs_to(&self, id: InstanceId, stack: StackId) -> bool {
+    pub(crate) fn belongs_to(&self, id: InstanceId, stack: StackId) -> bool {
         let instance = self.state.instances.get(&id);
         instance.is_some_and(|it| self.state.resource(it.row.resource).row.stack == stack)
     }

@@ -177,7 +177,7 @@ impl ApplyContext<'_> {
         false
     }
 
-    fn retain_instance(&mut self, instance: InstanceId) {
+    pub(crate) fn retain_instance(&mut self, instance: InstanceId) {
         self.emit_instance(instance, EventKind::Forgotten, Message::Retained);
         let retained_id = self.state.instance(instance).row.physical_id.clone();
         self.forget(instance);

@@ -95,6 +95,12 @@ impl InstanceRow {
         !self.is_absent()
     }
 
+    /// Returns whether the instance awaits a replacement that the next plan may cancel. See
+    /// [`PlannedActions::replace`](crate::command::PlannedActions::replace).
+    pub fn has_planned_replacement(&self) -> bool {
+        self.drift == Some(crate::row::ReportedDrift::Replaced) && self.consent.approved_at != 0
+    }
+
     pub(crate) fn is_absent(&self) -> bool {
         self.observed == ObservedState::Absent && self.in_flight().is_none()
     }
@@ -104,7 +110,7 @@ impl InstanceRow {
     }
 
     /// Returns whether a deposed instance is intact and can become current again.
-    pub(crate) fn is_restorable(&self) -> bool {
+    pub fn is_restorable(&self) -> bool {
         self.observed == ObservedState::Present { healthy: true }
             && self.in_flight().is_none()
             && !self.delete_begun

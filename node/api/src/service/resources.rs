@@ -2,7 +2,7 @@
 
 use anneal_planner::{
     preview::preview_import,
-    submit::{SubmitError, imports_from_proto},
+    submit::{SubmitError, imports_from_proto, require_template},
 };
 use anneal_proto::v1::{
     self, resolve_request::Verdict, resources_client::ResourcesClient, resources_server::Resources,
@@ -170,6 +170,8 @@ impl Resources for Api {
             &message.stack,
             None,
         )?;
+        let stack = (&*target.namespace, &*target.name);
+        require_template(&self.replica, stack, "import an object into").map_err(to_status)?;
         let imports = imports_from_proto(&[v1::Import {
             resource: message.name,
             physical_id: message.physical_id,

@@ -186,6 +186,12 @@ impl Api {
         let AuthMethod::ExternalUser(external_user) = &caller.auth_method else {
             return Ok(());
         };
+        if header.configuration.is_some() {
+            return Err(not_allowed(
+                "a Terraform configuration runs programs on the cluster members, so it requires a \
+                 token issued by this cluster",
+            ));
+        }
         let level = self.replica.read(StateMachine::feature_level);
         if level < Feature::AccessControl.since() {
             // A leader on an older release would create the stack with the cluster's own

@@ -1,8 +1,16 @@
 //! Submissions of Terraform configurations.
+//!
+//! A [`ConfigurationPlanner`] plans the configuration against the stored stack (`stored`). The
+//! result becomes a difference (`declare`), and a list of actions on instances (`actions`).
 
+mod actions;
+mod declare;
 mod interface;
+mod prepare;
+mod stored;
 
 pub use interface::{
     ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, InstanceAction, PlannedInstance,
     Purpose, RecordedDrift, StoredInstance, StoredStack,
 };
+pub(crate) use prepare::{ConfigurationSources, PreparedConfiguration};

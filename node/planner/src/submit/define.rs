@@ -39,6 +39,8 @@ pub(crate) struct DefinitionBuilder<'a> {
     /// Whether the submitter is a Keystone user, who may not use types that act with the members'
     /// privileges.
     pub(super) is_delegated: bool,
+    /// Whether a plan has already had the providers validate the properties.
+    pub(crate) is_validated: bool,
     /// Cached traits of validated definitions. Large stacks contain many identical definitions.
     traits_cache: HashMap<Digest, Classification>,
     invalid: InvalidTemplate,
@@ -64,6 +66,7 @@ impl<'a> DefinitionBuilder<'a> {
             registry,
             source,
             is_delegated: false,
+            is_validated: false,
             traits_cache: HashMap::new(),
             invalid,
             paths: Vec::new(),
@@ -171,8 +174,14 @@ impl<'a> DefinitionBuilder<'a> {
             .iter()
             .map(|pointer| property_path(&evaluated.properties, pointer))
             .collect();
-        let validation = provider.validate(type_name, &evaluated.properties, &unknown);
-        let diagnostics = Handle::current().block_on(validation);
+        let diagnostics = match self.is_validated {
+            true => Vec::new(),
+            false => Handle::current().block_on(provider.validate(
+                type_name,
+                &evaluated.properties,
+                &unknown,
+            )),
+        };
         let accepted = diagnostics.is_empty();
         for diagnostic in diagnostics {
             let mut path = PropertyPath::property("properties");

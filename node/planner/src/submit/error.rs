@@ -143,6 +143,9 @@ pub enum SubmitError {
         /// The plan id that a preview would return now.
         now: String,
     },
+    /// The reviewed plan of a Terraform configuration no longer holds, for the given reason.
+    #[error("the plan is stale: {0}")]
+    PlanOutdated(String),
     /// The plan id cannot be verified, because a provider failed to produce a plan.
     #[error("cannot verify the plan: the provider failed to plan resource {name}: {why}")]
     PlanUnavailable {

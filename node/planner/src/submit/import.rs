@@ -63,7 +63,7 @@ pub(super) fn disable_rollback(
 }
 
 /// Returns the warning that `on_failure` was changed to protect `objects`.
-pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
+pub(crate) fn rollback_disabled(objects: &str) -> v1::Problem {
     v1::Problem {
         severity: "warning".to_owned(),
         code: anneal_template::ProblemCode::RollbackDisabled.to_string(),
@@ -170,7 +170,7 @@ pub(super) fn attach_provider_state(
 /// # Errors
 ///
 /// Returns an error if two resources would import the same object.
-pub(super) fn disambiguate_ids(
+pub(crate) fn disambiguate_ids(
     registry: &Registry,
     stored: &dyn StackReader,
     imports: &mut [Import],

@@ -9,15 +9,16 @@ pub(crate) mod blobs;
 pub(crate) mod budget;
 mod catalog;
 pub(crate) mod constraints;
-mod define;
+pub(crate) mod define;
 mod deployed;
-mod difference;
+pub(crate) mod difference;
 pub(crate) mod error;
 mod export;
 #[cfg(test)]
 mod fake;
-mod import;
+pub(crate) mod import;
 mod keep_absent;
+pub(crate) mod language;
 pub(crate) mod members;
 pub(crate) mod memory;
 mod metadata;
@@ -25,7 +26,7 @@ mod nested;
 mod nested_update;
 mod patch;
 mod plan;
-mod plugin_catalog;
+pub(crate) mod plugin_catalog;
 pub(crate) mod prepare;
 pub(crate) mod reader;
 pub(crate) mod receive;
@@ -49,6 +50,7 @@ pub use error::{
     InvalidTemplate, STACK_CHANGED, SubmitError, TooLarge, Unavailable, from_read_error,
 };
 pub use import::imports_from_proto;
+pub use language::require_template;
 pub use memory::{Claim, Pool};
 pub use metadata::metadata;
 pub(crate) use plan::with_consent;

@@ -22,11 +22,11 @@ use super::{catalog::type_schema, error::SubmitError, prepare::Compiler};
 const SELECT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// Timeout for loading a plugin's schemas. The largest plugins take several seconds, and longer
 /// under load.
-const SCHEMA_TIMEOUT: Duration = Duration::from_secs(90);
+pub(crate) const SCHEMA_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Blocks on a plugin call with a timeout, because a stuck call would occupy one of the few
 /// compilation slots.
-fn block_with_timeout<T>(
+pub(crate) fn block_with_timeout<T>(
     limit: Duration,
     source: &str,
     response: impl Future<Output = Result<T, String>>,

@@ -32,6 +32,7 @@ use super::{
         disable_rollback, disambiguate_ids, drop_undeclared, has_object, imports_from_proto,
     },
     keep_absent,
+    language::require_template,
     plugin_catalog::{PluginCatalog, check_plugin_support},
     reader::{CurrentStack, StackReader},
     receive::{ReceivedSubmission, SubmittedFile, is_revert},
@@ -125,6 +126,11 @@ impl Compiler {
             let current_stack = base.ok_or_else(|| not_found(&header.name))?;
             return self.prepare_revert(header, stored, current_stack);
         }
+        require_template(
+            stored,
+            (&header.namespace, &header.name),
+            "apply a template to",
+        )?;
         let completed = keep_absent::complete(&*self.frontend, received, stored, base.as_ref())?;
         let received = completed.as_ref().unwrap_or(received);
         let header = &received.header;
@@ -404,7 +410,7 @@ struct PreviousRevision {
 
 /// Checks the request's verb and base revision, and returns the base stack. `create` requires that
 /// no stack exists, `update` and `patch` require a stack, and `up` accepts both.
-fn resolve_base(
+pub(crate) fn resolve_base(
     header: &v1::SubmitHeader,
     current_stack: Option<CurrentStack>,
 ) -> Result<Option<CurrentStack>, SubmitError> {

@@ -1,6 +1,8 @@
 //! Assembles a streamed submission, a header followed by chunked documents, and enforces its size
 //! limits. Does not interpret templates.
 
+mod configuration;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_definition::Limits;
@@ -48,7 +50,7 @@ pub struct SubmittedFile {
 pub struct ReceivedSubmission {
     /// The request's verb, target stack and options.
     pub header: v1::SubmitHeader,
-    /// The template, or the patch document.
+    /// The template, the patch document, or the plan record of a Terraform configuration.
     pub document: SubmittedFile,
     /// Environments in order of increasing precedence.
     pub environments: Vec<SubmittedFile>,
@@ -58,7 +60,7 @@ pub struct ReceivedSubmission {
     pub memory: Claim,
     /// Whether the document came from an exported stack, whose objects are adopted.
     pub is_export: bool,
-    /// State of the exported stack. Empty unless `is_export` is set.
+    /// State of the exported stack, or the state file that a Terraform configuration imports.
     pub exported: ExportedState,
 }
 
@@ -428,6 +430,9 @@ impl SubmissionReceiver {
         let mut header = self
             .header
             .ok_or_else(|| SubmitError::Argument("the submission has no header".to_owned()))?;
+        if header.configuration.is_some() {
+            return configuration::assemble(header, self.files, self.memory);
+        }
         let mut document = None;
         let mut environments = Vec::new();
         let mut files = BTreeMap::new();

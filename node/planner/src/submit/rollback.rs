@@ -186,7 +186,7 @@ fn is_same_desired_state(latest: &DesiredRow, earlier: &DesiredRow) -> bool {
     } == *earlier
 }
 
-pub(super) fn restore_resource(
+pub(crate) fn restore_resource(
     stored: &dyn StackReader,
     name: Text,
     earlier: DesiredRow,

@@ -3,6 +3,7 @@
 
 mod apply_plan;
 mod automatic_rollback;
+mod configuration;
 mod expansion;
 mod inquiry;
 mod lanes;
@@ -29,6 +30,7 @@ use tokio::time::timeout;
 pub use self::previews::{find_leftovers, preview};
 use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
+    configuration::ConfigurationPlanner,
     machine::MemoryMonitor,
     preview::DriftMonitor,
     submit::{
@@ -103,6 +105,7 @@ pub struct Submitter {
     pub memory: Pool,
     lanes: Arc<Lanes>,
     monitor: Option<Arc<dyn DriftMonitor>>,
+    configurations: Option<Arc<dyn ConfigurationPlanner>>,
 }
 
 impl Submitter {
@@ -114,6 +117,7 @@ impl Submitter {
             memory: Pool::of(MemoryMonitor::local(None)),
             lanes: Arc::new(Lanes::new()),
             monitor: None,
+            configurations: None,
         }
     }
 
@@ -129,6 +133,16 @@ impl Submitter {
     pub fn with_monitor(self, monitor: Arc<dyn DriftMonitor>) -> Self {
         let monitor = Some(monitor);
         Self { monitor, ..self }
+    }
+
+    /// Accepts Terraform configurations, which also requires [`Self::with_monitor`].
+    #[must_use]
+    pub fn with_configurations(self, planner: Arc<dyn ConfigurationPlanner>) -> Self {
+        let configurations = Some(planner);
+        Self {
+            configurations,
+            ..self
+        }
     }
 
     /// Returns a compiler for all types currently known to the cluster.
@@ -208,6 +222,9 @@ impl Submitter {
         received: &Arc<ReceivedSubmission>,
     ) -> Result<SubmitOutcome, SubmitError> {
         let header = &received.header;
+        if header.configuration.is_some() {
+            return self.apply_configuration(context, received).await;
+        }
         let (mut prepared, effects) = self.prepare(context.clone(), Arc::clone(received)).await?;
         let change = match (&prepared.base, header.verb()) {
             (None, _) => ChangeKind::Create,
@@ -318,6 +335,10 @@ impl Submitter {
         &self,
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::Problem>, SubmitError> {
+        if received.header.configuration.is_some() {
+            let message = "members do not validate Terraform configurations: request a preview";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
         let received = Arc::new(received);
         let submission = Arc::clone(&received);
         let compile = move |compiler: &Compiler, replica: &Replica| {

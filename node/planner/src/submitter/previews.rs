@@ -20,6 +20,9 @@ pub async fn preview(
     received: Arc<ReceivedSubmission>,
 ) -> Result<Vec<v1::PreviewItem>, SubmitError> {
     let header = &received.header;
+    if header.configuration.is_some() {
+        return submitter.preview_configuration(&received).await;
+    }
     submitter
         .wait_for_pending_change(&header.namespace, &header.name)
         .await?;

@@ -171,6 +171,7 @@ fn from_difference(difference: &Difference) -> proto::Difference {
         consent: consent::scope(difference.consent.scope()),
         approval,
         replace,
+        actions: difference.consent.actions().map(consent::actions),
     }
 }
 
@@ -193,6 +194,7 @@ fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, 
             difference.consent,
             difference.approval,
             difference.replace,
+            difference.actions,
         )?,
     })
 }

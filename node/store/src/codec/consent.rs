@@ -2,7 +2,7 @@
 
 use anneal_proto::log::v1::{self as proto, instance_row};
 use anneal_statemachine::{
-    command::{Approval, Consent, ConsentScope},
+    command::{Approval, Consent, ConsentScope, PlannedActions},
     row::{Cause, Hold, Origin, RepairStreak, VanishCount},
 };
 
@@ -43,16 +43,42 @@ pub(super) fn read_consent(
     scope: i32,
     approval: Option<proto::Approval>,
     replace: Vec<u64>,
+    actions: Option<proto::PlannedActions>,
 ) -> Result<Consent, DecodeError> {
     Ok(match read_scope(scope)? {
         ConsentScope::Submission => Consent::Submission,
-        ConsentScope::Plan => Consent::Plan {
-            approval: read_approval(approval),
-            replace: read_instance_ids(replace).into(),
+        ConsentScope::Plan => match actions {
+            Some(actions) => Consent::Actions(Box::new(read_actions(actions))),
+            None => Consent::Plan {
+                approval: read_approval(approval),
+                replace: read_instance_ids(replace).into(),
+            },
         },
         ConsentScope::Removals => Consent::Removals,
         ConsentScope::Withheld => Consent::Withheld,
     })
+}
+
+pub(super) fn actions(actions: &PlannedActions) -> proto::PlannedActions {
+    proto::PlannedActions {
+        destroy: instance_ids(&actions.destroy),
+        replace: instance_ids(&actions.replace),
+        taint: instance_ids(&actions.taint),
+        update: instance_ids(&actions.update),
+        vanished: instance_ids(&actions.vanished),
+        forget: instance_ids(&actions.forget),
+    }
+}
+
+fn read_actions(actions: proto::PlannedActions) -> PlannedActions {
+    PlannedActions {
+        destroy: read_instance_ids(actions.destroy).into(),
+        replace: read_instance_ids(actions.replace).into(),
+        taint: read_instance_ids(actions.taint).into(),
+        update: read_instance_ids(actions.update).into(),
+        vanished: read_instance_ids(actions.vanished).into(),
+        forget: read_instance_ids(actions.forget).into(),
+    }
 }
 
 pub(super) fn approval(approval: &Approval) -> proto::Approval {

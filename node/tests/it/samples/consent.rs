@@ -2,8 +2,8 @@
 
 use anneal_statemachine::{
     command::{
-        ActionResult, Approval, Change, CommandKind, Consent, ConsentScope, Difference, ReportItem,
-        SetResource, StackOptions,
+        ActionResult, Approval, Change, CommandKind, Consent, ConsentScope, Difference,
+        PlannedActions, ReportItem, SetResource, StackOptions,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
@@ -69,6 +69,14 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         approval: approval(),
         replace: vec![InstanceId(7)],
     };
+    let actions = Consent::Actions(Box::new(PlannedActions {
+        destroy: vec![InstanceId(1)],
+        replace: vec![InstanceId(2)],
+        taint: vec![InstanceId(3)],
+        update: vec![InstanceId(4)],
+        vanished: vec![InstanceId(5)],
+        forget: vec![InstanceId(6)],
+    }));
     let settings = Difference {
         set: vec![resource_with_settings()],
         options: Some(StackOptions {
@@ -87,6 +95,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         ("report_replacement_for_drift", replacement(true, false)),
         ("report_requested_replacement", replacement(false, true)),
         ("change_with_plan", with_consent(plan)),
+        ("change_with_actions", with_consent(actions)),
         ("change_with_removals", with_consent(Consent::Removals)),
         ("change_without_consent", with_consent(Consent::Withheld)),
         ("change_with_consent_settings", update(settings)),

@@ -74,7 +74,11 @@ impl ApplyContext<'_> {
         check_names(difference)?;
         self.check_imports(id, &difference.imports)?;
         self.check_new_imports(Some(id), difference)?;
-        let compared = self.compare_difference(Some(id), difference);
+        self.check_planned_actions(&difference.consent)?;
+        let mut compared = self.compare_difference(Some(id), difference);
+        if difference.consent.actions().is_some() {
+            compared.protection_violation = None;
+        }
         let declared = self.check_compared(compared, cause)?;
         if !self.state.stack(id).has_pending_changes() {
             self.check_references(id, difference)?;

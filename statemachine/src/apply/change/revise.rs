@@ -78,7 +78,7 @@ impl ApplyContext<'_> {
         }
         self.start_timeout(id);
         self.wake_drifted(id);
-        self.schedule_marked_replacements(id, difference.consent.scope());
+        self.schedule_marked_replacements(id, &difference.consent);
         self.begin_action(id, self.action);
         let author = self.author.clone();
         let message = match cause {

@@ -222,7 +222,7 @@ impl Ledger {
                 self.submitted.insert(name.clone());
                 self.repairing.clear();
             }
-            Consent::Plan { .. } => drop(self.disturbed.insert(name.clone())),
+            Consent::Plan { .. } | Consent::Actions(_) => drop(self.disturbed.insert(name.clone())),
             Consent::Removals | Consent::Withheld => self.record_automatic_change(name),
         }
     }

@@ -20,6 +20,8 @@ pub struct ExportedState {
     pub(crate) resource_data: BTreeMap<String, Bytes>,
     /// Group membership, encoded as the parameter values of a previous revision.
     pub(crate) groups: ParameterValues,
+    /// The state file whose objects a Terraform configuration imports.
+    pub(crate) terraform_state: Option<Bytes>,
 }
 
 impl ExportedState {

@@ -1,0 +1,226 @@
+//! Turns a planned configuration into a difference from the stored stack.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    sync::Arc,
+};
+
+use anneal_definition::{
+    Compiled, ParameterValues,
+    provider::{PLUGIN_KEY, ProviderConfig, keep_provider_secrets},
+};
+use anneal_provider::{Registry, is_hosted};
+use anneal_statemachine::{
+    command::{Difference, ExistingObject, Import, StackOptions},
+    id::{StackId, Text},
+};
+use serde_json::Value;
+
+use super::{InstanceAction, PlannedInstance, StoredStack};
+use crate::submit::{
+    Compiler, CurrentStack, StackReader, SubmitError, blobs,
+    define::DefinitionBuilder,
+    difference::{StackDeclaration, for_existing_stack, for_new_stack},
+    import::disambiguate_ids,
+    plugin_catalog::{SCHEMA_TIMEOUT, block_with_timeout},
+    rollback::restore_resource,
+};
+
+/// The inputs of a difference, besides the compiled configuration.
+pub(super) struct Declarer<'a> {
+    pub(super) compiler: &'a Compiler,
+    pub(super) stored: &'a dyn StackReader,
+    /// `None` for a new stack.
+    pub(super) base: Option<(&'a CurrentStack, &'a StoredStack)>,
+    pub(super) instances: &'a [PlannedInstance],
+    pub(super) retained: &'a BTreeSet<String>,
+}
+
+impl Declarer<'_> {
+    pub(super) fn difference(
+        &self,
+        mut compiled: Compiled,
+        options: StackOptions,
+    ) -> Result<Difference, SubmitError> {
+        let registry = plugin_registry(&self.compiler.registry, &compiled)?;
+        if let Some((_, stack)) = self.base {
+            let all_current = self.retained.is_empty() && uses_only_declared_secrets(stack);
+            keep_provider_secrets(&mut compiled.parameters, &stack.parameters, all_current);
+        }
+        let mut builder = DefinitionBuilder::new(&*self.compiler.frontend, &registry, "");
+        builder.is_validated = true;
+        let resources = compiled.resources.into_iter().map(|it| builder.define(it));
+        let declared = StackDeclaration {
+            resources: resources.collect::<Result<_, _>>()?,
+            head: blobs::encode_head(&compiled.head, &compiled.environment, &compiled.outputs),
+            parameters: blobs::encode_parameters(&compiled.parameters),
+            options,
+            deferred: Vec::new(),
+        };
+        builder.finish("", &self.compiler.limits)?;
+        let names: HashSet<Text> = declared
+            .resources
+            .iter()
+            .map(|it| it.name.clone())
+            .collect();
+        let mut imports = self.imports(&names)?;
+        disambiguate_ids(&registry, self.stored, &mut imports, &declared)?;
+        let Some((current, stack)) = self.base else {
+            return Ok(Difference {
+                imports,
+                ..for_new_stack(declared)
+            });
+        };
+        let mut difference = for_existing_stack(self.stored, current, declared);
+        difference.imports = imports;
+        let moves = self.moves(stack, &names)?;
+        let sources: HashSet<&str> = moves.values().copied().collect();
+        (difference.remove).retain(|it| !self.retained.contains(&**it) || sources.contains(&**it));
+        for set in &mut difference.set {
+            if let Some(definition) = &mut set.definition {
+                definition.policy.moved_from = moves.get(&*set.name).map(|old| (*old).into());
+            }
+        }
+        self.drop_removed_dependencies(current.id, &names, &mut difference)?;
+        Ok(difference)
+    }
+
+    fn imports(&self, declared: &HashSet<Text>) -> Result<Vec<Import>, SubmitError> {
+        let mut imports = Vec::new();
+        for planned in self.instances {
+            let (name, Some((id, state))) = (planned.name.as_str(), &planned.import) else {
+                continue;
+            };
+            let reason = match planned.action {
+                InstanceAction::Forget => continue,
+                _ if !declared.contains(name) => "the configuration does not declare the resource",
+                // A plan cannot consent to the replacement of an instance that has no id yet.
+                InstanceAction::Replace { .. } => {
+                    "the same plan would replace the object; import it with a configuration that \
+                     matches the object, and change the configuration afterwards"
+                }
+                _ => {
+                    let object = ExistingObject {
+                        physical_id: id.as_str().into(),
+                        private: state.clone(),
+                    };
+                    imports.push(Import {
+                        resource: name.into(),
+                        object,
+                    });
+                    continue;
+                }
+            };
+            return Err(SubmitError::Argument(format!(
+                "cannot import {name}: {reason}"
+            )));
+        }
+        Ok(imports)
+    }
+
+    /// Maps the new name of each moved resource to its stored name.
+    fn moves<'s>(
+        &'s self,
+        stack: &'s StoredStack,
+        declared: &HashSet<Text>,
+    ) -> Result<HashMap<&'s str, &'s str>, SubmitError> {
+        let names: HashMap<u64, &str> = stack
+            .instances
+            .iter()
+            .map(|it| (it.id, &*it.name))
+            .collect();
+        let mut moves = HashMap::new();
+        for planned in self.instances {
+            let new = planned.name.as_str();
+            let old = planned.instance.and_then(|id| names.get(&id).copied());
+            let Some(old) = old.filter(|old| *old != new && declared.contains(new)) else {
+                continue;
+            };
+            // The state machine would ignore such a move, and delete or overwrite the object.
+            if stack.declared.contains(new) || declared.contains(old) {
+                return Err(SubmitError::Argument(format!(
+                    "cannot move {old} to {new}: the stack declares the new address already, or \
+                     the configuration still declares the old address; free the address in a \
+                     separate apply"
+                )));
+            }
+            moves.insert(new, old);
+        }
+        Ok(moves)
+    }
+
+    /// Removes the ordering edges from retained resources to the resources that the change removes.
+    fn drop_removed_dependencies(
+        &self,
+        stack: StackId,
+        declared: &HashSet<Text>,
+        difference: &mut Difference,
+    ) -> Result<(), SubmitError> {
+        let removed: HashSet<&Text> = difference.remove.iter().collect();
+        for name in self.retained.iter().map(|name| Text::from(name.as_str())) {
+            if declared.contains(&name) || removed.contains(&name) {
+                continue;
+            }
+            let Some(mut desired) = self.stored.desired(stack, &name) else {
+                continue;
+            };
+            if desired.depends_on.iter().any(|it| removed.contains(it)) {
+                let kept = desired.depends_on.iter().filter(|it| !removed.contains(it));
+                desired.depends_on = kept.cloned().collect();
+                difference
+                    .set
+                    .push(restore_resource(self.stored, name, desired)?);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether no object needs the provider secrets that were kept from earlier revisions.
+fn uses_only_declared_secrets(stack: &StoredStack) -> bool {
+    let declared = stack.parameters.iter().filter(|(_, value)| !value.given);
+    let declared: ParameterValues = declared
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect();
+    let is_current = |body: &[u8]| {
+        ProviderConfig::of(body).is_ok_and(|it| it.is_none_or(|it| it.secrets(&declared).is_some()))
+    };
+    stack.is_converged
+        && (declared.len() == stack.parameters.len()
+            || stack.instances.iter().all(|it| is_current(&it.body)))
+}
+
+/// Returns `built_in` extended with the types of the compiled resources.
+fn plugin_registry(built_in: &Arc<Registry>, compiled: &Compiled) -> Result<Registry, SubmitError> {
+    let mut seen = HashSet::new();
+    let mut plugins: BTreeMap<String, (&Value, Vec<&str>)> = BTreeMap::new();
+    for definition in compiled
+        .resources
+        .iter()
+        .filter_map(|it| it.definition.as_ref())
+    {
+        let type_name = &*definition.type_name;
+        if !is_hosted(type_name) || !seen.insert(type_name) {
+            continue;
+        }
+        let config = ProviderConfig::of(&definition.body).ok().flatten();
+        let plugin = config.and_then(|it| it.secrets(&compiled.parameters)?.get(PLUGIN_KEY));
+        let plugin = plugin.ok_or_else(|| {
+            SubmitError::Internal(format!("no provider plugin was selected for {type_name}"))
+        })?;
+        let entry = plugins.entry(plugin.to_string());
+        entry.or_insert((plugin, Vec::new())).1.push(type_name);
+    }
+    let mut registry = Registry::clone(built_in);
+    for (plugin, names) in plugins.values() {
+        let hosts = built_in.hosts().ok_or_else(|| {
+            let message = "this cluster was built without support for Terraform providers";
+            SubmitError::Argument(message.to_owned())
+        })?;
+        let source = plugin["source"].as_str().unwrap_or("the provider");
+        let provider = block_with_timeout(SCHEMA_TIMEOUT, source, hosts.types(plugin, names));
+        let added = registry.add(provider.map_err(SubmitError::Argument)?);
+        added.map_err(|error| SubmitError::Internal(error.to_string()))?;
+    }
+    Ok(registry)
+}

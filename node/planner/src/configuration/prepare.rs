@@ -1,0 +1,208 @@
+//! Plans a submitted configuration, and prepares the change that applies the plan.
+
+use std::time::SystemTime;
+
+use anneal_proto::v1;
+use anneal_statemachine::{
+    command::{Consent, Difference, DriftPolicy, OnFailure, StackOptions},
+    level::Feature,
+    outcome::Rejection,
+};
+use anneal_store::replica::Replica;
+
+use super::{
+    ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, InstanceAction, Purpose,
+    StoredStack,
+    actions::{check_deletions_are_planned, planned_actions},
+    declare::Declarer,
+    stored,
+};
+use crate::{
+    preview::{DriftMonitor, check_removals},
+    submit::{
+        Compiler, CurrentStack, ReceivedSubmission, StackReader as _, SubmitError,
+        difference::{merge_options, merge_tags},
+        import::rollback_disabled,
+        language::is_configuration,
+        prepare::resolve_base,
+        stage,
+    },
+};
+
+/// Number of drift check intervals for which a complete check spares a plan its refresh. A check
+/// is dated by its start, so its result is up to two intervals old before the next one completes.
+const FRESH_INTERVALS: u64 = 2;
+
+/// The components from which a configuration is planned.
+pub(crate) struct ConfigurationSources<'a> {
+    pub(crate) planner: &'a dyn ConfigurationPlanner,
+    pub(crate) compiler: &'a Compiler,
+    pub(crate) replica: &'a Replica,
+    pub(crate) monitor: &'a dyn DriftMonitor,
+}
+
+/// A plan, and the change that applies the plan.
+pub(crate) struct PreparedConfiguration {
+    /// The plan, without its compiled form.
+    pub(crate) plan: ConfigurationPlan,
+    /// `None` for a new stack.
+    pub(crate) base: Option<CurrentStack>,
+    pub(crate) difference: Difference,
+    pub(crate) deletes_stack: bool,
+}
+
+impl ConfigurationSources<'_> {
+    /// Plans a configuration. Blocks.
+    pub(crate) fn prepare(
+        &self,
+        received: &ReceivedSubmission,
+        purpose: Purpose<'_>,
+    ) -> Result<PreparedConfiguration, SubmitError> {
+        let (replica, header) = (self.replica, &received.header);
+        if replica.feature_level() < Feature::Configurations.since() {
+            let message = "Terraform configurations require a higher cluster feature level: run \
+                           `anneal cluster upgrade` first";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
+        let base = resolve_base(header, replica.stack(&header.namespace, &header.name))?;
+        let stack = base
+            .as_ref()
+            .map(|it| self.read_stack(it, &header.name))
+            .transpose()?;
+        let options = stack_options(header, base.as_ref())?;
+        let mut plan = self.planner.plan(&ConfigurationRequest {
+            header,
+            files: &received.files,
+            terraform_state: received.exported.terraform_state.as_deref(),
+            purpose,
+            cluster_id: &replica.addressee().cluster_id,
+            host: self.monitor.host(),
+            stack: stack.as_ref(),
+            limits: &self.compiler.limits,
+        })?;
+        let deletes_stack = deletes_stack(header, &plan);
+        plan.summary.base_revision = stack.as_ref().map_or(0, |stack| stack.revision);
+        plan.summary.has_changes |= base
+            .as_ref()
+            .is_some_and(|it| deletes_stack || it.options != options);
+        let stored = base.as_ref().zip(stack.as_ref());
+        if let Some((current, _)) = stored {
+            check_protection(current, &header.name, &plan, deletes_stack)?;
+        }
+        let difference = self.difference(&mut plan, stored, options)?;
+        stage::check(&difference)?;
+        Ok(PreparedConfiguration {
+            plan,
+            base,
+            difference,
+            deletes_stack,
+        })
+    }
+
+    fn read_stack(&self, current: &CurrentStack, name: &str) -> Result<StoredStack, SubmitError> {
+        if !is_configuration(self.replica, current)? {
+            return Err(SubmitError::Argument(format!(
+                "stack {name} is declared by a template, so a Terraform configuration cannot \
+                 change it: choose another name with --stack"
+            )));
+        }
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let max_age_ms = current
+            .options
+            .observe_interval_ms
+            .saturating_mul(FRESH_INTERVALS);
+        let is_fresh = |at_ms: &u64| {
+            max_age_ms > 0 && now.as_millis() <= u128::from(at_ms.saturating_add(max_age_ms))
+        };
+        Ok(StoredStack {
+            observed_ms: self.monitor.observed_ms(current.id).filter(is_fresh),
+            ..stored::read(self.replica, current)?
+        })
+    }
+
+    fn difference(
+        &self,
+        plan: &mut ConfigurationPlan,
+        base: Option<(&CurrentStack, &StoredStack)>,
+        mut options: StackOptions,
+    ) -> Result<Difference, SubmitError> {
+        let replica = self.replica;
+        let imports = plan.instances.iter().any(|it| it.import.is_some());
+        if imports && options.on_failure == OnFailure::Rollback {
+            options.on_failure = OnFailure::Halt;
+            plan.summary
+                .warnings
+                .push(rollback_disabled("the imported objects"));
+        }
+        let declarer = Declarer {
+            compiler: self.compiler,
+            stored: replica,
+            base,
+            instances: &plan.instances,
+            retained: &plan.retained,
+        };
+        let mut difference = match plan.compiled.take() {
+            Some(compiled) => declarer.difference(compiled, options)?,
+            None => {
+                let declared = base.into_iter().flat_map(|(_, stack)| &stack.declared);
+                Difference {
+                    remove: declared.map(|name| name.as_str().into()).collect(),
+                    ..Difference::default()
+                }
+            }
+        };
+        difference.consent = Consent::Actions(Box::default());
+        if let Some((current, stack)) = base {
+            check_removals(replica, current, &difference)?;
+            check_deletions_are_planned(replica, stack, &plan.instances, &difference)?;
+            let actions = planned_actions(replica, stack, &plan.instances, &difference)?;
+            difference.consent = Consent::Actions(Box::new(actions));
+        }
+        Ok(difference)
+    }
+}
+
+/// Returns the options after the change. Like Terraform, a new stack repairs drift only on apply.
+fn stack_options(
+    header: &v1::SubmitHeader,
+    base: Option<&CurrentStack>,
+) -> Result<StackOptions, SubmitError> {
+    let defaults = || StackOptions {
+        drift: DriftPolicy::Report,
+        ..StackOptions::default()
+    };
+    let before = base.map_or_else(defaults, |current| current.options.clone());
+    let mut options = merge_options(header.options, before);
+    options.tags = merge_tags(header.tags.as_ref(), options.tags)?;
+    Ok(options)
+}
+
+fn deletes_stack(header: &v1::SubmitHeader, plan: &ConfigurationPlan) -> bool {
+    let settings = header.configuration.as_ref();
+    let destroys_all = settings.is_some_and(|it| it.destroy && it.targets.is_empty());
+    plan.compiled.as_ref().is_none_or(|compiled| {
+        destroys_all && compiled.resources.is_empty() && plan.retained.is_empty()
+    })
+}
+
+/// Rejects the deletion of a protected stack, and replacements in such a stack.
+fn check_protection(
+    current: &CurrentStack,
+    name: &str,
+    plan: &ConfigurationPlan,
+    deletes_stack: bool,
+) -> Result<(), SubmitError> {
+    if !current.options.protect {
+        return Ok(());
+    }
+    if deletes_stack {
+        return Err(Rejection::StackProtected { name: name.into() }.into());
+    }
+    let mut instances = plan.instances.iter();
+    match instances.find(|it| matches!(it.action, InstanceAction::Replace { .. })) {
+        Some(replaced) => Err(SubmitError::ReplacesInProtectedStack {
+            name: replaced.name.clone(),
+        }),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,153 @@
+//! Reads the stored stack against which a configuration is planned.
+
+use std::{collections::BTreeSet, io};
+
+use anneal_statemachine::{
+    StateMachine,
+    digest::Digest,
+    id::{InstanceId, Text},
+    row::ReportedDrift,
+    view::{Phase, ResourceView},
+};
+use anneal_store::replica::{Replica, Rows};
+
+use super::{RecordedDrift, StoredInstance, StoredStack};
+use crate::submit::{
+    CurrentStack, PAGE, StackReader as _, SubmitError, prepare::stored_parameters, read_fragment,
+    stored_head, values::read_value,
+};
+
+/// An instance without the fields that are stored in rows, and the digests of those rows.
+struct ListedInstance {
+    instance: StoredInstance,
+    definition: Digest,
+    fragment: Option<Digest>,
+}
+
+/// Reads the stack one page at a time. Each page is a consistent snapshot.
+pub(super) fn read(replica: &Replica, current: &CurrentStack) -> Result<StoredStack, SubmitError> {
+    let head = current.head.map(|digest| stored_head(replica, digest));
+    let head = head.transpose()?.unwrap_or_default();
+    let outputs = head.outputs.into_iter().map(|it| (it.name, it.body));
+    let mut stack = StoredStack {
+        id: current.id.0,
+        revision: current.revision.0,
+        is_deleting: current.deleting,
+        is_converged: replica.is_converged(current.id),
+        head: head.template,
+        parameters: stored_parameters(replica, current)?,
+        outputs: outputs.collect(),
+        ..StoredStack::default()
+    };
+    let mut after = None;
+    loop {
+        let (last, instances) = replica.read_then(
+            |state| list_page(state, current, after.as_ref(), &mut stack.declared),
+            |page, rows| {
+                let (last, listed) = page?;
+                let instances = listed.into_iter().map(|it| complete(it, rows));
+                Ok::<_, SubmitError>((last, instances.collect::<Result<Vec<_>, _>>()?))
+            },
+        )?;
+        stack.instances.extend(instances);
+        if last.is_none() {
+            return Ok(stack);
+        }
+        after = last;
+    }
+}
+
+/// Returns the last name and the instances of a page, and adds the page's names to `declared`.
+fn list_page(
+    state: &StateMachine,
+    current: &CurrentStack,
+    after: Option<&Text>,
+    declared: &mut BTreeSet<String>,
+) -> Result<(Option<Text>, Vec<ListedInstance>), SubmitError> {
+    let revision = state.stack(current.id).map(|stack| stack.row.revision);
+    if revision != Some(current.revision) || state.has_pending_changes(current.id) {
+        return Err(SubmitError::stack_changed());
+    }
+    let (mut last, mut listed) = (None, Vec::new());
+    let page = state.resources_after(current.id, after).take(PAGE);
+    for resource in page.filter_map(|id| state.resource(id)) {
+        if resource.desired.is_some_and(|it| it.definition.is_some()) {
+            declared.insert(resource.name.to_string());
+        }
+        listed.extend(list_instances(state, &resource));
+        last = Some(resource.name);
+    }
+    Ok((last.cloned(), listed))
+}
+
+fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<ListedInstance> {
+    let all = resource
+        .current
+        .into_iter()
+        .chain(state.deposed(resource.id));
+    let existing: Vec<_> = all.filter(|it| it.row.may_exist()).collect();
+    // While its replacement does not exist, the engine can put a deposed instance back into use.
+    let restorable = || existing.iter().rfind(|it| it.row.is_restorable());
+    let current = resource.current.filter(|it| it.row.may_exist());
+    let current = current.or_else(|| restorable().copied().filter(|_| resource.desired.is_some()));
+    let listed = existing.iter().filter_map(|view| {
+        let row = view.row;
+        let is_marked =
+            row.drift.is_some_and(ReportedDrift::is_mark) && !row.has_planned_replacement();
+        let is_deposed = current.is_none_or(|current| current.id != view.id);
+        let instance = StoredInstance {
+            name: resource.name.to_string(),
+            id: view.id.0,
+            type_name: state.definition(row.definition)?.0.to_string(),
+            is_deposed,
+            // A deletion that has started cannot be undone, so the object will be replaced.
+            is_tainted: row.tainted
+                || row.consent.failed_create
+                || is_marked
+                || (row.delete_begun && !is_deposed),
+            is_settled: !is_deposed && resource.phase == Some(Phase::Settled),
+            drift: match row.drift {
+                Some(ReportedDrift::Vanished) => Some(RecordedDrift::Vanished),
+                Some(ReportedDrift::Changed | ReportedDrift::Unhealthy) => {
+                    Some(RecordedDrift::Changed)
+                }
+                Some(ReportedDrift::Marked | ReportedDrift::Replaced) | None => None,
+            },
+            ..StoredInstance::default()
+        };
+        Some(ListedInstance {
+            instance,
+            definition: row.definition,
+            fragment: resource.desired.map(|desired| desired.fragment),
+        })
+    });
+    listed.collect()
+}
+
+fn complete(listed: ListedInstance, rows: &Rows<'_>) -> Result<StoredInstance, SubmitError> {
+    let mut instance = listed.instance;
+    if let Some(digest) = listed.fragment {
+        instance.fragment = read_fragment(&required(rows.blob(digest), digest)?)?.text;
+    }
+    instance.body = required(rows.definition(listed.definition), listed.definition)?.body;
+    let id = InstanceId(instance.id);
+    let properties = rows.properties(id).map_err(SubmitError::storage)?;
+    instance.properties = properties.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    instance.private = rows
+        .private(id)
+        .map_err(SubmitError::storage)?
+        .unwrap_or_default();
+    for (name, row) in rows.attributes(id).map_err(SubmitError::storage)? {
+        if row.sensitive {
+            instance.secret_attributes.push(name.to_string());
+        }
+        let value = read_value(&row).unwrap_or_default();
+        instance.attributes.insert(name.to_string(), value);
+    }
+    Ok(instance)
+}
+
+fn required<T>(row: io::Result<Option<T>>, digest: Digest) -> Result<T, SubmitError> {
+    let row = row.map_err(SubmitError::storage)?;
+    row.ok_or_else(|| SubmitError::storage(format!("row {digest} is missing")))
+}

@@ -1,0 +1,71 @@
+//! Assembles the submission of a Terraform configuration.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use anneal_proto::v1::{self, text_part::Kind};
+use bytes::Bytes;
+
+use super::{Claim, ExportedState, PartialFile, ReceivedSubmission, SubmitError, SubmittedFile};
+
+pub(super) fn assemble(
+    header: v1::SubmitHeader,
+    texts: Vec<PartialFile>,
+    memory: Claim,
+) -> Result<ReceivedSubmission, SubmitError> {
+    check_header(&header)?;
+    let (mut record, mut terraform_state, mut files) = (None, None, BTreeMap::new());
+    for text in texts {
+        let kind = text.kind;
+        let SubmittedFile { name, data } = text.into_file();
+        match kind {
+            Kind::File => drop(files.insert(name, Arc::from(&*data))),
+            Kind::PlanRecord if record.is_none() => record = Some(data),
+            Kind::TerraformState if terraform_state.is_none() => terraform_state = Some(data),
+            _ => {
+                return Err(SubmitError::Argument(format!(
+                    "unexpected `{name}`: a Terraform configuration takes only files, one plan \
+                     record and one state file"
+                )));
+            }
+        }
+    }
+    Ok(ReceivedSubmission {
+        header,
+        document: SubmittedFile {
+            name: String::new(),
+            data: record.unwrap_or_else(Bytes::new),
+        },
+        environments: Vec::new(),
+        files,
+        memory,
+        is_export: false,
+        exported: ExportedState {
+            terraform_state,
+            ..ExportedState::default()
+        },
+    })
+}
+
+/// Rejects the fields that apply only to templates.
+fn check_header(header: &v1::SubmitHeader) -> Result<(), SubmitError> {
+    let verb = header.verb();
+    let fields = [
+        (
+            "this verb",
+            !matches!(verb, v1::Verb::Up | v1::Verb::Create | v1::Verb::Update),
+        ),
+        ("`parameters`", !header.parameters.is_empty()),
+        ("`imports`", !header.imports.is_empty()),
+        ("`adopt`", header.adopt),
+        ("`keep_absent`", header.keep_absent),
+        ("`nested_update`", header.nested_update.is_some()),
+        ("`to_revision`", header.to_revision.is_some()),
+        ("delegated credentials", !header.delegated.is_empty()),
+    ];
+    match fields.into_iter().find(|(_, is_set)| *is_set) {
+        Some((field, _)) => Err(SubmitError::Argument(format!(
+            "{field} cannot be used with a Terraform configuration"
+        ))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,159 @@
+//! Previews and applies Terraform configurations.
+
+use std::sync::Arc;
+
+use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
+use anneal_statemachine::{
+    command::{Change, Difference},
+    id::RequestId,
+    outcome::Rejection,
+};
+
+use super::{
+    ChangeContext, STATE_BYTES_PER_RESOURCE, SubmitOutcome, Submitter, propose::ChangeKind,
+};
+use crate::{
+    configuration::{
+        ConfigurationSources, InstanceAction, PlannedInstance, PreparedConfiguration, Purpose,
+    },
+    submit::{CurrentStack, ReceivedSubmission, SubmitError},
+};
+
+/// Maximum size of one part of a plan's document, in bytes.
+const DOCUMENT_PART_BYTES: usize = 1 << 20;
+
+impl Submitter {
+    /// Returns the summary, the changed instances and the documents of a configuration's plan.
+    pub(super) async fn preview_configuration(
+        &self,
+        received: &Arc<ReceivedSubmission>,
+    ) -> Result<Vec<v1::PreviewItem>, SubmitError> {
+        let plan = self.prepare_configuration(received, false).await?.plan;
+        let kind = match &received.header.configuration {
+            Some(settings) if settings.terraform_json => Kind::TerraformJson,
+            _ => Kind::Text,
+        };
+        let items = std::iter::once(Item::Summary(plan.summary))
+            .chain(plan.instances.into_iter().map(preview_resource))
+            .chain(document_parts(kind, &plan.document))
+            .chain(document_parts(Kind::Record, &plan.record));
+        Ok(items.map(|it| v1::PreviewItem { item: Some(it) }).collect())
+    }
+
+    /// Plans a configuration again, and commits the change if the reviewed plan still holds.
+    pub(super) async fn apply_configuration(
+        &self,
+        context: &ChangeContext,
+        received: &Arc<ReceivedSubmission>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        if received.header.plan_id.is_none() || received.document.data.is_empty() {
+            let message = "applying a Terraform configuration requires the plan id and the plan \
+                           record of a preview";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
+        let prepared = self.prepare_configuration(received, true).await?;
+        let difference = prepared.difference;
+        let state_growth = difference.set.len() * STATE_BYTES_PER_RESOURCE;
+        received.memory.reserve_additional(state_growth).await?;
+        match (prepared.base, prepared.deletes_stack) {
+            (None, true) => {
+                let name = context.name.as_str().into();
+                Err(Rejection::StackNotFound { name }.into())
+            }
+            (None, false) => self.propose(context, ChangeKind::Create, difference).await,
+            (Some(current), true) => self.destroy(context, &current, difference).await,
+            (Some(current), false) => {
+                let kind = ChangeKind::Update(current.revision);
+                self.propose(context, kind, difference).await
+            }
+        }
+    }
+
+    /// Deletes the stack. A deletion carries no difference, so a revision that removes all resources
+    /// comes first if the plan forgets objects, lifts a protection or has new provider credentials.
+    async fn destroy(
+        &self,
+        context: &ChangeContext,
+        current: &CurrentStack,
+        difference: Difference,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let mut base = current.revision;
+        let actions = difference.consent.actions();
+        if actions.is_some_and(|it| !it.forget.is_empty() || !it.vanished.is_empty())
+            || difference.parameters.is_some()
+            || self.replica.read(|state| state.protected(current.id)) > 0
+        {
+            let removal = ChangeContext {
+                request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+                ..context.clone()
+            };
+            let removed = self.propose(&removal, ChangeKind::Update(base), difference);
+            base = removed.await?.revision;
+        }
+        let base = Some(base);
+        let context = ChangeContext {
+            base,
+            ..context.clone()
+        };
+        self.change(&context, Change::Delete { base }).await
+    }
+
+    async fn prepare_configuration(
+        &self,
+        received: &Arc<ReceivedSubmission>,
+        applies: bool,
+    ) -> Result<PreparedConfiguration, SubmitError> {
+        let (Some(planner), Some(monitor)) = (self.configurations.clone(), self.monitor.clone())
+        else {
+            let message = "this member does not support Terraform configurations";
+            return Err(SubmitError::Argument(message.to_owned()));
+        };
+        let header = &received.header;
+        self.wait_for_pending_change(&header.namespace, &header.name)
+            .await?;
+        let submission = Arc::clone(received);
+        self.run_submission_job(received, move |compiler, replica| {
+            let sources = ConfigurationSources {
+                planner: &*planner,
+                compiler,
+                replica,
+                monitor: &*monitor,
+            };
+            let record = &submission.document.data;
+            let purpose = match applies {
+                true => Purpose::Apply { record },
+                false => Purpose::Preview,
+            };
+            sources.prepare(&submission, purpose)
+        })
+        .await
+    }
+}
+
+fn preview_resource(planned: PlannedInstance) -> Item {
+    let action = match planned.action {
+        InstanceAction::Unchanged if planned.import.is_some() => "import",
+        InstanceAction::Unchanged => "unchanged",
+        InstanceAction::Create => "create",
+        InstanceAction::Update => "update",
+        InstanceAction::Replace { .. } => "replace",
+        InstanceAction::Delete => "delete",
+        InstanceAction::Forget => "forget",
+    };
+    Item::Resource(v1::PreviewResource {
+        name: planned.name,
+        r#type: planned.type_name,
+        action: action.to_owned(),
+        drifted: planned.drift.is_some(),
+        ..Default::default()
+    })
+}
+
+fn document_parts(kind: Kind, document: &[u8]) -> impl Iterator<Item = Item> {
+    document.chunks(DOCUMENT_PART_BYTES).map(move |data| {
+        Item::Document(v1::PlanDocument {
+            kind: kind.into(),
+            data: bytes::Bytes::copy_from_slice(data),
+        })
+    })
+}

@@ -1,0 +1,88 @@
+//! Applies the actions that a reviewed plan dictates, in the log entry that commits the change.
+
+use crate::command::{Consent, PlannedActions};
+use crate::context::ApplyContext;
+use crate::id::{InstanceId, StackId};
+use crate::outcome::Rejection;
+use crate::row::{ObservedState, ReportedDrift};
+
+impl ApplyContext<'_> {
+    /// Rejects a change if an instance that the plan forgets or taints is busy or in an unknown
+    /// state. Skipping the action would delete the object, or lose the requested replacement.
+    pub(crate) fn check_planned_actions(&self, consent: &Consent) -> Result<(), Rejection> {
+        let actions = consent.actions().into_iter();
+        let ids = actions.flat_map(|actions| actions.forget.iter().chain(&actions.taint));
+        let mut instances = ids.filter_map(|id| self.state.instances.get(id));
+        match instances.find(|it| !it.row.is_present() && !it.row.is_absent()) {
+            Some(busy) => Err(Rejection::ActionInFlight {
+                name: self.state.resource(busy.row.resource).row.name.clone(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Applies a plan's actions. Instances that no longer exist are ignored.
+    pub(crate) fn apply_planned_actions(&mut self, stack: StackId, actions: &PlannedActions) {
+        self.edit_stack(stack).consent.planned_at = self.index;
+        self.wake_cascades(stack);
+        self.cancel_planned_replacements(stack);
+        for id in self.present_instances(stack, &actions.forget) {
+            self.track_drift(id, false);
+            self.retain_instance(id);
+        }
+        for id in self.present_instances(stack, &actions.vanished) {
+            self.repair_drift(id, ReportedDrift::Vanished);
+        }
+        for id in self.present_instances(stack, &actions.update) {
+            if self.state.wanted(id) {
+                self.release_hold(id);
+                self.edit(id, |row| row.fingerprint = None);
+            }
+        }
+        for id in actions.destroy.iter().chain(&actions.replace) {
+            if self.belongs_to(*id, stack) {
+                self.approve_destruction(*id);
+                self.release_hold(*id);
+            }
+        }
+        for id in self.present_instances(stack, &actions.replace) {
+            if self.state.wanted(id) {
+                self.schedule_replacement(id);
+            }
+        }
+        for id in self.present_instances(stack, &actions.taint) {
+            if self.state.wanted_unless_cascaded(id) {
+                self.edit_metadata(id, |row| row.consent.approved_at = 0);
+                self.schedule_replacement(id);
+            } else {
+                self.approve_destruction(id);
+            }
+        }
+    }
+
+    /// Turns the replacements that an earlier plan derived from its values back into updates.
+    fn cancel_planned_replacements(&mut self, stack: StackId) {
+        let drifted = self.state.stack(stack).drifted.iter().copied();
+        let is_waiting = |id: &InstanceId| {
+            let row = &self.state.instance(*id).row;
+            row.has_planned_replacement() && row.is_present() && self.state.wanted(*id)
+        };
+        for id in drifted.filter(is_waiting).collect::<Vec<_>>() {
+            self.edit(id, |row| {
+                row.drift = None;
+                row.observed = ObservedState::Present { healthy: true };
+            });
+            self.track_drift(id, false);
+        }
+    }
+
+    fn present_instances(&self, stack: StackId, ids: &[InstanceId]) -> Vec<InstanceId> {
+        let is_present = |id: &InstanceId| {
+            self.belongs_to(*id, stack) && self.state.instance(*id).row.is_present()
+        };
+        let mut present: Vec<InstanceId> = ids.iter().copied().filter(is_present).collect();
+        present.sort();
+        present.dedup();
+        present
+    }
+}
