@@ -85,6 +85,9 @@ pub struct Config {
     pub backups: Option<BackupSchedule>,
     /// Memory limit in bytes. Defaults to the memory available on the machine.
     pub memory_bytes: Option<u64>,
+    /// Let a Terraform configuration name a directory on this machine instead of uploading files.
+    /// Only for a member that is embedded in the user's own process.
+    pub allows_local_directory: bool,
 }
 
 impl Config {
@@ -117,6 +120,7 @@ impl Config {
             limits: anneal_definition::Limits::default(),
             backups: None,
             memory_bytes: None,
+            allows_local_directory: false,
         }
     }
 }
