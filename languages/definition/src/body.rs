@@ -45,6 +45,12 @@ const ESCAPE: char = '$';
 /// The name of the call that evaluates to the reference id of a resource.
 pub const GET_RESOURCE: &str = "get_resource";
 
+/// The reserved property of every resource that is compiled from a Terraform configuration.
+pub const TERRAFORM_PROPERTY: &str = "$terraform";
+
+/// The reserved attribute that holds the actual types of dynamically typed attributes, by name.
+pub const TYPES_ATTRIBUTE: &str = "$types";
+
 /// Finds a front end's function by the name that is stored in a body.
 pub type Resolver = fn(&str) -> Option<Callee>;
 

@@ -94,6 +94,14 @@ pub struct Head {
     pub written: String,
 }
 
+/// Returns the `language` in the text of a [`Head`], or `None` for a HOT template.
+pub fn head_language(text: &str) -> Option<String> {
+    // The key is the first in the text, so the large heads of templates are never parsed.
+    let rest = text.strip_prefix("{\"language\":")?;
+    let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
+    strings.next()?.ok()
+}
+
 /// A compiled resource.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompiledResource {

@@ -37,7 +37,7 @@ pub use budget::{Budget, Exhausted};
 pub use definition::{
     Compiled, CompiledOutput, CompiledPatch, CompiledResource, CustomCheck, Definition,
     DeletionPolicy, DriftPolicy, FileContent, Files, Fragment, Head, Meta, Moved, ParameterValue,
-    ParameterValues, Placement, Reference, ReplacementPolicy,
+    ParameterValues, Placement, Reference, ReplacementPolicy, head_language,
 };
 pub use delegated::Delegated;
 pub use evaluation::{

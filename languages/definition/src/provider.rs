@@ -13,6 +13,18 @@ pub const PREFIX: &str = "$provider.";
 /// Key of the selected plugin in a provider's configuration.
 pub const PLUGIN_KEY: &str = "$program";
 
+/// The value of [`PLUGIN_KEY`] for the types that need no plugin.
+pub const BUILTIN_PLUGIN: &str = "builtin";
+
+/// Key of the absolute directory in which the plugin and provisioners run.
+pub const DIRECTORY_KEY: &str = "$directory";
+
+/// Key of the list of resource blocks that declare a destroy-time provisioner.
+pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
+
+/// The keys that are stored with a provider's secrets, but are not secret and never reach a plugin.
+pub const RESERVED_KEYS: [&str; 3] = [PLUGIN_KEY, DIRECTORY_KEY, DESTROY_PROVISIONERS_KEY];
+
 /// The registry used for addresses without a host name.
 const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
 

@@ -7,7 +7,7 @@ use anneal_definition::{Reference, body, budget};
 use anneal_hcl_value::{Constraint, Value};
 
 use crate::data::{integer, to_plain};
-use crate::operation::Operation;
+use crate::operation::{Obstacle, Operation};
 use crate::term::{Kind, Term};
 
 /// The only function in a body. Its argument is a list of nodes.
@@ -16,22 +16,50 @@ pub(crate) const FUNCTION: Callee = Callee {
     ordered_arguments: &[],
 };
 
+/// The start of every body that this crate writes.
+const PREFIX: &[u8] = br#"{"language":"hcl","#;
+
+/// Returns whether a resource or output body needs the [`HclEvaluator`](crate::HclEvaluator).
+pub fn is_hcl_body(body: &[u8]) -> bool {
+    body.starts_with(PREFIX)
+}
+
+/// Inserts the language as the first member of an encoded body.
+pub(crate) fn with_language(body: &[u8]) -> Vec<u8> {
+    [PREFIX, &body[1..]].concat()
+}
+
+/// Encodes a term as the nodes of a single call, which preserves its type.
+pub(crate) fn encode_nodes(
+    term: &Term,
+    references: &mut BTreeSet<Reference>,
+) -> Result<Plain, Obstacle> {
+    term.outcome().map_err(Obstacle::invalid)?;
+    let mut table = Table {
+        references,
+        nodes: Vec::new(),
+        by_identity: BTreeMap::new(),
+        by_bytes: BTreeMap::new(),
+    };
+    table.add(term)?;
+    Ok(Plain::List(table.nodes))
+}
+
+fn storable(value: &Value) -> Result<&Value, Obstacle> {
+    match value.deep_marks().ephemeral && !value.is_null() {
+        true => Err(Obstacle::EPHEMERAL),
+        false => Ok(value),
+    }
+}
+
 /// Encodes a term, and adds the attributes that the term uses to `references`.
-pub(crate) fn encode(term: &Term, references: &mut BTreeSet<Reference>) -> Result<Plain, String> {
-    term.outcome()?;
+pub(crate) fn encode(term: &Term, references: &mut BTreeSet<Reference>) -> Result<Plain, Obstacle> {
     if let Some(value) = term.known() {
-        budget::spend(value.size())?;
-        return Ok(to_plain(value));
+        budget::spend(value.size()).map_err(Obstacle::invalid)?;
+        return Ok(to_plain(storable(value)?));
     }
     let Some(parts) = term.parts() else {
-        let mut table = Table {
-            references,
-            nodes: Vec::new(),
-            by_identity: BTreeMap::new(),
-            by_bytes: BTreeMap::new(),
-        };
-        table.add(term)?;
-        return Ok(Plain::call(FUNCTION, Plain::List(table.nodes)));
+        return Ok(Plain::call(FUNCTION, encode_nodes(term, references)?));
     };
     let parts = parts.iter().map(|part| encode(part, references));
     let parts: Vec<Plain> = parts.collect::<Result<_, _>>()?;
@@ -59,12 +87,16 @@ struct Table<'a> {
 }
 
 impl Table<'_> {
-    fn add(&mut self, term: &Term) -> Result<usize, String> {
+    fn add(&mut self, term: &Term) -> Result<usize, Obstacle> {
         if let Some((position, _)) = self.by_identity.get(&term.identity()) {
             return Ok(*position);
         }
         let position = match term.kind() {
-            Kind::Known => self.push(&Operation::Constant(term.estimate().clone()), &[]),
+            Kind::Known => self.push(
+                &Operation::Constant(storable(term.estimate())?.clone()),
+                &[],
+            ),
+            Kind::Blocked(obstacle) => Err(obstacle.clone()),
             Kind::Pending(operation, operands) => {
                 let operands = operands.iter().map(|operand| self.add(operand));
                 let operands: Vec<usize> = operands.collect::<Result<_, _>>()?;
@@ -77,7 +109,7 @@ impl Table<'_> {
         Ok(position)
     }
 
-    fn add_parts(&mut self, term: &Term) -> Result<usize, String> {
+    fn add_parts(&mut self, term: &Term) -> Result<usize, Obstacle> {
         let value = term.estimate();
         let mut keys = value.entries().keys();
         let mut operands = Vec::new();
@@ -102,17 +134,14 @@ impl Table<'_> {
         Ok(position)
     }
 
-    fn push(&mut self, operation: &Operation, operands: &[usize]) -> Result<usize, String> {
+    fn push(&mut self, operation: &Operation, operands: &[usize]) -> Result<usize, Obstacle> {
         if let Operation::Attribute(attribute) = operation {
-            self.references.insert(Reference {
-                resource: attribute.resource.to_string(),
-                attribute: Some(attribute.attribute.to_string()),
-            });
+            self.references.extend(attribute.references());
         }
         let operands = operands.iter().copied().map(integer);
         let node = Plain::List(operation.encode().into_iter().chain(operands).collect());
         let bytes = body::encode_output(&node);
-        budget::spend(1 + bytes.len() / budget::BYTES_PER_STEP)?;
+        budget::spend(1 + bytes.len() / budget::BYTES_PER_STEP).map_err(Obstacle::invalid)?;
         Ok(*self.by_bytes.entry(bytes).or_insert_with(|| {
             self.nodes.push(node);
             self.nodes.len() - 1

@@ -1,5 +1,7 @@
 //! Evaluates the expressions that remain in a body.
 
+use std::collections::BTreeSet;
+
 use anneal_definition::body::{self, BodyError};
 use anneal_definition::value::Value as Plain;
 use anneal_definition::{
@@ -7,7 +9,8 @@ use anneal_definition::{
     Reference, budget, push_pointer,
 };
 use anneal_hcl_syntax::{Expr, MAX_DEPTH};
-use anneal_hcl_value::Value;
+use anneal_hcl_value::json::decode_type;
+use anneal_hcl_value::{Marks, Value};
 use serde_json::Value as Json;
 
 use crate::data::{as_integer, as_list, from_plain, to_plain};
@@ -52,6 +55,41 @@ impl Evaluator for HclEvaluator {
         lookup: &dyn Lookup,
     ) -> Result<EvaluatedOutput, EvaluateError> {
         Ok(evaluate(&body::decode_output(body, resolve)?, lookup)?.0)
+    }
+}
+
+/// Evaluates an output to a typed value, in which attributes that are not known yet are unknown.
+/// The value has the marks that the configuration gives it, regardless of what `lookup` masks.
+///
+/// # Errors
+///
+/// Returns an error if the expression fails, or if `body` is not the body of an output.
+pub fn output_value(body: &[u8], lookup: &dyn Lookup) -> Result<Value, EvaluateError> {
+    let nodes = output_nodes(body)?;
+    let mut read = |reference: &AttributeRef| {
+        let found = read_attribute(lookup, reference)?;
+        Ok(found.map_or_else(|| reference.unknown(), |(value, _)| value))
+    };
+    budget::metered(&Limits::default(), || evaluate_nodes(&nodes, &mut read))
+}
+
+/// Returns the attributes that a stored output reads, or `None` if the body is damaged.
+pub(crate) fn output_references(body: &[u8]) -> Option<BTreeSet<Reference>> {
+    let mut references = BTreeSet::new();
+    for node in as_list(&output_nodes(body).ok()?)? {
+        if let [Plain::Text(name), parameter, ..] = as_list(node)?
+            && let Operation::Attribute(attribute) = Operation::decode(name, parameter)?
+        {
+            references.extend(attribute.references());
+        }
+    }
+    Some(references)
+}
+
+fn output_nodes(body: &[u8]) -> Result<Plain, BodyError> {
+    match body::decode_output(body, resolve)? {
+        Plain::Call(call) => Ok(call.arguments),
+        _ => Err(MALFORMED),
     }
 }
 
@@ -158,65 +196,108 @@ impl Run<'_> {
         Ok(json)
     }
 
-    /// Evaluates each node once, in order. A node that uses a `for` variable stays an expression
-    /// until its `For` node is reached. A failure counts only if a later node does not hide it.
     fn call(&mut self, nodes: &Plain) -> Result<Value, EvaluateError> {
-        let mut machine = Machine::default();
-        let mut built: Vec<Node> = Vec::new();
-        for node in as_list(nodes).ok_or(MALFORMED)? {
-            let Some([Plain::Text(name), parameter, operands @ ..]) = as_list(node) else {
-                return Err(MALFORMED.into());
-            };
-            let operands = operands
-                .iter()
-                .map(|operand| built.get(as_integer(operand)?));
-            let operands: Vec<&Node> = operands.collect::<Option<_>>().ok_or(MALFORMED)?;
-            let mut free = operands.iter().fold(0, |all, operand| all | operand.free);
-            let operation = match Operation::decode(name, parameter).ok_or(MALFORMED)? {
-                Operation::Attribute(attribute) => Operation::Constant(self.read(&attribute)?),
-                operation => operation,
-            };
-            match operation {
-                Operation::Variable { level, .. } => free |= 1 << level,
-                Operation::For { level, .. } => free &= !(1 << level),
-                _ => {}
-            }
-            let operands = operands.iter().map(|operand| operand.expr.clone());
-            let mut expr = machine
-                .build(&operation, operands.collect())
-                .ok_or(MALFORMED)?;
-            if expr.height() > MAX_DEPTH {
-                return Err(self.error(format!("nested more than {MAX_DEPTH} levels deep")));
-            }
-            if free == 0 {
-                expr = machine.operand(machine.run(&expr));
-            }
-            built.push(Node { expr, free });
-        }
-        let result = machine.run(&built.last().ok_or(MALFORMED)?.expr);
-        result.map_err(|message| self.error(message))
-    }
-
-    fn read(&mut self, reference: &AttributeRef) -> Result<Value, EvaluateError> {
-        let (resource, attribute) = (&*reference.resource, &*reference.attribute);
-        let Some(known) = self.lookup.attribute(resource, attribute) else {
-            self.missing.get_or_insert_with(|| Reference {
-                resource: resource.to_owned(),
-                attribute: Some(attribute.to_owned()),
-            });
-            return Ok(Value::unknown(reference.ty.clone()).with_marks(reference.marks()));
-        };
-        let plain = Plain::from_json(&known.value).marked(known.sensitive || reference.sensitive);
-        from_plain(&plain, &reference.ty).ok_or_else(|| {
-            self.error(format!(
-                "`{attribute}` of {resource} is not of type {}",
-                reference.ty
-            ))
+        let result = evaluate_nodes(nodes, &mut |reference| self.read(reference));
+        result.map_err(|error| match error {
+            EvaluateError::Value { message, .. } => EvaluateError::Value {
+                path: self.pointer.clone(),
+                message,
+            },
+            other => other,
         })
     }
 
-    fn error(&self, message: String) -> EvaluateError {
-        let path = self.pointer.clone();
-        EvaluateError::Value { path, message }
+    fn read(&mut self, reference: &AttributeRef) -> Result<Value, EvaluateError> {
+        let Some((value, is_masked)) = read_attribute(self.lookup, reference)? else {
+            self.missing.get_or_insert_with(|| Reference {
+                resource: reference.resource.to_string(),
+                attribute: Some(reference.attribute.to_string()),
+            });
+            return Ok(reference.unknown());
+        };
+        Ok(match is_masked {
+            true => value.with_marks(Marks::SENSITIVE),
+            false => value,
+        })
     }
+}
+
+fn value_error(message: String) -> EvaluateError {
+    EvaluateError::Value {
+        path: String::new(),
+        message,
+    }
+}
+
+/// Returns a known attribute, and whether the stack masks that attribute.
+fn read_attribute(
+    lookup: &dyn Lookup,
+    reference: &AttributeRef,
+) -> Result<Option<(Value, bool)>, EvaluateError> {
+    let (resource, attribute) = (&*reference.resource, &*reference.attribute);
+    let Some(known) = lookup.attribute(resource, attribute) else {
+        return Ok(None);
+    };
+    let mut actual_type = None;
+    if reference.ty.has_dynamic() {
+        let Some(types) = lookup.attribute(resource, body::TYPES_ATTRIBUTE) else {
+            return Ok(None);
+        };
+        actual_type = decode_type(&types.value[attribute]).ok();
+    }
+    let plain = Plain::from_json(&known.value).marked(reference.sensitive);
+    let mut candidates = actual_type.iter().chain([&reference.ty]);
+    let value = candidates
+        .find_map(|ty| from_plain(&plain, ty))
+        .ok_or_else(|| {
+            value_error(format!(
+                "`{attribute}` of {resource} is not of type {}",
+                reference.ty
+            ))
+        })?;
+    Ok(Some((value, known.sensitive)))
+}
+
+/// Evaluates each node once, in order. A node that uses a `for` variable stays an expression until
+/// its `For` node is reached. A failure counts only if a later node does not hide it.
+pub(crate) fn evaluate_nodes(
+    nodes: &Plain,
+    read: &mut dyn FnMut(&AttributeRef) -> Result<Value, EvaluateError>,
+) -> Result<Value, EvaluateError> {
+    let mut machine = Machine::default();
+    let mut built: Vec<Node> = Vec::new();
+    for node in as_list(nodes).ok_or(MALFORMED)? {
+        let Some([Plain::Text(name), parameter, operands @ ..]) = as_list(node) else {
+            return Err(MALFORMED.into());
+        };
+        let operands = operands
+            .iter()
+            .map(|operand| built.get(as_integer(operand)?));
+        let operands: Vec<&Node> = operands.collect::<Option<_>>().ok_or(MALFORMED)?;
+        let mut free = operands.iter().fold(0, |all, operand| all | operand.free);
+        let operation = match Operation::decode(name, parameter).ok_or(MALFORMED)? {
+            Operation::Attribute(attribute) => Operation::Constant(read(&attribute)?),
+            operation => operation,
+        };
+        match operation {
+            Operation::Variable { level, .. } => free |= 1 << level,
+            Operation::For { level, .. } => free &= !(1 << level),
+            _ => {}
+        }
+        let operands = operands.iter().map(|operand| operand.expr.clone());
+        let mut expr = machine
+            .build(&operation, operands.collect())
+            .ok_or(MALFORMED)?;
+        if expr.height() > MAX_DEPTH {
+            return Err(value_error(format!(
+                "nested more than {MAX_DEPTH} levels deep"
+            )));
+        }
+        if free == 0 {
+            expr = machine.operand(machine.run(&expr));
+        }
+        built.push(Node { expr, free });
+    }
+    let result = machine.run(&built.last().ok_or(MALFORMED)?.expr);
+    result.map_err(value_error)
 }

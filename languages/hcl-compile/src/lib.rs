@@ -10,7 +10,11 @@
 //! could raise during the apply. A secret is always masked, but a constant next to the secret may
 //! stay visible where OpenTofu masks a whole result.
 //!
-//! A body has the language-neutral encoding of [`anneal_definition::body`]. Each remaining
+//! Files and providers are not available to a stored body. A call that needs them uses the planned
+//! values of its arguments, and the block is deferred while those values are unknown.
+//!
+//! A body has the language-neutral encoding of [`anneal_definition::body`], with `"language":"hcl"`
+//! as its first member. Each remaining
 //! expression is a call `{"$call":["hcl",NODES]}`. A node is `[OPERATION,PARAMETER,OPERAND...]`,
 //! where each operand is the position of an earlier node, and the last node is the result. Equal
 //! nodes appear once. Bodies are stored and identified by their digest, so **the encoding of a node
@@ -22,9 +26,12 @@ mod data;
 mod encode;
 mod evaluator;
 mod operation;
+mod record;
 mod stack;
 mod symbolic;
 mod term;
 
-pub use evaluator::HclEvaluator;
-pub use stack::{LANGUAGE, compile};
+pub use encode::is_hcl_body;
+pub use evaluator::{HclEvaluator, output_value};
+pub use record::InstanceRecord;
+pub use stack::{Compilation, CompileOptions, LANGUAGE, compile, compile_destroy, is_auxiliary};

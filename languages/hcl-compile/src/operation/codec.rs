@@ -58,6 +58,11 @@ impl Operation {
             Self::For { level, group } => (either(group, "group", "for"), integer(*level)),
             Self::Convert(constraint) => ("convert", constraint_to_plain(constraint)),
             Self::Default => ("default", Plain::Null),
+            Self::Bcrypt(salt) => (
+                "bcrypt",
+                text(&format!("{:032x}", u128::from_be_bytes(*salt))),
+            ),
+            Self::TypeOf => ("type", Plain::Null),
         };
         [text(name), parameter]
     }
@@ -105,6 +110,10 @@ impl Operation {
             },
             ("convert", _) => Self::Convert(constraint_from_plain(parameter)?),
             ("default", _) => Self::Default,
+            ("bcrypt", Plain::Text(salt)) => {
+                Self::Bcrypt(u128::from_str_radix(salt, 16).ok()?.to_be_bytes())
+            }
+            ("type", _) => Self::TypeOf,
             _ => return None,
         })
     }

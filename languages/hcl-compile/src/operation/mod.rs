@@ -1,16 +1,20 @@
 //! The operations of a stored expression, and their translation to syntax for the evaluator.
 
 mod codec;
+mod impure;
 
 use std::sync::{Arc, LazyLock};
 
+use anneal_definition::{Reference, body};
 use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
 use anneal_hcl_functions::Error;
 use anneal_hcl_syntax::{
     Accessor, AccessorKind, BinaryOp, Call, Diagnostic, Expr, ExprKind, For, Ident, ObjectItem,
     Source, Span, Traversal, UnaryOp,
 };
-use anneal_hcl_value::{Constraint, Marks, Name, Type, Value};
+use anneal_hcl_value::{Constraint, Marks, Name, Type, Value, json};
+
+pub(crate) use self::impure::FixedEffects;
 
 /// Maximum nesting of stored `for` expressions, so that a set of levels fits in a `u64`.
 pub(crate) const MAX_LEVELS: usize = 64;
@@ -53,6 +57,36 @@ pub(crate) enum Operation {
     Convert(Constraint),
     /// The first operand, or the second if the first is null.
     Default,
+    /// A call of `bcrypt` with a fixed salt.
+    Bcrypt([u8; 16]),
+    /// The type of the operand, in Terraform's JSON encoding.
+    TypeOf,
+}
+
+/// The reason why a value cannot be written to a body.
+#[derive(Clone, Debug)]
+pub(crate) enum Obstacle {
+    /// The value needs a later plan, for the given reason.
+    Deferred(String),
+    /// The value must never be stored. Holds the name of the feature.
+    Transient(&'static str),
+    /// The expression fails, or exceeds a limit.
+    Invalid(Box<Diagnostic>),
+}
+
+impl Obstacle {
+    pub(crate) const EPHEMERAL: Self = Self::Transient("an ephemeral value");
+    pub(crate) const WRITE_ONLY: Self = Self::Transient("a write-only argument");
+
+    pub(crate) fn invalid(message: impl ToString) -> Self {
+        Diagnostic::error(message.to_string()).into()
+    }
+}
+
+impl From<Diagnostic> for Obstacle {
+    fn from(error: Diagnostic) -> Self {
+        Self::Invalid(Box::new(error))
+    }
 }
 
 impl Operation {
@@ -73,11 +107,24 @@ pub(crate) struct AttributeRef {
 }
 
 impl AttributeRef {
-    pub(crate) fn marks(&self) -> Marks {
-        Marks {
+    /// Returns the value of the attribute before the resource has reported it.
+    pub(crate) fn unknown(&self) -> Value {
+        Value::unknown(self.ty.clone()).with_marks(Marks {
             sensitive: self.sensitive,
             ephemeral: false,
-        }
+        })
+    }
+
+    /// Returns the stored attributes that are needed to restore the typed value.
+    pub(crate) fn references(&self) -> impl Iterator<Item = Reference> {
+        let types = self.ty.has_dynamic().then_some(body::TYPES_ATTRIBUTE);
+        types
+            .into_iter()
+            .chain([&*self.attribute])
+            .map(|name| Reference {
+                resource: self.resource.to_string(),
+                attribute: Some(name.to_owned()),
+            })
     }
 }
 
@@ -117,6 +164,13 @@ fn call(name: Name, args: Vec<Expr>, expand_last: bool) -> ExprKind {
 pub(crate) fn call_of_positions(name: &str, count: usize, expand_last: bool) -> Expr {
     let arguments = (0..count).map(|position| name_expr(position.to_string()));
     expr(call(name.into(), arguments.collect(), expand_last))
+}
+
+/// Returns the encoded type of a value, which is unknown while the type can still change.
+fn type_of(value: &Value) -> Value {
+    let is_settled = value.is_wholly_known() || !value.ty().has_dynamic();
+    let encoded = is_settled.then(|| json::decode(&json::encode_type(value.ty()).to_string()).ok());
+    encoded.flatten().unwrap_or_else(Value::dynamic)
 }
 
 fn variable_name(level: usize, is_key: bool) -> String {
@@ -202,7 +256,10 @@ impl Machine {
                 key: next(),
                 group: *group,
             })),
-            Operation::Convert(_) | Operation::Default => {
+            Operation::Convert(_)
+            | Operation::Default
+            | Operation::Bcrypt(_)
+            | Operation::TypeOf => {
                 self.natives.push(operation.clone());
                 let name = format!("provider::::{}", self.natives.len() - 1);
                 call(name.into(), rest.collect(), false)
@@ -237,6 +294,16 @@ impl Scope for Machine {
                 true => default.clone(),
                 false => value.clone(),
             }),
+            (Some(Operation::Bcrypt(salt)), _) => {
+                let effects = FixedEffects {
+                    time: 0,
+                    random: *salt,
+                };
+                effects
+                    .call("bcrypt", arguments)
+                    .map_err(ProviderCallError::Failed)
+            }
+            (Some(Operation::TypeOf), [value]) => Ok(type_of(value)),
             _ => Err(ProviderCallError::Unavailable(Diagnostic::error(
                 "a stored expression cannot call a provider function",
             ))),

@@ -16,8 +16,6 @@ pub(super) struct Dependencies<'a> {
     /// The instances of each block that have a definition, sorted by their module instance.
     instances: BTreeMap<ConfigResource, Vec<&'a InstanceAddress>>,
     blocks_by_name: BTreeMap<String, ConfigResource>,
-    /// The blocks with `create_before_destroy`, and their transitive dependencies.
-    create_first: BTreeSet<&'a ConfigResource>,
 }
 
 impl<'a> Dependencies<'a> {
@@ -32,32 +30,17 @@ impl<'a> Dependencies<'a> {
         for addresses in instances.values_mut() {
             addresses.sort_by(|a, b| a.module.steps().cmp(b.module.steps()));
         }
-        let declares = |block: &&ConfigResource| {
-            (config.resource(block)).is_some_and(|block| block.lifecycle.create_before_destroy)
-        };
-        let mut open: Vec<_> = plan.dependencies.keys().filter(declares).collect();
-        let mut create_first = BTreeSet::new();
-        while let Some(block) = open.pop() {
-            if create_first.insert(block) {
-                open.extend(
-                    plan.dependencies
-                        .get(block)
-                        .into_iter()
-                        .flat_map(|all| all.iter()),
-                );
-            }
-        }
         Self {
             config,
             plan,
             instances,
             blocks_by_name,
-            create_first,
         }
     }
 
-    pub(super) fn creates_first(&self, address: &InstanceAddress) -> bool {
-        self.create_first.contains(&address.config_resource())
+    /// Returns the block of the instance with this resource name.
+    pub(super) fn block_of(&self, name: &str) -> Option<&ConfigResource> {
+        self.blocks_by_name.get(name)
     }
 
     /// Returns the names of the instances to wait for besides `references`.

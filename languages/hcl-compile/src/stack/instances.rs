@@ -20,6 +20,10 @@ pub(super) struct Instance<'a> {
     pub(super) block: &'a Resource,
     pub(super) provider: &'a ProviderInstance,
     pub(super) schema: Arc<Schema>,
+    /// The object after the apply, as far as the plan knows.
+    pub(super) planned: &'a Value,
+    /// The object as other expressions see it.
+    pub(super) term: Term,
 }
 
 pub(super) type Terms<'a> = BTreeMap<&'a InstanceAddress, Term>;
@@ -29,14 +33,23 @@ pub(super) fn collect<'a>(
     context: Context<'a>,
     plan: &'a Plan,
 ) -> Result<(Vec<Instance<'a>>, Terms<'a>), Diagnostic> {
-    let live = dependents_of_managed(plan);
+    let blocks = plan.dependencies.keys();
+    let live = with_dependents(
+        plan,
+        blocks.filter(|it| it.resource.mode == ResourceMode::Managed),
+    );
     let stored = plan.prior_state.resources.iter();
     let mut planned: BTreeMap<_, _> = stored
         .filter(|(address, _)| address.resource.mode == ResourceMode::Data)
         .map(|(address, object)| (address, (&*object.provider, &object.value)))
         .collect();
     let changes = plan.resources.iter();
-    let changes = changes.filter(|change| !matches!(change.action, Action::Delete | Action::Open));
+    let changes = changes.filter(|change| {
+        !matches!(
+            change.action,
+            Action::Delete | Action::Forget | Action::Open
+        )
+    });
     planned.extend(changes.map(|change| (&change.address, (&*change.provider, &change.after))));
     let (mut instances, mut terms) = (Vec::new(), Terms::new());
     for (resource, keys) in &plan.resource_keys {
@@ -50,7 +63,13 @@ pub(super) fn collect<'a>(
         for key in keys {
             let wanted = resource.instance(key.clone());
             let found = planned.get_key_value(&wanted);
-            let (&address, &(provider, value)) = found.ok_or_else(|| not_planned(&wanted))?;
+            let found = found.filter(|_| plan.covers_instance(&wanted));
+            let Some((&address, &(provider, value))) = found else {
+                match plan.covers_instance(&wanted) {
+                    true => return Err(not_planned(&wanted)),
+                    false => continue,
+                }
+            };
             if !live.contains(&declaration) && value.is_wholly_known() {
                 terms.insert(address, value.clone().into());
                 continue;
@@ -60,34 +79,34 @@ pub(super) fn collect<'a>(
                 None => known_type.insert(schema_and_estimate(context, provider, block)?),
             };
             let name: Arc<str> = address.to_resource_name().into();
-            terms.insert(
-                address,
-                Term::resource(name.clone(), with_marks_of(unknown, value)),
-            );
+            let term = Term::resource(name.clone(), with_marks_of(unknown, value));
+            terms.insert(address, term.clone());
             instances.push(Instance {
                 address,
                 name,
                 block,
                 provider,
                 schema: schema.clone(),
+                planned: value,
+                term,
             });
         }
     }
     Ok((instances, terms))
 }
 
-/// Returns the managed resources, and the blocks that depend on a managed resource.
-fn dependents_of_managed(plan: &Plan) -> BTreeSet<&ConfigResource> {
+/// Returns `blocks` and their transitive dependents.
+pub(super) fn with_dependents<'a>(
+    plan: &'a Plan,
+    blocks: impl Iterator<Item = &'a ConfigResource>,
+) -> BTreeSet<&'a ConfigResource> {
     let mut dependents = BTreeMap::<_, Vec<_>>::new();
     for (block, needed) in &plan.dependencies {
         needed
             .iter()
             .for_each(|needed| dependents.entry(needed).or_default().push(block));
     }
-    let blocks = plan.dependencies.keys();
-    let mut open: Vec<_> = blocks
-        .filter(|it| it.resource.mode == ResourceMode::Managed)
-        .collect();
+    let mut open: Vec<_> = blocks.collect();
     let mut live = BTreeSet::new();
     while let Some(block) = open.pop() {
         if live.insert(block) {

@@ -1,210 +1,318 @@
 //! Assembles the definitions, outputs and head of a stack.
 
+mod conditions;
 mod dependencies;
 mod instances;
+mod outputs;
+mod providers;
+mod provisioners;
+mod resource;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use anneal_definition::value::{Entries, Value as Plain};
 use anneal_definition::{
-    Compiled, CompiledOutput, CompiledResource, Definition, FileContent, Fragment, Head, Limits,
-    ParameterValue, body, budget, order,
+    Compiled, CompiledResource, FileContent, Head, Limits, Meta, Moved, ParameterValue,
+    ParameterValues, body, budget, order,
 };
-use anneal_hcl_config::address::{ModuleInstance, ResourceMode};
-use anneal_hcl_plan::{Context, Plan, ProviderInstance};
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ProviderAddress};
+use anneal_hcl_plan::{Action, Context, Plan};
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Marks;
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
+pub use self::conditions::is_auxiliary;
 use self::dependencies::Dependencies;
 use self::instances::Instance;
+use self::providers::ProviderConfigs;
 use crate::data::to_plain;
-use crate::encode::encode;
-use crate::symbolic::{Symbolic, unsupported};
+use crate::operation::Obstacle;
+use crate::symbolic::{Effects, Symbolic};
 
 /// The value of `language` in the head of a stack.
 pub const LANGUAGE: &str = "opentofu-1.11";
 
-/// Compiles a configuration. `plan` supplies the variables, the instance keys and the results of
-/// data sources, and must cover the whole configuration.
+/// The path of the dependency lock file among the files of the head.
+const LOCK_FILE: &str = ".terraform.lock.hcl";
+
+/// The inputs of a compilation besides the configuration and its plan.
+#[derive(Clone, Default)]
+pub struct CompileOptions {
+    /// The selected plugin of each provider, except the built-in provider.
+    pub plugins: BTreeMap<ProviderAddress, Json>,
+    /// The absolute directory in which plugins and provisioners run.
+    pub directory: String,
+    /// The host to which every resource is pinned.
+    pub host: Option<String>,
+    /// The text of the dependency lock file.
+    pub lock_file: Option<String>,
+    /// The result of `timestamp`, in seconds since the Unix epoch.
+    pub time: i64,
+    /// The secret from which `uuid` and `bcrypt` derive their random bytes.
+    pub seed: [u8; 32],
+    /// The names of the resources in the stack's current revision.
+    pub declared: BTreeSet<String>,
+    /// The name and the body of each output in the stack's current revision.
+    pub outputs: Vec<(String, Vec<u8>)>,
+}
+
+/// The new declaration of a stack.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Compilation {
+    pub compiled: Compiled,
+    /// The declared resources that keep their stored definitions, because they are deferred or not
+    /// targeted.
+    pub retained: BTreeSet<String>,
+    /// The planned blocks that cannot be compiled until more values are known, including their
+    /// dependents, with the reason. The caller must remove their changes from the plan.
+    pub deferred: BTreeMap<ConfigResource, String>,
+    /// The planned outputs that cannot be compiled until more values are known.
+    pub deferred_outputs: BTreeSet<String>,
+}
+
+/// Compiles the part of a configuration that `plan` covers. The plan supplies the variables, the
+/// instance keys and the results of data sources, and must not be a destroy plan.
 ///
 /// A data source that depends on a managed resource becomes a definition even if the plan could
 /// read it, so that the definitions are the same before and after an apply.
-pub fn compile(context: Context<'_>, plan: &Plan) -> Result<Compiled, Diagnostic> {
+///
+/// # Errors
+///
+/// Returns an error if an ephemeral or write-only value would be stored, or if a limit is exceeded.
+pub fn compile(
+    context: Context<'_>,
+    plan: &Plan,
+    options: &CompileOptions,
+) -> Result<Compilation, Diagnostic> {
     budget::metered(&Limits::default(), || {
-        let compiled = compile_stack(context, plan);
+        let compiled = compile_stack(context, plan, options);
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         compiled
     })
 }
 
-fn compile_stack(context: Context<'_>, plan: &Plan) -> Result<Compiled, Diagnostic> {
-    settings::reject_unsupported(plan)?;
+/// Returns a declaration without resources or outputs, whose parameters hold the current
+/// credentials for the deletions of a destroy plan.
+///
+/// # Errors
+///
+/// Returns an error if a provider configuration cannot be stored.
+pub fn compile_destroy(
+    context: Context<'_>,
+    plan: &Plan,
+    options: &CompileOptions,
+) -> Result<Compiled, Diagnostic> {
+    budget::metered(&Limits::default(), || {
+        Compiler::new(context, plan, options, &[], BTreeMap::new()).declaration()
+    })
+}
+
+fn compile_stack(
+    context: Context<'_>,
+    plan: &Plan,
+    options: &CompileOptions,
+) -> Result<Compilation, Diagnostic> {
     let (instances, terms) = instances::collect(context, plan)?;
-    let mut compiler = Compiler {
-        context,
-        symbolic: Symbolic::new(context, plan, terms),
-        dependencies: Dependencies::new(context.config, plan, &instances),
-        providers: BTreeMap::new(),
+    let mut compiler = Compiler::new(context, plan, options, &instances, terms);
+    let mut resources = compiler.instances(&instances)?;
+    compiler
+        .module_conditions(&instances, &mut resources)
+        .map_err(rejection)?;
+    conditions::await_postconditions(&mut resources);
+    let moved = compiler.moved();
+    let mut retained = compiler.retained();
+    retained.retain(|name| !resources.contains_key(name) && !moved.contains_key(name));
+    let (outputs, deferred_outputs) =
+        compiler.outputs(&|name| resources.contains_key(name), &retained)?;
+    let compiled = Compiled {
+        resources: sorted(resources.into_values().collect())?,
+        outputs,
+        moved,
+        ..compiler.declaration()?
     };
-    let resources = instances.iter().map(|instance| {
-        let named = |error: Diagnostic| {
-            error
-                .or_at(&instance.block.span)
-                .for_address(instance.address)
-        };
-        compiler.resource(instance).map_err(named)
-    });
-    let resources = sorted(resources.collect::<Result<_, _>>()?)?;
-    let moved = plan.resources.iter().filter_map(|change| {
-        let previous = change.previous_address.as_ref()?;
-        Some((
-            previous.to_resource_name(),
-            change.address.to_resource_name(),
-        ))
-    });
-    let parameters = plan.variables.iter().map(|(name, value)| {
-        let declared = context.config.root().module.variables.get(name);
-        let default = declared.and_then(|variable| variable.default.as_ref());
-        let parameter = ParameterValue {
-            value: to_plain(value).to_json(),
-            hidden: value.contains_marks(),
-            given: default != Some(&value.unmark().0),
-        };
-        (name.to_string(), parameter)
-    });
-    Ok(Compiled {
-        head: head(context),
-        environment: "{}".to_owned(),
-        parameters: parameters.collect(),
-        resources,
-        outputs: compiler.outputs()?,
-        moved: moved.collect(),
-        awaiting: Vec::new(),
-        custom_checks: Vec::new(),
-        warnings: Vec::new(),
+    Ok(Compilation {
+        compiled,
+        retained,
+        deferred: compiler.deferred,
+        deferred_outputs,
     })
 }
 
 struct Compiler<'a> {
     context: Context<'a>,
+    plan: &'a Plan,
+    options: &'a CompileOptions,
     symbolic: Symbolic<'a>,
     dependencies: Dependencies<'a>,
-    /// The encoded configuration of each provider instance, if not empty.
-    providers: BTreeMap<&'a ProviderInstance, Option<String>>,
+    providers: ProviderConfigs<'a>,
+    /// The settings that all resources share.
+    meta: Meta,
+    deferred: BTreeMap<ConfigResource, String>,
 }
 
 impl<'a> Compiler<'a> {
-    fn resource(&mut self, instance: &Instance<'a>) -> Result<CompiledResource, Diagnostic> {
-        budget::credit_resource();
-        let Instance { address, block, .. } = instance;
-        let meta = settings::meta(block, self.dependencies.creates_first(address))?;
-        let site = self.symbolic.site(&address.module)?;
-        let site = site.instance(&address.key, block.repetition.expr());
-        let schema = &instance.schema.block;
-        let members =
-            (self.symbolic).run(|| self.symbolic.body(&site, &block.body, schema, Marks::NONE))?;
-        let mut references = BTreeSet::new();
-        let mut properties = Entries::new();
-        for (name, term) in &members {
-            let plain = encode(term, &mut references).map_err(Diagnostic::error)?;
-            properties.insert(name.to_string(), plain);
+    fn new(
+        context: Context<'a>,
+        plan: &'a Plan,
+        options: &'a CompileOptions,
+        instances: &[Instance<'a>],
+        terms: instances::Terms<'a>,
+    ) -> Self {
+        let effects = Effects {
+            planned: instances
+                .iter()
+                .map(|it| (it.name.clone(), it.planned))
+                .collect(),
+            time: options.time,
+            seed: options.seed,
+        };
+        let mut meta = Meta::default();
+        meta.placement.host.clone_from(&options.host);
+        Self {
+            context,
+            plan,
+            options,
+            symbolic: Symbolic::new(context, plan, terms, effects),
+            dependencies: Dependencies::new(context.config, plan, instances),
+            providers: ProviderConfigs::new(context, plan, options),
+            meta,
+            deferred: BTreeMap::new(),
         }
-        check_depth(body::resource_depth(&properties))?;
-        let type_name = match address.resource.mode {
-            ResourceMode::Data => format!("data.{}", address.resource.type_name).into(),
-            _ => address.resource.type_name.clone(),
+    }
+
+    /// Compiles the instances, except those of the blocks that turn out to be deferred.
+    fn instances(
+        &mut self,
+        instances: &[Instance<'a>],
+    ) -> Result<BTreeMap<String, CompiledResource>, Diagnostic> {
+        let mut compiled = Vec::new();
+        let mut reasons = BTreeMap::new();
+        for instance in instances {
+            let block = instance.address.config_resource();
+            match self.instance(instance) {
+                Ok(resources) => compiled.push((block, resources)),
+                Err(Obstacle::Deferred(reason)) => drop(reasons.insert(block, reason)),
+                Err(obstacle) => {
+                    return Err(rejection(obstacle)
+                        .or_at(&instance.block.span)
+                        .for_address(instance.address));
+                }
+            }
+        }
+        for block in instances::with_dependents(self.plan, reasons.keys()) {
+            let reason = reasons
+                .get(block)
+                .map_or("a dependency is deferred", String::as_str);
+            if self.plan.covers(block) {
+                self.deferred.insert(block.clone(), reason.to_owned());
+            }
+        }
+        compiled.retain(|(block, _)| !self.deferred.contains_key(block));
+        let resources = compiled.into_iter().flat_map(|(_, resources)| resources);
+        Ok(resources.map(|it| (it.name.clone(), it)).collect())
+    }
+
+    fn is_applied(&self, address: &InstanceAddress) -> bool {
+        self.plan.covers_instance(address)
+            && !self.deferred.contains_key(&address.config_resource())
+    }
+
+    fn moved(&self) -> Moved {
+        let changes = self.plan.resources.iter();
+        let kept = changes.filter(|it| !matches!(it.action, Action::Delete | Action::Forget));
+        let moves = kept.filter_map(|change| {
+            let previous = change
+                .previous_address
+                .as_ref()
+                .filter(|_| self.is_applied(&change.address))?;
+            Some((
+                previous.to_resource_name(),
+                change.address.to_resource_name(),
+            ))
+        });
+        moves.collect()
+    }
+
+    fn retained(&self) -> BTreeSet<String> {
+        // An object whose move is deferred stays at its previous address.
+        let changes = self.plan.resources.iter();
+        let targets: BTreeMap<_, _> = changes
+            .filter_map(|it| Some((it.previous_address.as_ref()?, &it.address)))
+            .collect();
+        let is_retained = |name: &&String| {
+            let address =
+                InstanceAddress::from_resource_name(conditions::owner(name).unwrap_or(name));
+            // The names of variables and outputs look like addresses, but have no block.
+            let is_value = |it: &InstanceAddress| {
+                is_auxiliary(name) && matches!(&*it.resource.type_name, "var" | "output")
+            };
+            address.is_some_and(|it| {
+                !is_value(&it) && !self.is_applied(targets.get(&it).unwrap_or(&&it))
+            })
         };
-        let extras = body::BodyExtras {
-            external_id: None,
-            provider: self.provider(instance.provider)?,
-        };
-        let body = body::encode_resource(&type_name, &properties, extras);
-        budget::retain(body.len()).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
-        let definition = Definition {
-            type_name,
-            body,
-            depends_on: self
-                .dependencies
-                .unreferenced(address, block, &references)?,
-            references: references.into_iter().collect(),
-            meta: Arc::new(meta),
-        };
-        Ok(CompiledResource {
-            name: instance.name.to_string(),
-            fragment: Fragment::default(),
-            definition: Some(definition),
+        self.options
+            .declared
+            .iter()
+            .filter(is_retained)
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the head and the parameters.
+    fn declaration(&mut self) -> Result<Compiled, Diagnostic> {
+        Ok(Compiled {
+            head: head(self.context, self.options),
+            environment: "{}".to_owned(),
+            parameters: self.parameters()?,
+            resources: Vec::new(),
+            outputs: Vec::new(),
+            moved: Moved::new(),
+            awaiting: Vec::new(),
+            custom_checks: Vec::new(),
+            warnings: Vec::new(),
         })
     }
 
-    fn provider(&mut self, provider: &'a ProviderInstance) -> Result<Option<&str>, Diagnostic> {
-        if !self.providers.contains_key(provider) {
-            let encoded = self.encode_provider(provider)?;
-            self.providers.insert(provider, encoded);
-        }
-        Ok(self.providers[provider].as_deref())
-    }
-
-    fn encode_provider(&self, provider: &ProviderInstance) -> Result<Option<String>, Diagnostic> {
-        let address = &provider.config;
-        let node = self.context.config.module(&address.module);
-        let Some(block) = node.and_then(|it| it.provider_block(&address.provider, &address.alias))
-        else {
-            return Ok(None);
-        };
-        let schema = self.context.providers.provider_schema(&address.provider);
-        let schema = schema.map_err(Diagnostic::error)?;
-        let site = self.symbolic.site(&address.module.unkeyed_instance())?;
-        let site = site.instance(&provider.key, block.for_each.as_ref());
-        let body = || {
-            self.symbolic
-                .body(&site, &block.body, &schema.block, Marks::NONE)
-        };
-        let mut config = Entries::new();
-        for (name, term) in self.symbolic.run(body)? {
-            let rejected = |feature| unsupported(feature).at(&block.span);
-            let value = term.known();
-            let value = value.ok_or_else(|| rejected("a provider configured from a resource"))?;
-            let is_secret = schema
-                .block
-                .attributes
-                .get(&*name)
-                .is_some_and(|it| it.has_secrets())
-                || schema
-                    .block
-                    .blocks
-                    .get(&*name)
-                    .is_some_and(|it| it.block.has_secrets());
-            if is_secret || value.contains_marks() {
-                return Err(rejected("a secret in a provider configuration"));
+    /// Returns the root variables, and the hidden parts of the provider configurations.
+    fn parameters(&mut self) -> Result<ParameterValues, Diagnostic> {
+        // A deletion needs current credentials too, even if no remaining resource uses them.
+        for change in self
+            .plan
+            .resources
+            .iter()
+            .filter(|it| it.action == Action::Delete)
+        {
+            if self.is_applied(&change.address) {
+                let encoded = self.providers.encode(&change.provider);
+                encoded.map_err(|obstacle| rejection(obstacle).for_address(&change.address))?;
             }
-            config.insert(name.to_string(), to_plain(value));
         }
-        let config = (!config.is_empty()).then_some(Plain::Map(config));
-        check_depth(config.as_ref().map_or(0, body::provider_depth))?;
-        Ok(config.map(|config| body::encode_provider(&config, None)))
+        let mut parameters = std::mem::take(&mut self.providers.parameters);
+        for (name, value) in &self.plan.variables {
+            let declared = self.context.config.root().module.variables.get(name);
+            let default = declared.and_then(|variable| variable.default.as_ref());
+            let parameter = ParameterValue {
+                value: to_plain(value).to_json(),
+                hidden: value.contains_marks(),
+                given: default != Some(&value.unmark().0),
+            };
+            parameters.insert(name.to_string(), parameter);
+        }
+        Ok(parameters)
     }
+}
 
-    fn outputs(&self) -> Result<Vec<CompiledOutput>, Diagnostic> {
-        let site = self.symbolic.site(&ModuleInstance::root())?;
-        let mut outputs = Vec::new();
-        for (name, output) in &self.context.config.root().module.outputs {
-            let mut references = BTreeSet::new();
-            let term = self.symbolic.run(|| self.symbolic.output(&site, name));
-            let value = term
-                .and_then(|term| encode(&term, &mut references).map_err(Diagnostic::error))
-                .and_then(|value| check_depth(body::output_depth(&value)).map(|()| value))
-                .map_err(|error| error.or_at(&output.span))?;
-            outputs.push(CompiledOutput {
-                name: name.to_string(),
-                description: output.description.clone(),
-                body: body::encode_output(&value),
-                references: references.into_iter().collect(),
-            });
-        }
-        Ok(outputs)
+/// Converts an obstacle that the caller cannot work around to an error.
+fn rejection(obstacle: Obstacle) -> Diagnostic {
+    match obstacle {
+        Obstacle::Deferred(reason) => Diagnostic::error(reason),
+        Obstacle::Transient(feature) => Diagnostic::error(format!(
+            "{feature} cannot be applied yet"
+        ))
+        .with_detail(
+            "Anneal stores every argument in the stack before the apply, and this value must never \
+             be stored. Use an ordinary argument with a sensitive value instead.",
+        ),
+        Obstacle::Invalid(error) => *error,
     }
 }
 
@@ -227,7 +335,7 @@ fn sorted(resources: Vec<CompiledResource>) -> Result<Vec<CompiledResource>, Dia
 }
 
 /// Records the language, and everything besides variables that is needed to load the sources again.
-fn head(context: Context<'_>) -> Head {
+fn head(context: Context<'_>, options: &CompileOptions) -> Head {
     let config = context.config;
     let directories = config
         .modules()
@@ -236,6 +344,7 @@ fn head(context: Context<'_>) -> Head {
     let sources = config.modules().flat_map(|node| &node.module.sources);
     let sources: BTreeMap<_, _> = sources
         .map(|source| (source.name(), source.text()))
+        .chain(options.lock_file.as_deref().map(|text| (LOCK_FILE, text)))
         .collect();
     let files = sources.into_iter().map(|(path, text)| FileContent {
         path: path.to_owned(),

@@ -1,41 +1,11 @@
-//! Translates `lifecycle` settings, and rejects the features that a definition cannot express.
+//! Translates `lifecycle` settings.
 
 use anneal_definition::{Meta, ReplacementPolicy, push_pointer};
 use anneal_hcl_config::{IgnoreChanges, Resource};
-use anneal_hcl_plan::{Action, CheckKind, CheckStatus, Plan};
-use anneal_hcl_syntax::{Diagnostic, StepKind};
+use anneal_hcl_syntax::StepKind;
 
-use crate::symbolic::unsupported;
-
-pub(super) fn reject_unsupported(plan: &Plan) -> Result<(), Diagnostic> {
-    for change in &plan.resources {
-        let feature = match change.action {
-            _ if change.import_id.is_some() => "an `import` block",
-            Action::Forget => "a `removed` block that keeps its object",
-            _ => continue,
-        };
-        return Err(unsupported(feature).for_address(&change.address));
-    }
-    let mut checks = plan
-        .checks
-        .iter()
-        .filter(|check| check.kind != CheckKind::Check);
-    match checks.find(|check| check.status() == CheckStatus::Unknown) {
-        Some(check) => {
-            let error = unsupported("a condition that is not known until apply");
-            Err(error.for_address(&check.address))
-        }
-        None => Ok(()),
-    }
-}
-
-pub(super) fn meta(block: &Resource, creates_first: bool) -> Result<Meta, Diagnostic> {
-    if let Some(provisioner) = block.provisioners.first() {
-        return Err(unsupported("a provisioner").at(&provisioner.span));
-    }
-    if let Some(trigger) = block.lifecycle.replace_triggered_by.first() {
-        return Err(unsupported("`replace_triggered_by`").at(trigger.span()));
-    }
+/// `base` holds the settings that all resources of the stack share.
+pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
     let pointer = |steps: &[StepKind]| {
         let mut pointer = String::new();
         for StepKind::Attr(name) | StepKind::Index(name) | StepKind::Key(name) in steps {
@@ -43,7 +13,7 @@ pub(super) fn meta(block: &Resource, creates_first: bool) -> Result<Meta, Diagno
         }
         pointer.into()
     };
-    Ok(Meta {
+    Meta {
         replacement_policy: match creates_first {
             true => ReplacementPolicy::CreateFirst,
             false => ReplacementPolicy::DeleteFirst,
@@ -53,6 +23,6 @@ pub(super) fn meta(block: &Resource, creates_first: bool) -> Result<Meta, Diagno
             IgnoreChanges::All => [pointer(&[])].into(),
             IgnoreChanges::Paths(paths) => paths.iter().map(|(steps, _)| pointer(steps)).collect(),
         },
-        ..Meta::default()
-    })
+        ..base.clone()
+    }
 }

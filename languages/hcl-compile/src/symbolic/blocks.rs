@@ -11,7 +11,8 @@ use anneal_hcl_value::schema::{Block, NestedBlock, Nesting};
 use anneal_hcl_value::{Marks, Name, Value};
 
 use super::iteration::{Row, Shape};
-use super::{Outcome, Site, Symbolic, not_planned, unsupported};
+use super::{Outcome, Site, Symbolic, not_planned};
+use crate::operation::Obstacle;
 use crate::term::Term;
 
 const DYNAMIC: &str = "dynamic";
@@ -42,12 +43,10 @@ impl<'a> Symbolic<'a> {
             if is_absent(&term) {
                 continue;
             }
-            if attribute.write_only {
-                return Err(unsupported("a write-only argument")
-                    .at(&argument.name.span)
-                    .into());
-            }
-            let term = term.convert(&argument_constraint(attribute));
+            let term = match attribute.write_only {
+                true => Term::blocked(Obstacle::WRITE_ONLY),
+                false => term.convert(&argument_constraint(attribute)),
+            };
             members.insert(argument.name.name.clone(), term.marked(marks));
         }
         let mut groups = BTreeMap::<&Name, Vec<&SyntaxBlock>>::new();

@@ -9,12 +9,9 @@ use anneal_hcl_syntax::{
 };
 use anneal_hcl_value::{Marks, Number, Value};
 
-use super::{Outcome, Site, Symbolic, unsupported};
-use crate::operation::{Hop, Operation, call_of_positions};
+use super::{Outcome, Site, Symbolic};
+use crate::operation::{Hop, Operation};
 use crate::term::{Term, as_key};
-
-/// Functions whose result differs between a plan and an apply.
-const IMPURE_FUNCTIONS: [&str; 3] = ["bcrypt", "timestamp", "uuid"];
 
 fn address_of<T>(value: &T) -> usize {
     std::ptr::from_ref(value).addr()
@@ -90,10 +87,12 @@ impl<'a> Symbolic<'a> {
         {
             return Ok(term);
         }
+        let random_calls = self.random_calls.get();
         let term = self.deeper(|| match self.constant(site, expr, &traversals)? {
             Some(term) => Ok(term),
             None => self.translate(site, expr),
         })?;
+        let key = key.filter(|_| self.random_calls.get() == random_calls);
         self.shared
             .borrow_mut()
             .extend(key.map(|key| (key, term.clone())));
@@ -101,7 +100,7 @@ impl<'a> Symbolic<'a> {
     }
 
     /// Hands the whole expression to the evaluator, if all references are constants.
-    fn constant(
+    pub(super) fn constant(
         &self,
         site: &Site<'a>,
         expr: &Expr,
@@ -121,9 +120,6 @@ impl<'a> Symbolic<'a> {
             values,
         };
         Ok(match anneal_hcl_eval::evaluate(expr, &scope) {
-            Ok(value) if value.deep_marks().ephemeral => {
-                return Err(unsupported("an ephemeral value").at(expr.span()).into());
-            }
             Ok(value) => value.is_wholly_known().then(|| value.into()),
             Err(error) => Some(Term::failure(error.summary)),
         })
@@ -207,48 +203,22 @@ impl<'a> Symbolic<'a> {
         {
             return Ok(failed.clone());
         }
-        let has_effects = name.starts_with("provider::")
-            || name.starts_with("file")
-            || matches!(name, "templatefile" | "abspath" | "pathexpand");
-        if IMPURE_FUNCTIONS.contains(&name) {
-            return Err(unsupported(&format!("the result of `{name}`"))
-                .at(&call.name.span)
-                .into());
-        }
-        match has_effects {
-            true => self.call_with_effects(site, call, name, arguments),
-            false => Ok(Term::call(name, arguments, call.expand_last)),
-        }
-    }
-
-    /// Performs a call now, because neither files nor providers are available to a stored body.
-    fn call_with_effects(
-        &self,
-        site: &Site<'a>,
-        call: &Call,
-        name: &str,
-        arguments: Vec<Term>,
-    ) -> Outcome {
-        let perform = |function: &str, arguments: &[Term], expand_last| {
-            let names = (0..arguments.len()).map(|position| position.to_string().into());
-            let site = Site {
-                bindings: names.zip(arguments.iter().cloned()).collect(),
-                ..site.clone()
-            };
-            let expr = call_of_positions(function, arguments.len(), expand_last);
-            self.constant(&site, &expr, &expr.traversals())
-        };
-        let result = match (perform(name, &arguments, call.expand_last)?, &arguments[..]) {
-            (None, [path, variables]) if name == "templatefile" => {
-                let template = perform("file", std::slice::from_ref(path), false)?;
-                template
-                    .map(|text| Term::call("templatestring", vec![text, variables.clone()], false))
+        match name {
+            "bcrypt" | "timestamp" | "uuid" => self.impure_call(site, call, name, arguments),
+            "templatefile" | "templatestring" if !call.expand_last && arguments.len() == 2 => {
+                self.template(site, call, name, arguments)
             }
-            (result, _) => result,
-        };
-        let feature = format!("a call of `{name}` that depends on a managed resource");
-        Ok(result.ok_or_else(|| unsupported(&feature).at(&call.name.span))?)
+            _ if needs_host(name) => self.planned_call(site, name, &arguments, call.expand_last),
+            _ => Ok(Term::call(name, arguments, call.expand_last)),
+        }
     }
+}
+
+/// Returns whether a function uses files or a provider, which a stored body cannot.
+fn needs_host(function: &str) -> bool {
+    function.starts_with("provider::")
+        || function.starts_with("file")
+        || matches!(function, "templatefile" | "abspath" | "pathexpand")
 }
 
 fn hops<'e>(accessors: &'e [Accessor], keys: &mut Vec<&'e Expr>) -> Vec<Hop> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anneal_hcl_syntax::{Diagnostic, For};
 use anneal_hcl_value::{Marks, Name, Type, Value, convert};
 
-use super::{Outcome, Site, Symbolic};
+use super::{Interruption, Outcome, Site, Symbolic};
 use crate::operation::{MAX_LEVELS, Operation};
 use crate::term::{Term, as_key};
 
@@ -156,12 +156,23 @@ impl<'a> Symbolic<'a> {
             }
             let mut inner = site.clone();
             inner.level += 1;
-            let row = row(inner, variable(level, true), variable(level, false))?;
-            return Ok(row.over(collection, level, shape == Shape::Groups));
+            return match row(inner, variable(level, true), variable(level, false)) {
+                Err(Interruption::NeedsElements) => {
+                    let planned =
+                        self.planned(site, &collection, "a `for` expression with effects")?;
+                    match planned.known() {
+                        Some(_) => self.iterate(site, planned, shape, row),
+                        None => Ok(planned),
+                    }
+                }
+                row => Ok(row?.over(collection, level, shape == Shape::Groups)),
+            };
         };
         let mut rows = Vec::new();
         for ((key, _), element) in collection.estimate().pairs().zip(parts) {
-            let row = row(site.clone(), key.into(), element)?;
+            let mut inner = site.clone();
+            inner.position.push(rows.len());
+            let row = row(inner, key.into(), element)?;
             if row.condition.is_failure() {
                 return Ok(row.condition);
             }

@@ -1,6 +1,7 @@
 //! Evaluates the expressions of a configuration to terms.
 
 mod blocks;
+mod effects;
 mod expression;
 mod iteration;
 mod names;
@@ -9,12 +10,13 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use anneal_definition::budget;
-use anneal_hcl_config::ModuleNode;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
+use anneal_hcl_config::{Module, ModuleNode};
 use anneal_hcl_plan::{Context, Plan};
 use anneal_hcl_syntax::{Diagnostic, Expr};
 use anneal_hcl_value::Name;
 
+pub(crate) use self::effects::Effects;
 use self::names::Symbol;
 use crate::term::Term;
 
@@ -30,6 +32,8 @@ pub(crate) enum Interruption {
     Error(Box<Diagnostic>),
     /// A named value must be evaluated first.
     Needs(Box<(ModuleInstance, Symbol)>),
+    /// The innermost stored `for` expression must be unrolled over the planned elements.
+    NeedsElements,
 }
 
 impl From<Diagnostic> for Interruption {
@@ -39,11 +43,6 @@ impl From<Diagnostic> for Interruption {
 }
 
 pub(crate) type Outcome<T = Term> = Result<T, Interruption>;
-
-/// Returns the error for a feature that a plan supports but a stack does not.
-pub(crate) fn unsupported(feature: &str) -> Diagnostic {
-    Diagnostic::error(format!("{feature} cannot be stored in a stack yet"))
-}
 
 /// The names that are visible to an expression.
 #[derive(Clone)]
@@ -58,6 +57,8 @@ pub(crate) struct Site<'a> {
     bindings: Vec<(Name, Term)>,
     /// Number of enclosing `for` expressions that are stored instead of unrolled.
     level: usize,
+    /// The positions of the enclosing iterations and template calls, which seed random values.
+    position: Vec<usize>,
 }
 
 impl<'a> Site<'a> {
@@ -68,6 +69,17 @@ impl<'a> Site<'a> {
             for_each,
             ..self.clone()
         }
+    }
+
+    pub(crate) fn declarations(&self) -> &'a Module {
+        &self.node.module
+    }
+
+    /// Returns a copy in which `name` has the value `term`.
+    pub(crate) fn bind(&self, name: &str, term: Term) -> Self {
+        let mut site = self.clone();
+        site.bindings.push((name.into(), term));
+        site
     }
 }
 
@@ -81,6 +93,11 @@ pub(crate) struct Symbolic<'a> {
     /// Without this cache, a splat in a block with `count` would take quadratic time.
     shared: RefCell<BTreeMap<(usize, ModuleInstance), Term>>,
     depth: Cell<usize>,
+    effects: Effects<'a>,
+    /// Parsed templates by their text. They must outlive the entries of `shared` that point to them.
+    templates: RefCell<BTreeMap<String, Expr>>,
+    /// Counts the calls that draw random bytes, whose results instances must not share.
+    random_calls: Cell<usize>,
 }
 
 impl<'a> Symbolic<'a> {
@@ -88,6 +105,7 @@ impl<'a> Symbolic<'a> {
         context: Context<'a>,
         plan: &'a Plan,
         instances: BTreeMap<&'a InstanceAddress, Term>,
+        effects: Effects<'a>,
     ) -> Self {
         Self {
             context,
@@ -96,6 +114,9 @@ impl<'a> Symbolic<'a> {
             named: RefCell::default(),
             shared: RefCell::default(),
             depth: Cell::new(0),
+            effects,
+            templates: RefCell::default(),
+            random_calls: Cell::new(0),
         }
     }
 
@@ -108,6 +129,7 @@ impl<'a> Symbolic<'a> {
             for_each: None,
             bindings: Vec::new(),
             level: 0,
+            position: Vec::new(),
         })
     }
 
@@ -132,6 +154,7 @@ impl<'a> Symbolic<'a> {
                 // A plan has no cycles, and the budget would end any other endless chain.
                 Interruption::Needs(name) => waiting.push(*name),
                 Interruption::Error(error) => return Err(*error),
+                Interruption::NeedsElements => return Err(not_planned(&"for")),
             }
         }
     }
@@ -164,7 +187,6 @@ impl<'a> Symbolic<'a> {
 }
 
 pub(crate) fn not_planned(address: &dyn std::fmt::Display) -> Diagnostic {
-    Diagnostic::error(format!("the plan does not cover `{address}`")).with_detail(
-        "A stack needs a plan of the whole configuration, without -target or -destroy.",
-    )
+    Diagnostic::error(format!("the plan does not cover `{address}`"))
+        .with_detail("This is a bug in Anneal.")
 }

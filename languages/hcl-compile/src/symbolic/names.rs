@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{AbsResource, InstanceKey, ResourceAddress, ResourceMode};
-use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
+use anneal_hcl_config::{Repetition, Variable};
+use anneal_hcl_syntax::{StepKind, Traversal};
 use anneal_hcl_value::{Marks, Name, Type, Value};
 
-use super::{Outcome, Site, Symbolic, not_planned, unsupported};
+use super::{Outcome, Site, Symbolic, not_planned};
+use crate::operation::Obstacle;
 use crate::term::Term;
 
 /// A value that has a name in a module.
@@ -27,6 +28,14 @@ fn key_value(key: &InstanceKey) -> Value {
         InstanceKey::None => Value::null(Type::Dynamic),
         InstanceKey::Int(index) => Value::number(*index),
         InstanceKey::String(key) => Value::string(&**key),
+    }
+}
+
+/// Hides the value of an ephemeral variable or output, unless the value is null.
+fn ephemeral(term: Term) -> Term {
+    match term.known().is_some_and(Value::is_null) {
+        true => term,
+        false => Term::blocked(Obstacle::EPHEMERAL),
     }
 }
 
@@ -70,11 +79,8 @@ impl<'a> Symbolic<'a> {
             ("path", "root") => text(&self.context.config.root().directory),
             ("path", _) => text(self.context.cwd),
             ("terraform" | "tofu", "workspace") => text(self.context.workspace),
-            ("terraform" | "tofu" | "ephemeral", _) => {
-                return Err(unsupported("an ephemeral value")
-                    .at(&traversal.span())
-                    .into());
-            }
+            ("terraform" | "tofu", _) => Term::blocked(Obstacle::EPHEMERAL),
+            ("ephemeral", _) => return Ok((Term::blocked(Obstacle::EPHEMERAL), 2)),
             ("data", kind) => return Ok((resource(ResourceMode::Data, kind, name(1)?)?, 2)),
             ("resource", kind) => return Ok((resource(ResourceMode::Managed, kind, name(1)?)?, 2)),
             (kind, name) => resource(ResourceMode::Managed, kind, name)?,
@@ -87,6 +93,7 @@ impl<'a> Symbolic<'a> {
         let outside = Site {
             bindings: Vec::new(),
             level: 0,
+            position: Vec::new(),
             ..site.clone()
         };
         let collection = self.evaluate(&outside, for_each)?;
@@ -117,10 +124,7 @@ impl<'a> Symbolic<'a> {
             Some(StepKind::Key(key)) => (InstanceKey::String(key.clone()), 3),
             _ => return Ok(None),
         };
-        let keys = self.call_keys(site, call)?;
-        if keys.is_empty() {
-            return Ok(None);
-        }
+        let keys = self.call_keys(site, call).unwrap_or_default();
         let Some(output) = traversal
             .attr(consumed - 1)
             .filter(|_| keys.binary_search(&key).is_ok())
@@ -134,12 +138,13 @@ impl<'a> Symbolic<'a> {
         )))
     }
 
-    fn call_keys(&self, site: &Site<'a>, call: &str) -> Result<&'a [InstanceKey], Diagnostic> {
+    /// Returns `None` if the plan has not expanded the call.
+    fn call_keys(&self, site: &Site<'a>, call: &str) -> Option<&'a [InstanceKey]> {
         let keys = self
             .plan
             .module_keys
             .get(&(site.module.clone(), call.into()));
-        Ok(keys.ok_or_else(|| not_planned(&format!("module.{call}")))?)
+        keys.map(Vec::as_slice)
     }
 
     pub(crate) fn output(&self, site: &Site<'a>, name: &Name) -> Outcome {
@@ -159,7 +164,7 @@ impl<'a> Symbolic<'a> {
                     return Ok(Term::failure(format!("the module has no output `{name}`")));
                 };
                 if output.ephemeral {
-                    return Err(unsupported("an ephemeral value").at(&output.span).into());
+                    return Ok(ephemeral(self.evaluate(site, &output.value)?));
                 }
                 let marks = if output.sensitive {
                     Marks::SENSITIVE
@@ -169,16 +174,23 @@ impl<'a> Symbolic<'a> {
                 Ok(self.evaluate(site, &output.value)?.marked(marks))
             }
             Symbol::Call(name) => self.whole_call(site, name),
-            Symbol::Resource(address) => Ok(self.whole_resource(site, address)?),
+            Symbol::Resource(address) => Ok(self.whole_resource(site, address)),
         }
     }
 
     fn variable(&self, site: &Site<'a>, name: &Name) -> Outcome {
         let variable = site.node.module.variables.get(name);
         let variable = variable.ok_or_else(|| not_planned(name))?;
-        if variable.ephemeral {
-            return Err(unsupported("an ephemeral value").at(&variable.span).into());
-        }
+        Ok(match variable.ephemeral {
+            // The plan omits the ephemeral variables of the root module.
+            true if site.module.is_root() => Term::blocked(Obstacle::EPHEMERAL),
+            true => ephemeral(self.variable_value(site, variable)?),
+            false => self.variable_value(site, variable)?,
+        })
+    }
+
+    fn variable_value(&self, site: &Site<'a>, variable: &Variable) -> Outcome {
+        let name = &variable.name;
         let caller = self.context.config.caller(&site.node.path);
         let (Some((_, call)), Some(parent), Some(step)) =
             (caller, site.module.parent(), site.module.steps().last())
@@ -204,7 +216,9 @@ impl<'a> Symbolic<'a> {
     fn whole_call(&self, site: &Site<'a>, name: &Name) -> Outcome {
         let call = site.node.module.module_calls.get(name);
         let call = call.ok_or_else(|| not_planned(name))?;
-        let keys = self.call_keys(site, name)?;
+        let Some(keys) = self.call_keys(site, name) else {
+            return Ok(Term::unplanned(&format!("module.{name}")));
+        };
         let mut objects = Vec::new();
         for key in keys {
             let child = self.site(&site.module.child(name.clone(), key.clone()))?;
@@ -217,26 +231,20 @@ impl<'a> Symbolic<'a> {
         Ok(collect(&call.repetition, keys, objects))
     }
 
-    fn whole_resource(
-        &self,
-        site: &Site<'a>,
-        address: &ResourceAddress,
-    ) -> Result<Term, Diagnostic> {
+    fn whole_resource(&self, site: &Site<'a>, address: &ResourceAddress) -> Term {
         let resource = AbsResource {
             module: site.module.clone(),
             resource: address.clone(),
         };
         let block = site.node.module.resources.get(address);
         let found = block.zip(self.plan.resource_keys.get(&resource));
-        let (block, keys) = found.ok_or_else(|| not_planned(&resource))?;
+        let Some((block, keys)) = found else {
+            return Term::unplanned(&resource);
+        };
         let instances = keys.iter().map(|key| {
             let address = resource.instance(key.clone());
-            (self.instances.get(&address).cloned()).ok_or_else(|| not_planned(&address))
+            (self.instances.get(&address).cloned()).unwrap_or_else(|| Term::unplanned(&address))
         });
-        Ok(collect(
-            &block.repetition,
-            keys,
-            instances.collect::<Result<_, _>>()?,
-        ))
+        collect(&block.repetition, keys, instances.collect())
     }
 }

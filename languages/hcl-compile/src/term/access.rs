@@ -67,7 +67,7 @@ impl Term {
         let elements = match self.kind() {
             Kind::Sequence(parts) => parts.as_slice(),
             Kind::Resource(_) | Kind::Mapping(_) => std::slice::from_ref(self),
-            Kind::Known | Kind::Pending(..) => return None,
+            Kind::Known | Kind::Pending(..) | Kind::Blocked(_) => return None,
         };
         let results = elements
             .iter()

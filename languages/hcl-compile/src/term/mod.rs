@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 use anneal_definition::budget;
 use anneal_hcl_value::{Marks, Name, Step, Type, Value, convert};
 
-use crate::operation::{AttributeRef, Machine, Operation};
+use crate::operation::{AttributeRef, Machine, Obstacle, Operation};
 
 #[derive(Clone)]
 pub(crate) struct Term(Rc<Node>);
@@ -39,6 +39,8 @@ pub(crate) enum Kind {
     Mapping(BTreeMap<Name, Term>),
     /// An operation to perform during the apply.
     Pending(Operation, Vec<Term>),
+    /// A value that no body can hold. Harmless unless the value reaches a result.
+    Blocked(Obstacle),
 }
 
 /// Converts a known value to the key of an object.
@@ -58,7 +60,7 @@ impl Term {
         // The caller of the compilation reports an exhausted budget.
         let _ = budget::spend(1);
         let parts: Vec<&Self> = match &kind {
-            Kind::Known | Kind::Resource(_) => Vec::new(),
+            Kind::Known | Kind::Resource(_) | Kind::Blocked(_) => Vec::new(),
             Kind::Sequence(parts) | Kind::Pending(_, parts) => parts.iter().collect(),
             Kind::Mapping(parts) => parts.values().collect(),
         };
@@ -68,10 +70,11 @@ impl Term {
                 Kind::Pending(operation, _) => {
                     matches!(operation, Operation::Attribute(_) | Operation::Default)
                 }
+                Kind::Blocked(_) => false,
                 _ => true,
             };
         let is_untyped = match &kind {
-            Kind::Resource(_) | Kind::Pending(..) => estimate.ty().has_dynamic(),
+            Kind::Resource(_) | Kind::Pending(..) | Kind::Blocked(_) => estimate.ty().has_dynamic(),
             _ => parts.iter().any(|part| part.0.is_untyped),
         };
         let height = 1 + parts.iter().map(|part| part.height()).max().unwrap_or(0);
@@ -100,6 +103,19 @@ impl Term {
 
     pub(crate) fn failure(message: impl Into<String>) -> Self {
         Self::leaf(Operation::Failure(message.into()), Value::dynamic())
+    }
+
+    pub(crate) fn blocked(obstacle: Obstacle) -> Self {
+        let marks = match obstacle {
+            Obstacle::Transient(_) => Marks::EPHEMERAL,
+            _ => Marks::NONE,
+        };
+        Self::new(Kind::Blocked(obstacle), Value::dynamic().with_marks(marks))
+    }
+
+    /// Returns the term of an object that the plan defers or does not target.
+    pub(crate) fn unplanned(address: &dyn std::fmt::Display) -> Self {
+        Self::blocked(Obstacle::Deferred(format!("`{address}` is not planned")))
     }
 
     pub(crate) fn leaf(operation: Operation, estimate: Value) -> Self {
@@ -221,7 +237,7 @@ impl Term {
         steps.map(|(step, _)| self.part(&step)).collect()
     }
 
-    /// Adds the sensitive mark if `marks` has it. Ephemeral values never become terms.
+    /// Adds the sensitive mark if `marks` has it.
     pub(crate) fn marked(self, marks: Marks) -> Self {
         if !marks.sensitive || self.estimate().marks().sensitive || self.is_failure() {
             return self;
@@ -232,7 +248,9 @@ impl Term {
             Kind::Resource(name) => Kind::Resource(name.clone()),
             Kind::Sequence(parts) => Kind::Sequence(parts.clone()),
             Kind::Mapping(parts) => Kind::Mapping(parts.clone()),
-            Kind::Pending(..) => Kind::Pending(Operation::call("sensitive"), vec![self.clone()]),
+            Kind::Pending(..) | Kind::Blocked(_) => {
+                Kind::Pending(Operation::call("sensitive"), vec![self.clone()])
+            }
         };
         Self::new(kind, estimate)
     }

@@ -1,0 +1,120 @@
+//! The facts about an instance that a later plan needs, and that its body does not hold.
+
+use std::collections::BTreeSet;
+
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ProviderConfigAddress};
+use anneal_hcl_plan::ProviderInstance;
+use anneal_hcl_value::{Marks, Path, Step, Value};
+use serde_json::{Value as Json, json};
+
+/// The fragment of a resource. Changing a fragment never calls a provider.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct InstanceRecord {
+    /// The address of the provider instance, as in a state file.
+    pub provider: String,
+    /// The addresses of the blocks that the instance depends on.
+    pub dependencies: Vec<String>,
+    /// The paths of the sensitive values. A step is the name of an attribute, an index, or a list
+    /// that holds the key of a map.
+    pub sensitive: Vec<Vec<Json>>,
+    pub create_before_destroy: bool,
+    /// The file that declares the resource.
+    pub file: String,
+    pub line: usize,
+}
+
+impl InstanceRecord {
+    /// Returns `None` if `text` is not the fragment of a Terraform resource.
+    pub fn parse(text: &str) -> Option<Self> {
+        let json: Json = serde_json::from_str(text).ok()?;
+        let string = |json: &Json| json.as_str().map(str::to_owned);
+        let (dependencies, sensitive) = (
+            json["dependencies"].as_array()?,
+            json["sensitive"].as_array()?,
+        );
+        Some(Self {
+            provider: string(&json["provider"])?,
+            dependencies: dependencies.iter().map(string).collect::<Option<_>>()?,
+            sensitive: sensitive
+                .iter()
+                .map(|path| path.as_array().cloned())
+                .collect::<Option<_>>()?,
+            create_before_destroy: json["create_before_destroy"].as_bool()?,
+            file: string(&json["file"])?,
+            line: json["line"].as_u64()?.try_into().ok()?,
+        })
+    }
+
+    /// Returns the text of the fragment.
+    pub fn to_text(&self) -> String {
+        let json = json!({
+            "create_before_destroy": self.create_before_destroy,
+            "dependencies": self.dependencies,
+            "file": self.file,
+            "line": self.line,
+            "provider": self.provider,
+            "sensitive": self.sensitive,
+        });
+        json.to_string()
+    }
+
+    /// Returns `None` if [`Self::provider`] is not a valid address.
+    pub fn provider_instance(&self) -> Option<ProviderInstance> {
+        let (config, key) = ProviderConfigAddress::parse_instance(&self.provider).ok()?;
+        Some(ProviderInstance { config, key })
+    }
+
+    /// Parses [`Self::dependencies`].
+    pub fn dependency_blocks(&self) -> BTreeSet<ConfigResource> {
+        let addresses = self
+            .dependencies
+            .iter()
+            .filter_map(|it| it.parse::<InstanceAddress>().ok());
+        addresses.map(|address| address.config_resource()).collect()
+    }
+
+    /// Parses [`Self::sensitive`].
+    pub fn sensitive_paths(&self) -> Vec<Path> {
+        let path = |steps: &Vec<Json>| {
+            steps
+                .iter()
+                .map(decode_step)
+                .collect::<Option<_>>()
+                .map(Path)
+        };
+        self.sensitive.iter().filter_map(path).collect()
+    }
+
+    /// Marks the sensitive parts of the instance's object.
+    pub fn mark(&self, object: &Value) -> Value {
+        let paths = self.sensitive_paths().into_iter();
+        object.mark_paths(&Vec::from_iter(paths.map(|path| (path, Marks::SENSITIVE))))
+    }
+}
+
+/// Returns the value of [`InstanceRecord::sensitive`] for a planned object.
+pub(crate) fn sensitive_steps(object: &Value) -> Vec<Vec<Json>> {
+    let paths = object
+        .marked_paths()
+        .into_iter()
+        .filter(|(_, marks)| marks.sensitive);
+    paths
+        .map(|(path, _)| path.0.iter().map(encode_step).collect())
+        .collect()
+}
+
+fn encode_step(step: &Step) -> Json {
+    match step {
+        Step::Attribute(name) => json!(&**name),
+        Step::Key(key) => json!([&**key]),
+        Step::Index(index) => json!(index),
+    }
+}
+
+fn decode_step(step: &Json) -> Option<Step> {
+    Some(match step {
+        Json::String(name) => Step::Attribute(name.as_str().into()),
+        Json::Array(key) => Step::Key(key.first()?.as_str()?.into()),
+        index => Step::Index(index.as_u64()?.try_into().ok()?),
+    })
+}

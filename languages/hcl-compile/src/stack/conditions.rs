@@ -1,0 +1,237 @@
+//! Compiles the conditions that depend on managed resources to auxiliary resources, which fail
+//! during the apply if a condition is false. The plan has already checked all other conditions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use anneal_definition::order::dependency_names;
+use anneal_definition::{CompiledResource, Definition, Fragment, Meta};
+use anneal_hcl_config::Condition;
+use anneal_hcl_config::address::{
+    InstanceKey, ModuleInstance, ModulePath, ProviderAddress, ProviderConfigAddress,
+    ResourceAddress, ResourceMode,
+};
+use anneal_hcl_plan::{CheckStatus, ProviderInstance};
+use anneal_hcl_value::{Type, Value};
+
+use super::Compiler;
+use super::instances::Instance;
+use super::resource::Members;
+use crate::encode::encode;
+use crate::operation::Obstacle;
+use crate::symbolic::Site;
+use crate::term::Term;
+
+const TYPE_NAME: &str = "terraform_condition";
+
+/// The suffixes that turn the name of the checked object into the name of an auxiliary resource.
+const PRECONDITION: &str = ":precondition";
+const POSTCONDITION: &str = ":postcondition";
+const VALIDATION: &str = ":validation";
+
+static BUILTIN: LazyLock<ProviderInstance> = LazyLock::new(|| ProviderInstance {
+    config: ProviderConfigAddress {
+        module: ModulePath::root(),
+        provider: ProviderAddress::builtin(),
+        alias: None,
+    },
+    key: InstanceKey::None,
+});
+
+/// Returns whether a resource was added by the compiler, and so has no address and no object.
+pub fn is_auxiliary(name: &str) -> bool {
+    owner(name).is_some()
+}
+
+/// Returns the name of the object that an auxiliary resource checks.
+pub(super) fn owner(name: &str) -> Option<&str> {
+    [PRECONDITION, POSTCONDITION, VALIDATION]
+        .into_iter()
+        .find_map(|suffix| name.strip_suffix(suffix))
+}
+
+impl<'a> Compiler<'a> {
+    /// Returns the auxiliary resources of an instance, and makes `definition` wait for its
+    /// preconditions.
+    pub(super) fn instance_conditions(
+        &mut self,
+        site: &Site<'a>,
+        instance: &Instance<'a>,
+        definition: &mut Definition,
+    ) -> Result<Vec<CompiledResource>, Obstacle> {
+        let (name, lifecycle) = (&instance.name, &instance.block.lifecycle);
+        let label = instance.address.resource.to_string();
+        let checks = self.checks(site, &label, &lifecycle.preconditions)?;
+        let before = self.auxiliary(format!("{name}{PRECONDITION}"), checks)?;
+        definition
+            .depends_on
+            .extend(before.iter().map(|it| it.name.clone()));
+        let site = site.bind("self", instance.term.clone());
+        let checks = self.checks(&site, &label, &lifecycle.postconditions)?;
+        let after = self.auxiliary(format!("{name}{POSTCONDITION}"), checks)?;
+        Ok(before.into_iter().chain(after).collect())
+    }
+
+    /// Adds the auxiliary resources of variable validations and output preconditions.
+    pub(super) fn module_conditions(
+        &mut self,
+        instances: &[Instance<'a>],
+        resources: &mut BTreeMap<String, CompiledResource>,
+    ) -> Result<(), Obstacle> {
+        let calls = self.plan.module_keys.iter();
+        let children = calls.flat_map(|((parent, call), keys)| {
+            keys.iter()
+                .map(|key| parent.child(call.clone(), key.clone()))
+        });
+        for module in children.chain([ModuleInstance::root()]) {
+            let site = self.symbolic.site(&module)?;
+            let (declared, parent) = (site.declarations(), module.parent());
+            let variables = declared
+                .variables
+                .values()
+                .map(|it| ("var", &it.name, &it.validations, VALIDATION, Some(&module)));
+            let outputs = declared.outputs.values().map(|it| {
+                (
+                    "output",
+                    &it.name,
+                    &it.preconditions,
+                    PRECONDITION,
+                    parent.as_ref(),
+                )
+            });
+            for (kind, name, conditions, suffix, users) in
+                variables.chain(outputs).filter(|it| !it.2.is_empty())
+            {
+                let label = ResourceAddress::new(ResourceMode::Managed, kind, name.clone());
+                let name = label
+                    .instance(&module, InstanceKey::None)
+                    .to_resource_name()
+                    + suffix;
+                let checks = match self.checks(&site, &label.to_string(), conditions) {
+                    // The plan that covers the missing values adds the resource.
+                    Err(Obstacle::Deferred(_)) => continue,
+                    checks => checks?,
+                };
+                let Some(check) = self.auxiliary(name, checks)? else {
+                    continue;
+                };
+                if needed_names(&check).all(|name| resources.contains_key(name)) {
+                    let inside = |it: &&Instance<'a>| {
+                        users.is_some_and(|users| it.address.module.starts_with(users))
+                    };
+                    self.guard(&check, instances.iter().filter(inside), resources);
+                    resources.insert(check.name.clone(), check);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the candidates that may use a checked value wait for `check`. A user of the value
+    /// depends on every block that the check reads, so the new edges cannot form a cycle.
+    fn guard<'i>(
+        &self,
+        check: &CompiledResource,
+        candidates: impl Iterator<Item = &'i Instance<'a>>,
+        resources: &mut BTreeMap<String, CompiledResource>,
+    ) where
+        'a: 'i,
+    {
+        let read: BTreeSet<_> = needed_names(check)
+            .filter_map(|name| self.dependencies.block_of(name))
+            .collect();
+        for instance in candidates {
+            let needed = self
+                .plan
+                .dependencies
+                .get(&instance.address.config_resource());
+            if needed.is_some_and(|needed| read.iter().all(|block| needed.contains(*block)))
+                && let Some(definition) = resources
+                    .get_mut(&*instance.name)
+                    .and_then(|it| it.definition.as_mut())
+            {
+                definition.depends_on.push(check.name.clone());
+            }
+        }
+    }
+
+    /// Returns `{passed, message}` for each condition that the apply has to check.
+    fn checks(
+        &self,
+        site: &Site<'a>,
+        label: &str,
+        conditions: &[Condition],
+    ) -> Result<Vec<Term>, Obstacle> {
+        let evaluate = |expr| self.symbolic.run(|| self.symbolic.evaluate(site, expr));
+        let mut checks = Vec::new();
+        for condition in conditions {
+            let passed = evaluate(&condition.condition)?.convert(&Type::Bool.into());
+            let is_constant = passed.known().is_some() || passed.is_failure();
+            if passed.known().and_then(Value::as_bool) == Some(true)
+                || (is_constant && !self.is_undecided(label))
+            {
+                continue;
+            }
+            let message = evaluate(&condition.error_message)?.convert(&Type::String.into());
+            // The message may be invalid while the condition holds.
+            let message = Term::conditional(passed.clone(), Value::string("").into(), message);
+            let check =
+                Term::object([("passed".into(), passed), ("message".into(), message)].into());
+            match encode(&check, &mut BTreeSet::new()) {
+                Err(Obstacle::Transient(_)) if !self.is_undecided(label) => {}
+                encoded => checks.push(encoded.map(|_| check)?),
+            }
+        }
+        Ok(checks)
+    }
+
+    /// Returns whether the plan may have left a condition of the object `label` unchecked.
+    fn is_undecided(&self, label: &str) -> bool {
+        let mut results = self.plan.checks.iter();
+        results.any(|it| it.address.ends_with(label) && it.status() == CheckStatus::Unknown)
+    }
+
+    fn auxiliary(
+        &mut self,
+        name: String,
+        checks: Vec<Term>,
+    ) -> Result<Option<CompiledResource>, Obstacle> {
+        if checks.is_empty() {
+            return Ok(None);
+        }
+        let members = [("checks".into(), Term::tuple(checks))].into();
+        let meta = Meta {
+            stateful: Some(false),
+            ..self.meta.clone()
+        };
+        let definition =
+            self.definition(TYPE_NAME.into(), &BUILTIN, members, Members::new(), meta)?;
+        Ok(Some(CompiledResource {
+            name,
+            fragment: Fragment::default(),
+            definition: Some(definition),
+        }))
+    }
+}
+
+fn needed_names(resource: &CompiledResource) -> impl Iterator<Item = &str> {
+    resource.definition.iter().flat_map(dependency_names)
+}
+
+/// Makes the dependents of each instance wait for its postconditions, and sorts `depends_on`.
+pub(super) fn await_postconditions(resources: &mut BTreeMap<String, CompiledResource>) {
+    let checked = resources
+        .keys()
+        .filter_map(|name| name.strip_suffix(POSTCONDITION));
+    let checked: BTreeSet<String> = checked.map(str::to_owned).collect();
+    for resource in resources.values_mut() {
+        let needed = needed_names(resource).filter(|name| checked.contains(*name));
+        let checks = needed.map(|name| format!("{name}{POSTCONDITION}"));
+        let checks: Vec<_> = checks.filter(|name| *name != resource.name).collect();
+        if let Some(definition) = &mut resource.definition {
+            definition.depends_on.extend(checks);
+            definition.depends_on.sort_unstable();
+            definition.depends_on.dedup();
+        }
+    }
+}

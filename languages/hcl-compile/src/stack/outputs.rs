@@ -1,0 +1,86 @@
+//! Compiles the outputs of the root module.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::value::Value as Plain;
+use anneal_definition::{CompiledOutput, Reference, body};
+use anneal_hcl_config::Output;
+use anneal_hcl_config::address::ModuleInstance;
+use anneal_hcl_syntax::Diagnostic;
+
+use super::{Compiler, check_depth, rejection};
+use crate::encode::{FUNCTION, encode_nodes, with_language};
+use crate::evaluator::output_references;
+use crate::operation::Obstacle;
+
+type Encoded = (Vec<u8>, BTreeSet<Reference>);
+
+impl Compiler<'_> {
+    /// Returns the outputs, and the names of the planned outputs that need a later plan.
+    ///
+    /// An output that cannot be compiled yet keeps its stored body, as long as the resources that
+    /// the body reads are still compiled or retained.
+    pub(super) fn outputs(
+        &self,
+        is_compiled: &dyn Fn(&str) -> bool,
+        retained: &BTreeSet<String>,
+    ) -> Result<(Vec<CompiledOutput>, BTreeSet<String>), Diagnostic> {
+        let (mut outputs, mut deferred) = (Vec::new(), BTreeSet::new());
+        for (name, output) in &self.context.config.root().module.outputs {
+            let encoded = match self
+                .plan
+                .outputs
+                .contains_key(name)
+                .then(|| self.output(output))
+            {
+                Some(Ok(encoded)) if encoded.1.iter().all(|it| is_compiled(&it.resource)) => {
+                    Some(encoded)
+                }
+                Some(Ok(_) | Err(Obstacle::Deferred(_))) => {
+                    deferred.insert(name.to_string());
+                    None
+                }
+                Some(Err(obstacle)) => return Err(rejection(obstacle).or_at(&output.span)),
+                None => None,
+            };
+            let exists =
+                |it: &Reference| is_compiled(&it.resource) || retained.contains(&it.resource);
+            let stored = || {
+                self.stored_output(name)
+                    .filter(|(_, references)| references.iter().all(exists))
+            };
+            outputs.extend(
+                encoded
+                    .or_else(stored)
+                    .map(|(body, references)| CompiledOutput {
+                        name: name.to_string(),
+                        description: output.description.clone(),
+                        body,
+                        references: references.into_iter().collect(),
+                    }),
+            );
+        }
+        Ok((outputs, deferred))
+    }
+
+    /// Encodes the whole value as a single call, so that the next plan can restore its type.
+    fn output(&self, output: &Output) -> Result<Encoded, Obstacle> {
+        let site = self.symbolic.site(&ModuleInstance::root())?;
+        let term = self
+            .symbolic
+            .run(|| self.symbolic.output(&site, &output.name))?;
+        let mut references = BTreeSet::new();
+        let value = Plain::call(FUNCTION, encode_nodes(&term, &mut references)?);
+        check_depth(body::output_depth(&value))?;
+        Ok((with_language(&body::encode_output(&value)), references))
+    }
+
+    fn stored_output(&self, name: &str) -> Option<Encoded> {
+        let (_, body) = self
+            .options
+            .outputs
+            .iter()
+            .find(|(stored, _)| stored == name)?;
+        Some((body.clone(), output_references(body)?))
+    }
+}

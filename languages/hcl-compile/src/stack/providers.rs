@@ -1,0 +1,198 @@
+//! Splits provider configurations into the part in each body and the part in a hidden parameter.
+//!
+//! The hidden part is not fingerprinted. It holds credentials and the arguments that come from
+//! resources or data sources, so a new token changes no definition.
+
+use std::collections::BTreeMap;
+
+use anneal_definition::provider::{
+    BUILTIN_PLUGIN, DESTROY_PROVISIONERS_KEY, DIRECTORY_KEY, PLUGIN_KEY, PREFIX,
+};
+use anneal_definition::value::{Entries, Value as Plain};
+use anneal_definition::{ParameterValue, ParameterValues, body};
+use anneal_hcl_config::address::ConfigResource;
+use anneal_hcl_config::{Config, ProvisionerWhen};
+use anneal_hcl_plan::{Context, Plan, ProviderInstance};
+use anneal_hcl_value::schema::Block;
+use anneal_hcl_value::{Marks, Value};
+use serde_json::{Map, Value as Json};
+use sha2::{Digest, Sha256};
+
+use super::{CompileOptions, check_depth};
+use crate::data::to_plain;
+use crate::operation::Obstacle;
+use crate::symbolic::{Effects, Symbolic, not_planned};
+
+/// Parts of the names of arguments that hold credentials. Many schemas do not mark these.
+const CREDENTIAL_WORDS: [&str; 13] = [
+    "_key",
+    "apikey",
+    "assume_role",
+    "auth_login",
+    "cert",
+    "client_id",
+    "credential",
+    "pass",
+    "profile",
+    "secret",
+    "token",
+    "user_name",
+    "username",
+];
+
+/// Bytes of the digest of the public part in the name of the hidden parameter.
+const DIGEST_BYTES: usize = 8;
+
+pub(super) struct ProviderConfigs<'a> {
+    context: Context<'a>,
+    plan: &'a Plan,
+    options: &'a CompileOptions,
+    /// Evaluates without any resource or data source, to find the arguments that are constant.
+    constants: Symbolic<'a>,
+    destroy_provisioners: Vec<String>,
+    /// The `provider` member of the bodies that use each instance.
+    encoded: BTreeMap<&'a ProviderInstance, String>,
+    pub(super) parameters: ParameterValues,
+}
+
+impl<'a> ProviderConfigs<'a> {
+    pub(super) fn new(context: Context<'a>, plan: &'a Plan, options: &'a CompileOptions) -> Self {
+        Self {
+            context,
+            plan,
+            options,
+            constants: Symbolic::new(context, plan, BTreeMap::new(), Effects::default()),
+            destroy_provisioners: destroy_provisioners(context.config),
+            encoded: BTreeMap::new(),
+            parameters: ParameterValues::new(),
+        }
+    }
+
+    /// Returns the `provider` member of a body, and adds the hidden parameter that it names.
+    pub(super) fn encode(&mut self, provider: &'a ProviderInstance) -> Result<String, Obstacle> {
+        if let Some(encoded) = self.encoded.get(provider) {
+            return Ok(encoded.clone());
+        }
+        let (public, mut hidden) = self.split(provider)?;
+        let public = Plain::Map(public);
+        check_depth(body::provider_depth(&public))?;
+        let source = &provider.config.provider;
+        let plugin = match self.options.plugins.get(source) {
+            _ if source.is_builtin() => BUILTIN_PLUGIN.into(),
+            plugin => plugin.cloned().ok_or_else(|| not_planned(source))?,
+        };
+        hidden.insert(PLUGIN_KEY.to_owned(), plugin);
+        hidden.insert(
+            DIRECTORY_KEY.to_owned(),
+            self.options.directory.clone().into(),
+        );
+        hidden.insert(
+            DESTROY_PROVISIONERS_KEY.to_owned(),
+            self.destroy_provisioners.clone().into(),
+        );
+        let digest = Sha256::digest(body::encode_provider(&public, None));
+        let mut name = format!("{PREFIX}{provider}.");
+        name.extend(
+            digest[..DIGEST_BYTES]
+                .iter()
+                .map(|byte| format!("{byte:02x}")),
+        );
+        let encoded = body::encode_provider(&public, Some(&name));
+        let parameter = ParameterValue {
+            value: hidden.into(),
+            hidden: true,
+            given: false,
+        };
+        self.parameters.insert(name, parameter);
+        self.encoded.insert(provider, encoded.clone());
+        Ok(encoded)
+    }
+
+    /// Returns the public and the hidden arguments.
+    fn split(&self, provider: &ProviderInstance) -> Result<(Entries, Map<String, Json>), Obstacle> {
+        let (mut public, mut hidden) = (Entries::new(), Map::new());
+        let address = &provider.config;
+        let node = self.context.config.module(&address.module);
+        let block = node.and_then(|it| it.provider_block(&address.provider, &address.alias));
+        let Some(block) = block.filter(|_| !address.provider.is_builtin()) else {
+            return Ok((public, hidden));
+        };
+        let schema = self.context.providers.provider_schema(&address.provider);
+        let schema = &schema.map_err(Obstacle::invalid)?.block;
+        let site = self.constants.site(&address.module.unkeyed_instance())?;
+        let site = site.instance(&provider.key, block.for_each.as_ref());
+        let members = || self.constants.body(&site, &block.body, schema, Marks::NONE);
+        let config = self.plan.provider_configs.get(provider);
+        for (name, term) in self.constants.run(members)? {
+            let planned = config.and_then(|config| config.get(&name));
+            let Some(value) = planned.filter(|value| value.is_wholly_known()) else {
+                return Err(Obstacle::Deferred(format!(
+                    "`{name}` of `{provider}` is not known until apply"
+                )));
+            };
+            match term.known() {
+                _ if value.is_null() => {}
+                _ if value.deep_marks().ephemeral => {
+                    return Err(Obstacle::Transient(
+                        "an ephemeral value in a provider configuration",
+                    ));
+                }
+                Some(constant) if !is_secret(schema, &name, value) => {
+                    public.insert(name.to_string(), to_plain(constant));
+                }
+                constant => {
+                    hidden.insert(
+                        name.to_string(),
+                        to_plain(constant.unwrap_or(value)).to_json(),
+                    );
+                }
+            }
+        }
+        Ok((public, hidden))
+    }
+}
+
+fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
+    value.contains_marks()
+        || schema
+            .attributes
+            .get(name)
+            .is_some_and(|it| it.has_secrets())
+        || schema
+            .blocks
+            .get(name)
+            .is_some_and(|it| it.block.has_secrets())
+        || holds_credentials(name, value)
+}
+
+/// Judges by the name of a value, and by the names of its parts.
+fn holds_credentials(name: &str, value: &Value) -> bool {
+    if value.is_null() || value.as_bool().is_some() {
+        return false;
+    }
+    let name = name.to_lowercase();
+    CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
+        || value.items().iter().any(|item| holds_credentials("", item))
+        || value
+            .entries()
+            .iter()
+            .any(|(name, part)| holds_credentials(name, part))
+}
+
+/// Returns the addresses of the blocks that declare a destroy-time provisioner.
+fn destroy_provisioners(config: &Config) -> Vec<String> {
+    let mut addresses = Vec::new();
+    for node in config.modules() {
+        for (resource, block) in &node.module.resources {
+            if block
+                .provisioners
+                .iter()
+                .any(|it| it.when == ProvisionerWhen::Destroy)
+            {
+                let (module, resource) = (node.path.clone(), resource.clone());
+                addresses.push(ConfigResource { module, resource }.to_string());
+            }
+        }
+    }
+    addresses
+}

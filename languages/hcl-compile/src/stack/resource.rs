@@ -1,0 +1,214 @@
+//! Compiles an instance to a definition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::value::Entries;
+use anneal_definition::{CompiledResource, Definition, Fragment, Meta, body, budget};
+use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_plan::ProviderInstance;
+use anneal_hcl_value::schema::{Attribute, AttributeKind, Nesting};
+use anneal_hcl_value::{Marks, Name, Value};
+
+use super::instances::Instance;
+use super::{Compiler, check_depth, provisioners, settings};
+use crate::encode::{encode, with_language};
+use crate::operation::{Obstacle, Operation};
+use crate::record::{InstanceRecord, sensitive_steps};
+use crate::symbolic::Site;
+use crate::term::Term;
+
+pub(super) type Members = BTreeMap<Name, Term>;
+
+impl<'a> Compiler<'a> {
+    /// Returns the instance's resource, followed by the resources that check its conditions.
+    pub(super) fn instance(
+        &mut self,
+        instance: &Instance<'a>,
+    ) -> Result<Vec<CompiledResource>, Obstacle> {
+        let Instance { address, block, .. } = instance;
+        budget::credit_resource();
+        let site = self.symbolic.site(&address.module)?;
+        let site = site.instance(&address.key, block.repetition.expr());
+        let members = self.arguments(&site, instance)?;
+        let reserved = self.reserved(&site, instance, &members)?;
+        let type_name = match address.resource.mode {
+            ResourceMode::Data => format!("data.{}", address.resource.type_name).into(),
+            _ => address.resource.type_name.clone(),
+        };
+        let record = self.record(instance);
+        let meta = settings::meta(block, record.create_before_destroy, &self.meta);
+        let mut definition =
+            self.definition(type_name, instance.provider, members, reserved, meta)?;
+        let references = definition.references.iter().cloned().collect();
+        definition.depends_on = self
+            .dependencies
+            .unreferenced(address, block, &references)?;
+        let conditions = self.instance_conditions(&site, instance, &mut definition)?;
+        let resource = CompiledResource {
+            name: instance.name.to_string(),
+            fragment: Fragment {
+                text: record.to_text(),
+                ..Fragment::default()
+            },
+            definition: Some(definition),
+        };
+        Ok(std::iter::once(resource).chain(conditions).collect())
+    }
+
+    /// Encodes a definition without `depends_on`. `reserved` holds the optional members of the
+    /// reserved property.
+    pub(super) fn definition(
+        &mut self,
+        type_name: Arc<str>,
+        provider: &'a ProviderInstance,
+        mut members: Members,
+        mut reserved: Members,
+        meta: Meta,
+    ) -> Result<Definition, Obstacle> {
+        reserved.insert(
+            "provider".into(),
+            Value::string(provider.to_string()).into(),
+        );
+        members.insert(body::TERRAFORM_PROPERTY.into(), Term::object(reserved));
+        let mut references = BTreeSet::new();
+        let mut properties = Entries::new();
+        for (name, term) in &members {
+            properties.insert(name.to_string(), encode(term, &mut references)?);
+        }
+        check_depth(body::resource_depth(&properties))?;
+        let provider = self.providers.encode(provider)?;
+        let extras = body::BodyExtras {
+            external_id: None,
+            provider: Some(&provider),
+        };
+        let body = with_language(&body::encode_resource(&type_name, &properties, extras));
+        budget::retain(body.len()).map_err(Obstacle::invalid)?;
+        Ok(Definition {
+            type_name,
+            body,
+            references: references.into_iter().collect(),
+            depends_on: Vec::new(),
+            meta: Arc::new(meta),
+        })
+    }
+
+    fn arguments(&self, site: &Site<'a>, instance: &Instance<'a>) -> Result<Members, Obstacle> {
+        let (body, schema) = (&instance.block.body, &instance.schema.block);
+        let mut members = self
+            .symbolic
+            .run(|| self.symbolic.body(site, body, schema, Marks::NONE))?;
+        // Only the plan knows whether an ephemeral value is null.
+        let config = self.plan.configs.get(instance.address);
+        for (name, attribute) in &schema.attributes {
+            match config.and_then(|config| config.get(name)) {
+                Some(value) if sets_write_only(attribute, value) => {
+                    return Err(Obstacle::WRITE_ONLY);
+                }
+                Some(_) if attribute.write_only => drop(members.remove(name.as_str())),
+                _ => {}
+            }
+        }
+        Ok(members)
+    }
+
+    fn reserved(
+        &self,
+        site: &Site<'a>,
+        instance: &Instance<'a>,
+        arguments: &Members,
+    ) -> Result<Members, Obstacle> {
+        let mut reserved = Members::new();
+        let is_dynamic = |name: &str| {
+            let attribute = instance.term.estimate().get(name);
+            attribute.is_some_and(|it| it.ty().has_dynamic())
+                && instance.schema.block.attributes.contains_key(name)
+        };
+        let dynamic = arguments.iter().filter(|(name, _)| is_dynamic(name));
+        let types: Members = dynamic
+            .map(|(name, term)| (name.clone(), type_of(term)))
+            .collect();
+        if !types.is_empty() {
+            reserved.insert("types".into(), Term::object(types));
+        }
+        let meta = self.provider_meta(site, instance)?;
+        reserved.extend(meta.map(|meta| ("provider_meta".into(), meta)));
+        let steps = self
+            .symbolic
+            .run(|| provisioners::compile(&self.symbolic, site, instance.block))?;
+        reserved.extend(steps.map(|steps| ("provisioners".into(), steps)));
+        Ok(reserved)
+    }
+
+    fn provider_meta(
+        &self,
+        site: &Site<'a>,
+        instance: &Instance<'a>,
+    ) -> Result<Option<Term>, Obstacle> {
+        let (module, provider) = (site.declarations(), &instance.provider.config.provider);
+        let mut metas = module.provider_metas.values();
+        let Some(meta) = metas.find(|meta| module.provider_address(&meta.name) == *provider) else {
+            return Ok(None);
+        };
+        let schema = self.context.providers.meta_schema(provider);
+        let Some(schema) = schema.map_err(Obstacle::invalid)? else {
+            return Ok(None);
+        };
+        let members = || {
+            self.symbolic
+                .body(site, &meta.body, &schema.block, Marks::NONE)
+        };
+        Ok(Some(Term::object(self.symbolic.run(members)?)))
+    }
+
+    fn record(&self, instance: &Instance<'a>) -> InstanceRecord {
+        let (block, span) = (instance.address.config_resource(), &instance.block.span);
+        let dependencies = self
+            .plan
+            .dependencies
+            .get(&block)
+            .into_iter()
+            .flat_map(|it| it.iter());
+        InstanceRecord {
+            provider: instance.provider.to_string(),
+            dependencies: dependencies.map(ToString::to_string).collect(),
+            sensitive: sensitive_steps(instance.planned),
+            create_before_destroy: self.plan.create_before_destroy.contains(&block),
+            file: span.source().name().to_owned(),
+            line: span.start().line,
+        }
+    }
+}
+
+fn type_of(term: &Term) -> Term {
+    match term.is_failure() {
+        true => term.clone(),
+        false => Term::apply(Operation::TypeOf, vec![term.clone()]),
+    }
+}
+
+/// Returns whether `value` may set the attribute, or one of its nested attributes, that is
+/// write-only.
+fn sets_write_only(attribute: &Attribute, value: &Value) -> bool {
+    let AttributeKind::Nested {
+        nesting,
+        attributes,
+    } = &attribute.kind
+    else {
+        return attribute.write_only && !value.is_null();
+    };
+    let sets = |object: &Value| {
+        !object.is_null()
+            && attributes
+                .iter()
+                .any(|(name, nested)| sets_write_only(nested, object.get(name).unwrap_or(object)))
+    };
+    match nesting {
+        _ if value.is_null() => false,
+        _ if attribute.write_only => true,
+        Nesting::List | Nesting::Set | Nesting::Map if value.is_known() => {
+            value.children().any(sets)
+        }
+        _ => sets(value),
+    }
+}

@@ -1,0 +1,192 @@
+//! Performs the calls that a stored body cannot: those that use files, providers, the time or
+//! randomness.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::budget;
+use anneal_hcl_syntax::{Call, Diagnostic, Expr, Source, parse_template};
+use anneal_hcl_value::Value;
+use sha2::{Digest, Sha256};
+
+use super::{Interruption, Outcome, Site, Symbolic};
+use crate::encode::encode_nodes;
+use crate::evaluator::evaluate_nodes;
+use crate::operation::{AttributeRef, FixedEffects, Obstacle, Operation, call_of_positions};
+use crate::term::{Term, as_key};
+
+/// Maximum nesting of templates and iterations, which stops a template that includes itself.
+const MAX_TEMPLATE_NESTING: usize = 32;
+
+/// The inputs of the calls with effects.
+#[derive(Default)]
+pub(crate) struct Effects<'a> {
+    /// The planned object of each resource, by name.
+    pub(crate) planned: BTreeMap<Arc<str>, &'a Value>,
+    /// The result of `timestamp`, in seconds since the Unix epoch.
+    pub(crate) time: i64,
+    /// The secret from which random values are derived.
+    pub(crate) seed: [u8; 32],
+}
+
+impl<'a> Symbolic<'a> {
+    /// Replaces a term with its planned value, or with a term that defers `user`.
+    pub(super) fn planned(&self, site: &Site<'a>, term: &Term, user: &str) -> Outcome {
+        if term.known().is_some() {
+            return Ok(term.clone());
+        }
+        // The term may use the variables of a stored `for` expression.
+        if site.level > 0 {
+            return Err(Interruption::NeedsElements);
+        }
+        let nodes = match encode_nodes(term, &mut BTreeSet::new()) {
+            Ok(nodes) => nodes,
+            Err(obstacle) => return Ok(Term::blocked(obstacle)),
+        };
+        let mut read = |reference: &AttributeRef| {
+            let object = self.effects.planned.get(&reference.resource);
+            let value = object.and_then(|object| object.get(&reference.attribute));
+            let unknown = reference.unknown();
+            Ok(value.map_or(unknown.clone(), |it| it.clone().with_marks(unknown.marks())))
+        };
+        Ok(match evaluate_nodes(&nodes, &mut read) {
+            Ok(value) if value.is_wholly_known() => value.into(),
+            Ok(_) => deferred(user),
+            Err(error) => Term::failure(error.to_string()),
+        })
+    }
+
+    /// Performs a call now, with the planned values of its arguments.
+    pub(super) fn planned_call(
+        &self,
+        site: &Site<'a>,
+        name: &str,
+        arguments: &[Term],
+        expand_last: bool,
+    ) -> Outcome {
+        let user = format!("`{name}`");
+        let mut bindings = Vec::new();
+        for (position, argument) in arguments.iter().enumerate() {
+            let argument = self.planned(site, argument, &user)?;
+            if argument.known().is_none() {
+                return Ok(argument);
+            }
+            bindings.push((position.to_string().into(), argument));
+        }
+        let site = Site {
+            bindings,
+            ..site.clone()
+        };
+        let expr = call_of_positions(name, arguments.len(), expand_last);
+        let result = self.constant(&site, &expr, &expr.traversals())?;
+        Ok(result.unwrap_or_else(|| deferred(&user)))
+    }
+
+    /// Inlines a template, so that the body references only what the template uses. `arguments` are
+    /// the path or the text, and the variables.
+    pub(super) fn template(
+        &self,
+        site: &Site<'a>,
+        call: &Call,
+        name: &str,
+        arguments: Vec<Term>,
+    ) -> Outcome {
+        let variables = &arguments[1];
+        let (text, marks) = match name {
+            "templatefile" => {
+                let text = self.planned_call(site, "file", &arguments[..1], false)?;
+                (text, variables.estimate().deep_marks())
+            }
+            _ => (arguments[0].clone(), variables.estimate().marks()),
+        };
+        let Some(template) = text.known().and_then(|text| self.parsed(&as_key(text)?)) else {
+            return Ok(Term::call(
+                "templatestring",
+                vec![text, variables.clone()],
+                false,
+            ));
+        };
+        if site.position.len() > MAX_TEMPLATE_NESTING {
+            let summary =
+                format!("templates are nested more than {MAX_TEMPLATE_NESTING} levels deep");
+            return Err(Diagnostic::error(summary).at(&call.name.span).into());
+        }
+        let mut inner = Site {
+            bindings: Vec::new(),
+            ..site.clone()
+        };
+        inner.position.push(call.name.span.range().start);
+        let used = template.traversals().into_iter();
+        for name in used.map(|it| &it.root.name).collect::<BTreeSet<_>>() {
+            let value = variables.clone().index(Value::string(&**name));
+            if value.is_failure() {
+                return Ok(value);
+            }
+            inner.bindings.push((name.clone(), value));
+        }
+        let result = self.evaluate(&inner, &template)?;
+        Ok(result.marked(marks | text.estimate().marks()))
+    }
+
+    fn parsed(&self, text: &str) -> Option<Expr> {
+        let mut templates = self.templates.borrow_mut();
+        if !templates.contains_key(text) {
+            budget::spend_bytes(text.len()).ok()?;
+            let template = parse_template(&Source::new("<template>", text)).ok()?;
+            templates.insert(text.to_owned(), template);
+        }
+        templates.get(text).cloned()
+    }
+
+    /// Evaluates `timestamp`, `uuid` or `bcrypt`. The result is fixed for a submission, so a retry
+    /// or a repair applies the same value.
+    pub(super) fn impure_call(
+        &self,
+        site: &Site<'a>,
+        call: &Call,
+        name: &str,
+        arguments: Vec<Term>,
+    ) -> Outcome {
+        if name != "timestamp" {
+            // Each element needs its own random bytes.
+            if site.level > 0 {
+                return Err(Interruption::NeedsElements);
+            }
+            self.random_calls.update(|count| count + 1);
+        }
+        let (time, random) = (self.effects.time, self.random_bytes(site, call));
+        Ok(match name {
+            "bcrypt" if call.expand_last => {
+                let error = Diagnostic::error("`bcrypt` with `...` cannot be applied");
+                return Err(error
+                    .with_detail("Pass the arguments one by one.")
+                    .at(&call.name.span)
+                    .into());
+            }
+            "bcrypt" => Term::apply(Operation::Bcrypt(random), arguments),
+            _ => (FixedEffects { time, random }.call(name, &[]))
+                .map_or_else(|error| Term::failure(error.to_string()), Term::from),
+        })
+    }
+
+    /// Derives bytes that differ for each instance, call site and iteration.
+    fn random_bytes(&self, site: &Site<'a>, call: &Call) -> [u8; 16] {
+        let span = &call.name.span;
+        let (file, offset) = (span.source().name(), span.range().start);
+        let place = format!(
+            "{}\0{}\0{file}\0{offset}\0{:?}",
+            site.module, site.key, site.position
+        );
+        let digest = Sha256::new()
+            .chain_update(self.effects.seed)
+            .chain_update(place)
+            .finalize();
+        std::array::from_fn(|at| digest[at])
+    }
+}
+
+fn deferred(user: &str) -> Term {
+    Term::blocked(Obstacle::Deferred(format!(
+        "{user} needs a value that is not known until apply"
+    )))
+}
