@@ -66,15 +66,22 @@ impl ResolvedConfig {
     /// secrets.
     pub fn resolve(declared: ProviderConfig, parameters: &ParameterValues) -> Option<Self> {
         let secrets = declared.secrets(parameters)?;
-        let mut hidden = secrets.clone();
-        if let Some(hidden) = hidden.as_object_mut() {
-            // The selected provider plugin is stored with the secrets, but is not secret.
-            hidden.remove(PLUGIN_KEY);
-        }
         Some(Self {
-            secrets: texts_of(&hidden),
+            secrets: hidden_texts(secrets),
             config: Arc::new(declared.with_secrets(secrets)),
         })
+    }
+}
+
+/// Returns the strings to redact for the value of a hidden parameter. A provider's reserved keys
+/// are stored with its secrets, but are not secret.
+pub fn hidden_texts(hidden: &Value) -> Vec<String> {
+    match hidden.as_object().filter(|it| it.contains_key(PLUGIN_KEY)) {
+        Some(entries) => {
+            let secrets = entries.iter().filter(|(key, _)| !key.starts_with('$'));
+            secrets.flat_map(|(_, value)| texts_of(value)).collect()
+        }
+        None => texts_of(hidden),
     }
 }
 

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 
+use crate::hosts::TERRAFORM_PROPERTY;
 use crate::path::{PropertyPath, Step};
 use crate::request::{Prior, Values};
 use crate::schema::SUSPENDED;
@@ -41,7 +42,8 @@ impl IgnoredPaths {
     }
 
     fn covers_segments(&self, segments: &[String]) -> bool {
-        self.0.iter().any(|ignored| segments.starts_with(ignored))
+        let is_reserved = segments.first().is_some_and(|it| it == TERRAFORM_PROPERTY);
+        !is_reserved && self.0.iter().any(|ignored| segments.starts_with(ignored))
     }
 
     /// Returns `true` if any part of the property `name` is ignored.
@@ -52,15 +54,26 @@ impl IgnoredPaths {
 
     /// Makes `target` equal to `source` at the ignored paths. A map key that `source` lacks is
     /// removed. List items are never added or removed, and [`SUSPENDED`] is never copied, because
-    /// the stack controls that property.
+    /// the stack controls that property. Of [`TERRAFORM_PROPERTY`], only the recorded types of wholly
+    /// ignored properties are copied.
     pub fn copy(&self, source: &Values, target: &mut Values) {
+        let is_reserved = |name: &str| name == SUSPENDED || name == TERRAFORM_PROPERTY;
         for path in &self.0 {
+            if path.len() <= 1 && target.contains_key(TERRAFORM_PROPERTY) {
+                let types = [&["types".to_owned()][..], path].concat();
+                copy_entry(
+                    source.get(TERRAFORM_PROPERTY),
+                    target,
+                    TERRAFORM_PROPERTY,
+                    &types,
+                );
+            }
             if let Some((name, rest)) = path.split_first() {
                 copy_entry(source.get(name), target, name, rest);
                 continue;
             }
-            target.retain(|name, _| name == SUSPENDED);
-            let entries = source.iter().filter(|(name, _)| *name != SUSPENDED);
+            target.retain(|name, _| is_reserved(name));
+            let entries = source.iter().filter(|(name, _)| !is_reserved(name));
             target.extend(entries.map(|(name, value)| (name.clone(), value.clone())));
         }
     }
@@ -185,6 +198,21 @@ mod tests {
             json!({"a": 1, SUSPENDED: true})
         );
         assert_eq!(copied("", target, json!({})), json!({"a": 2, "b": 2}));
+    }
+
+    #[test]
+    fn recorded_types_follow_ignored_values_but_other_metadata_does_not() {
+        let properties = |a, b, provider| {
+            let types = json!({"a": a, "b": b});
+            json!({"a": a, "b": b, TERRAFORM_PROPERTY: {"provider": provider, "types": types}})
+        };
+        let (old, new) = (properties(1, 1, "old"), properties(2, 2, "new"));
+        assert_eq!(
+            copied("/a", old.clone(), new.clone()),
+            properties(1, 2, "new")
+        );
+        assert_eq!(copied("", old, new), properties(1, 1, "new"));
+        assert!(!IgnoredPaths::from_pointers([""]).covers_pointer("/$terraform/provisioners"));
     }
 
     #[test]

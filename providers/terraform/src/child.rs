@@ -46,6 +46,7 @@ impl ChildPlugin {
             start: START_TIMEOUT,
             idle: Duration::ZERO,
             lifetime: Lifetime::default(),
+            directory: None,
         };
         // The connection outlives the socket file, so the directory is removed on return.
         let sockets = socket_dir().map_err(|error| {

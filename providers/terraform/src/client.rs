@@ -27,7 +27,8 @@ use crate::wire::{
     MoveResourceStateResponse, OpenEphemeralResourceRequest, OpenEphemeralResourceResponse,
     PlanResourceChangeRequest, PlanResourceChangeResponse, PrepareProviderConfigResponse,
     ReadDataSourceRequest, ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse,
-    StopResponse, UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
+    StopResponse, UpgradeResourceIdentityRequest, UpgradeResourceIdentityResponse,
+    UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
     ValidateProviderConfigRequest, ValidateProviderConfigResponse, v5, v6,
 };
 
@@ -214,6 +215,15 @@ impl Client {
         request: &UpgradeResourceStateRequest,
     ) -> Result<UpgradeResourceStateResponse, CallError> {
         self.call(&self.version.method("UpgradeResourceState"), request)
+            .await
+    }
+
+    /// Upgrades a stored resource identity to the provider's current identity schema.
+    pub async fn upgrade_identity(
+        &self,
+        request: &UpgradeResourceIdentityRequest,
+    ) -> Result<UpgradeResourceIdentityResponse, CallError> {
+        self.call(&self.version.method("UpgradeResourceIdentity"), request)
             .await
     }
 

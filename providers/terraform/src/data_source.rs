@@ -12,6 +12,7 @@ use anneal_provider::{
 use serde_json::Value as Json;
 
 use crate::diagnostics::{call_failure, error_summary, format_problems, provider_failure};
+use crate::reserved::{METADATA, report_types};
 use crate::resource::secret_attributes;
 use crate::schema::Schema;
 use crate::session::{Session, Sessions};
@@ -28,6 +29,8 @@ pub(crate) struct DataSource<'a> {
     pub(crate) schema: Arc<Schema>,
     pub(crate) state_type: Type,
     pub(crate) instance: &'a str,
+    /// Whether the data source belongs to a Terraform configuration.
+    pub(crate) is_hcl: bool,
 }
 
 impl DataSource<'_> {
@@ -99,7 +102,7 @@ impl DataSource<'_> {
             return Err(reject(provider_error));
         }
         let request = ReadDataSourceRequest {
-            provider_meta: None,
+            provider_meta: self.session.program.provider_meta(Some(properties))?,
             type_name: self.type_name.to_owned(),
             config,
             client_capabilities: None,
@@ -112,8 +115,14 @@ impl DataSource<'_> {
             return Err(provider_failure(provider, &provider_error));
         }
         let state = Value::from_wire(response.state.as_ref(), &self.state_type);
-        match state.map_err(|error| reject(error.to_string()))?.to_json() {
-            Json::Object(attributes) => Ok(self.to_object(attributes)),
+        let state = state.map_err(|error| reject(error.to_string()))?;
+        match state.to_json() {
+            Json::Object(mut attributes) => {
+                if self.is_hcl {
+                    report_types(&mut attributes, &self.state_type, &state);
+                }
+                Ok(self.to_object(attributes))
+            }
             _ => Err(reject(format!(
                 "data source {} returned no state",
                 self.type_name
@@ -137,7 +146,7 @@ fn changed(before: Option<&Values>, now: &Values) -> Vec<PropertyPath> {
     let before = |name: &str| before.and_then(|before| before.get(name));
     let changed = now
         .iter()
-        .filter(|(name, value)| before(name) != Some(value));
+        .filter(|(name, value)| *name != METADATA && before(name) != Some(value));
     changed
         .map(|(name, _)| PropertyPath::property(name))
         .collect()

@@ -23,6 +23,7 @@ use crate::supervisor::message::{PluginSpec, StartRequest, StartResponse};
 use crate::supervisor::{
     END, Lifetime, START, StartError, StartProblem, SupervisorDir, connect_supervisor,
 };
+use crate::working_directory::WorkingDirectory;
 
 /// Version of the supervisor protocol. Increase the version when old supervisors cannot serve new
 /// engines.
@@ -100,6 +101,7 @@ pub struct Host {
     seals: Seals,
     timeouts: PluginTimeouts,
     lifetime: Lifetime,
+    working_directory: Option<WorkingDirectory>,
 }
 
 impl Host {
@@ -115,6 +117,7 @@ impl Host {
             seals,
             timeouts: PluginTimeouts::default(),
             lifetime: Lifetime::default(),
+            working_directory: None,
         }
     }
 
@@ -128,6 +131,14 @@ impl Host {
     #[must_use]
     pub fn with_lifetime(self, lifetime: Lifetime) -> Self {
         Self { lifetime, ..self }
+    }
+
+    /// Sets the directory in which plugins run. Each directory has its own plugin processes.
+    pub(crate) fn in_directory(self, working_directory: Option<WorkingDirectory>) -> Self {
+        Self {
+            working_directory,
+            ..self
+        }
     }
 
     /// Connects to a provider plugin, starting it if necessary.
@@ -210,6 +221,7 @@ impl Host {
             start: self.timeouts.start,
             idle: self.timeouts.idle,
             lifetime: self.lifetime,
+            directory: self.working_directory.as_ref().map(|it| it.path.clone()),
         };
         let launch_error = |error: io::Error| supervisor_error(executable, &error.to_string());
         let spec = serde_json::to_string(&spec).map_err(|error| launch_error(error.into()))?;
@@ -231,8 +243,8 @@ impl Host {
         Err(supervisor_error(executable, stderr_text.trim_end()))
     }
 
-    /// Returns the supervisor directory for this combination of executable, configuration and
-    /// environment.
+    /// Returns the supervisor directory for this combination of executable, configuration, environment
+    /// and working directory.
     fn supervisor_dir(&self, executable: &Executable, config_digest: &str) -> SupervisorDir {
         let environment = environment_digest();
         let parts = [
@@ -241,7 +253,10 @@ impl Host {
             config_digest.as_bytes(),
             environment.as_bytes(),
         ];
-        SupervisorDir::new(&self.dir, &digest(parts))
+        // Without a working directory, the name must match that of earlier releases, whose
+        // supervisors may still be running calls.
+        let directory = self.working_directory.iter().map(|it| it.digest.as_bytes());
+        SupervisorDir::new(&self.dir, &digest(parts.into_iter().chain(directory)))
     }
 }
 

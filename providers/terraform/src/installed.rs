@@ -4,13 +4,17 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider::{Failure, FailureClass, Values};
 
-use crate::diagnostics::call_failure;
+use crate::diagnostics::{call_failure, format_problems};
 use crate::host::{Executable, Host};
 use crate::install::{ProviderSources, SelectedProvider, executable};
+use crate::reserved;
 use crate::schema::Schema;
 use crate::schema_cache::{FetchSchemasError, SchemaCache, SchemaKind};
+use crate::typed::configuration;
+use crate::value::ValueExt as _;
+use crate::wire::DynamicValue;
 
 /// The configuration digest that identifies an unconfigured plugin process. Such a process can only
 /// report schemas and validate properties.
@@ -126,6 +130,30 @@ impl InstalledPlugin {
                 self.name
             ))
         })
+    }
+
+    /// Encodes the `provider_meta` block in `properties`, if the resource's module has that block.
+    pub(crate) fn provider_meta(
+        &self,
+        properties: Option<&Values>,
+    ) -> Result<Option<DynamicValue>, Failure> {
+        let meta = properties.and_then(|it| reserved::metadata(it, "provider_meta")?.as_object());
+        let Some(meta) = meta else {
+            return Ok(None);
+        };
+        // A later provider version may have dropped the block, and must still be able to read and
+        // delete the objects that were applied with it.
+        let Some(schema) = self.schema_of(SchemaKind::Meta, "")? else {
+            return Ok(None);
+        };
+        let invalid =
+            |reason| Failure::refused(format!("{}: invalid provider_meta: {reason}", self.name));
+        let value = configuration(&schema.block, meta, &[])
+            .map_err(|found| invalid(format_problems(&found)))?;
+        let encoded = value.to_wire(&schema.block.implied_type());
+        encoded
+            .map(Some)
+            .map_err(|error| invalid(error.to_string()))
     }
 
     /// Returns the schema for a template type name, or `None` if the provider has no such type.

@@ -3,6 +3,7 @@
 //! A provider plugin is an executable that serves gRPC (see [`wire`]). This crate does not depend
 //! on stacks, Raft or templates.
 
+mod builtin;
 mod call_error;
 mod child;
 mod client;
@@ -17,7 +18,10 @@ mod installed;
 pub mod plan;
 mod portable;
 mod provider;
+mod provision;
 mod realm;
+mod relative_paths;
+pub mod reserved;
 mod resource;
 pub mod schema;
 mod schema_cache;
@@ -29,6 +33,7 @@ pub mod typed;
 pub mod value;
 #[allow(missing_docs)]
 pub mod wire;
+mod working_directory;
 
 pub use call_error::CallError;
 pub use child::ChildPlugin;
@@ -37,6 +42,7 @@ pub use companion::companion_main;
 pub use host::{Executable, Host, PluginTimeouts};
 pub use portable::PortableState;
 pub use provider::TerraformProviders;
+pub use provision::{ProvisionRequest, ProvisionWhen, Provisioners};
 pub use schema_cache::{FetchSchemasError, SchemaCache, SchemaKind};
 pub use session::TERRAFORM_VERSION;
 pub use supervisor::{Lifetime, StartError, StartProblem};

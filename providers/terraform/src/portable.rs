@@ -33,6 +33,13 @@ pub struct PortableState {
 }
 
 impl PortableState {
+    /// Decodes an instance's private data. Returns `None` if the data is empty or invalid. Data
+    /// sources and conditions have no private data.
+    pub fn from_private(private: &[u8]) -> Option<Self> {
+        let stored = StoredObject::from_private(private).ok()??;
+        Some(Self::from_stored(&stored))
+    }
+
     /// Parses the state passed to an import. Returns `None` if `given` is empty, which means an
     /// import by id alone.
     pub(crate) fn read(given: &[u8]) -> Result<Option<StoredObject>, Failure> {
@@ -50,10 +57,7 @@ impl PortableState {
             state: known.attributes,
             private: private.into(),
             is_tainted: known.half_made,
-            key: String::new(),
-            realm: String::new(),
-            unconfirmed: String::new(),
-            guard: None,
+            ..StoredObject::default()
         }))
     }
 
@@ -62,7 +66,7 @@ impl PortableState {
     ///
     /// Ids are not always unique: for example, every generated password has the id `none`, and
     /// permissions use user-chosen names as ids.
-    pub(crate) fn identity(&self) -> String {
+    pub(crate) fn distinguishing_key(&self) -> String {
         let values: Map<String, Json> = serde_json::from_str(&self.attributes).unwrap_or_default();
         let text = |name: &str| values.get(name).and_then(Json::as_str);
         let mut unique = UNIQUE_ATTRIBUTES.iter().filter_map(|name| text(name));
@@ -80,7 +84,7 @@ impl PortableState {
         }
     }
 
-    pub(crate) fn from_stored(stored: &StoredObject) -> Self {
+    fn from_stored(stored: &StoredObject) -> Self {
         Self {
             schema_version: stored.schema_version,
             attributes: stored.state.clone(),
@@ -103,7 +107,7 @@ mod tests {
                 attributes: attributes.to_string(),
                 ..PortableState::default()
             };
-            known.identity()
+            known.distinguishing_key()
         };
         let password = |value| identity(json!({"id": "none", "length": 9, "result": value}));
         assert_eq!(password("a"), password("a"));
@@ -128,6 +132,8 @@ mod tests {
             realm: String::new(),
             unconfirmed: String::new(),
             guard: None,
+            identity: String::new(),
+            identity_schema_version: 0,
         };
         let text = serde_json::to_vec(&PortableState::from_stored(&stored)).expect("JSON");
         let read = PortableState::read(&text)

@@ -1,103 +1,33 @@
 //! Adapts Terraform plugins to the engine's `Provider` interface. The provider configuration of
 //! each call identifies the plugin to use.
 
+mod hosts;
 mod offline;
+mod router;
 
-use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anneal_provider::{
-    AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Companion, Diagnostic,
-    Failure, Hosts, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    PlannedAction, PluginPeers, Provider, ReadRequest, TypeSchema, Values, When, default_host_dir,
-    own_id, shown_id,
+    AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Failure,
+    ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
+    Provider, ReadRequest, TypeSchema, Values, When, own_id, shown_id,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
 
 use crate::data_source::DataSource;
-use crate::install::{
-    Address, Constraint, ProviderSources, SelectedProvider, choose, local_executable,
-    newest_available_locally,
-};
+use crate::install::SelectedProvider;
 use crate::installed::split_type_name;
 use crate::portable::PortableState;
-use crate::provider::offline::{PluginTypes, upgrade_foreign_state};
 use crate::realm::Realm;
-use crate::resource::Resource;
+use crate::reserved::is_hcl;
+use crate::resource::{Resource, secret_attributes};
 use crate::schema::Schema;
-use crate::session::{CallEnvironment, Sessions};
+use crate::session::{CallEnvironment, Sessions, selected_provider};
 use crate::stored::StoredObject;
-use crate::supervisor;
+use crate::typed::type_schema;
 use crate::wire::ApplyResourceChangeResponse;
-
-/// Installs and runs Terraform provider plugins.
-#[derive(Clone)]
-pub struct TerraformProviders {
-    hosted: Arc<PluginProvider>,
-}
-
-impl TerraformProviders {
-    /// Creates the plugin host. Supervisors are started from `companion`, an executable that calls
-    /// [`companion_main`](crate::companion_main).
-    ///
-    /// `warn` is called once if Terraform's CLI configuration has a non-fatal problem.
-    pub fn new(companion: &Companion, warn: fn(&str)) -> Self {
-        Self {
-            hosted: Arc::new(PluginProvider {
-                sessions: Sessions::new(companion.clone(), warn),
-                schemas: vec![base_schema()],
-            }),
-        }
-    }
-
-    /// Returns the schema of a type in a [selected](Hosts::choose) provider, or `None` if the
-    /// provider has no such type. The type is named as in templates.
-    ///
-    /// # Errors
-    ///
-    /// Returns a user-facing error message if the schema cannot be loaded.
-    pub async fn schema(
-        &self,
-        program: &Json,
-        type_name: &str,
-    ) -> Result<Option<Arc<Schema>>, String> {
-        let program = self.hosted.program(program).await;
-        let program = program.map_err(|failure| failure.message)?;
-        let schema = program.schema(type_name);
-        schema.map_err(|failure| failure.message)
-    }
-
-    /// Returns the configuration schema of a selected provider.
-    ///
-    /// # Errors
-    /// Returns a user-facing message if the schema cannot be loaded.
-    pub async fn config_schema(&self, program: &Json) -> Result<Arc<Schema>, String> {
-        let program = self.hosted.program(program).await;
-        let program = program.map_err(|failure| failure.message)?;
-        let schema = program.config_schema();
-        schema.map_err(|failure| failure.message)
-    }
-
-    /// Upgrades an object's state to the provider's current schema.
-    ///
-    /// # Errors
-    /// Returns a user-facing message if the upgrade fails, usually because a newer provider version
-    /// wrote the state.
-    pub async fn upgraded(
-        &self,
-        program: &Json,
-        type_name: &str,
-        known: &PortableState,
-    ) -> Result<Values, String> {
-        let program = self.hosted.program(program).await;
-        let program = program.map_err(|failure| failure.message)?;
-        let upgraded =
-            upgrade_foreign_state(&self.hosted.sessions, &program, type_name, known).await;
-        upgraded.map_err(|failure| failure.message)
-    }
-}
+pub use hosts::TerraformProviders;
 
 /// Returns the schema defaults shared by all plugin types.
 fn base_schema() -> TypeSchema {
@@ -113,73 +43,23 @@ fn base_schema() -> TypeSchema {
     schema
 }
 
-#[async_trait]
-impl Hosts for TerraformProviders {
-    async fn choose(
-        &self,
-        source: &str,
-        versions: &str,
-        before: Option<&Json>,
-    ) -> Result<Json, String> {
-        let address: Address = source.parse().map_err(|error| format!("{error}"))?;
-        let constraint: Constraint = versions.parse().map_err(|error| format!("{error}"))?;
-        let before: Option<SelectedProvider> =
-            before.and_then(|before| serde_json::from_value(before.clone()).ok());
-        let places = self.places()?;
-        let chosen = choose(&places, &address, &constraint, before.as_ref()).await;
-        let chosen = chosen.map_err(|error| error.to_string())?;
-        serde_json::to_value(chosen).map_err(|error| error.to_string())
-    }
-
-    async fn names(&self, program: &Json) -> Result<Vec<String>, String> {
-        let program = self.hosted.program(program).await;
-        Ok(program.map_err(|failure| failure.message)?.names())
-    }
-
-    async fn types(&self, program: &Json, names: &[&str]) -> Result<Arc<dyn Provider>, String> {
-        let program = self.hosted.program(program).await;
-        let program = program.map_err(|failure| failure.message)?;
-        let types = PluginTypes::load(Arc::clone(&self.hosted), program, names).await;
-        Ok(Arc::new(types.map_err(|failure| failure.message)?))
-    }
-
-    fn borrow_from(&self, lenders: Arc<dyn PluginPeers>) {
-        self.hosted.sessions.borrow_from(lenders);
-    }
-
-    async fn here(&self, source: &str, versions: &str) -> Result<Option<Json>, String> {
-        let source: Address = source.parse().map_err(|error| format!("{error}"))?;
-        let versions: Constraint = versions.parse().map_err(|error| format!("{error}"))?;
-        let here = newest_available_locally(&self.places()?, &source, &versions).await;
-        let program = here
-            .map_err(|error| error.to_string())?
-            .map(serde_json::to_value);
-        program.transpose().map_err(|error| error.to_string())
-    }
-
-    async fn file(&self, program: &Json) -> Result<Option<PathBuf>, String> {
-        let chosen = serde_json::from_value(program.clone()).map_err(|error| error.to_string())?;
-        let file = local_executable(&self.places()?, &chosen).await;
-        file.map_err(|error| error.to_string())
-    }
-
-    fn forget_calls(&self, host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()> {
-        supervisor::remove_unneeded(host_dir, is_needed)
-    }
-
-    fn provider(&self) -> Arc<dyn Provider> {
-        Arc::clone(&self.hosted) as Arc<dyn Provider>
+/// Describes a resource type or data source, named as in templates.
+fn describe_type(name: &str, schema: &Schema) -> TypeSchema {
+    let (defaults, (_, is_data_source)) = (base_schema(), split_type_name(name));
+    let known = type_schema(name, schema, is_data_source);
+    TypeSchema {
+        source: defaults.source,
+        may_share_name: defaults.may_share_name && !is_data_source,
+        // Data sources have no side effects, so an interrupted read is simply repeated.
+        capabilities: match is_data_source {
+            true => known.capabilities.clone(),
+            false => defaults.capabilities,
+        },
+        ..known
     }
 }
 
-impl TerraformProviders {
-    fn places(&self) -> Result<ProviderSources, String> {
-        let places = self.hosted.sessions.places(&default_host_dir());
-        places.map_err(|error| error.to_string())
-    }
-}
-
-/// The engine-facing provider that routes calls to all Terraform plugins.
+/// Forwards calls to the plugin that their provider configuration selects.
 pub(crate) struct PluginProvider {
     pub(crate) sessions: Sessions,
     schemas: Vec<TypeSchema>,
@@ -191,7 +71,45 @@ enum CallTarget<'a> {
     DataSource(DataSource<'a>),
 }
 
+impl CallTarget<'_> {
+    /// Applies the reserved property of the resource's desired or last applied `properties`.
+    fn with_metadata(
+        mut self,
+        config: &Json,
+        properties: Option<&Values>,
+    ) -> Result<Self, Failure> {
+        match &mut self {
+            Self::Resource(resource) => {
+                resource.is_hcl = is_hcl(config, properties);
+                resource.provider_meta = resource.session.program.provider_meta(properties)?;
+            }
+            Self::DataSource(source) => source.is_hcl = is_hcl(config, properties),
+        }
+        Ok(self)
+    }
+}
+
 impl PluginProvider {
+    /// Returns the names of the attributes that the type's schema marks as sensitive.
+    async fn secret_attributes(
+        &self,
+        ctx: &CallContext,
+        type_name: &str,
+    ) -> Result<Vec<String>, Failure> {
+        let (place, chosen) = (
+            CallEnvironment::for_call(ctx),
+            selected_provider(&ctx.config)?,
+        );
+        let schema = self
+            .sessions
+            .program(&place, &chosen)
+            .await?
+            .schema(type_name)?;
+        Ok(schema
+            .map(|it| secret_attributes(&it.block))
+            .unwrap_or_default())
+    }
+
     async fn program(
         &self,
         program: &Json,
@@ -212,6 +130,9 @@ impl PluginProvider {
         stored: Option<&StoredObject>,
     ) -> Result<CallTarget<'a>, Failure> {
         let wanted = Realm::from_config(config);
+        // The plan of a Terraform configuration used the current provider configuration. A
+        // replacement because of a changed realm would be missing from that plan.
+        let stored = stored.filter(|_| !is_hcl(config, None));
         let realm = stored.and_then(|stored| Realm::parse(&stored.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
         // The configuration differs from the stored realm but does not contradict it. For example,
@@ -273,6 +194,7 @@ impl PluginProvider {
                 schema,
                 state_type: of,
                 instance,
+                is_hcl: false,
             }),
             false => CallTarget::Resource(Resource {
                 sessions: &self.sessions,
@@ -284,6 +206,8 @@ impl PluginProvider {
                 ctx,
                 is_moved: realm != Realm::from_config(config),
                 realm,
+                is_hcl: false,
+                provider_meta: None,
             }),
         })
     }
@@ -296,7 +220,11 @@ impl PluginProvider {
         lost_update: Option<ApplyResourceChangeResponse>,
     ) -> Result<Observed, Failure> {
         let stored = StoredObject::from_private(request.prior.private)?;
-        let target = self.for_call(ctx, request.type_name, stored.as_ref());
+        let properties = request
+            .aim
+            .and_then(|aim| aim.properties)
+            .or(request.prior.properties);
+        let target = self.for_call(ctx, request.type_name, stored.as_ref(), properties);
         let resource = match target.await? {
             CallTarget::Resource(resource) => resource,
             CallTarget::DataSource(source) => return source.read(request.prior).await,
@@ -343,7 +271,10 @@ impl PluginProvider {
         type_name: &str,
         properties: &Values,
     ) -> Result<(), Failure> {
-        if let CallTarget::Resource(resource) = self.for_call(ctx, type_name, None).await? {
+        if let CallTarget::Resource(resource) = self
+            .for_call(ctx, type_name, None, Some(properties))
+            .await?
+        {
             let config = resource.config(properties, &[])?;
             resource.plan(None, config).await?;
         }
@@ -355,10 +286,11 @@ impl PluginProvider {
         ctx: &'a CallContext,
         type_name: &'a str,
         stored: Option<&StoredObject>,
+        properties: Option<&Values>,
     ) -> Result<CallTarget<'a>, Failure> {
         let place = CallEnvironment::for_call(ctx);
-        self.resolve_target(&place, &ctx.config, type_name, Some(ctx), stored)
-            .await
+        let target = self.resolve_target(&place, &ctx.config, type_name, Some(ctx), stored);
+        target.await?.with_metadata(&ctx.config, properties)
     }
 }
 
@@ -375,21 +307,6 @@ impl Provider for PluginProvider {
         &self.schemas
     }
 
-    async fn validate(
-        &self,
-        _type_name: &str,
-        _properties: &Values,
-        _unknown: &[anneal_provider::PropertyPath],
-    ) -> Vec<Diagnostic> {
-        // Validation happens in `offline`, which knows the types that the template uses.
-        Vec::new()
-    }
-
-    fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        // Ambiguous cases are settled later by reading the object. See `resolve_target`.
-        !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
-    }
-
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let place = CallEnvironment::for_preview();
         // Data sources have no stored record.
@@ -401,7 +318,10 @@ impl Provider for PluginProvider {
             .transpose()?;
         let (config, type_name) = (request.config, request.type_name);
         let target = self.resolve_target(&place, config, type_name, None, stored.as_ref());
-        let resource = match target.await? {
+        let resource = match target
+            .await?
+            .with_metadata(config, Some(request.properties))?
+        {
             CallTarget::Resource(resource) => resource,
             CallTarget::DataSource(source) => return source.plan(request),
         };
@@ -433,7 +353,13 @@ impl Provider for PluginProvider {
                 StoredObject::from_private(prior.private)?
             }
         };
-        let target = self.for_call(ctx, request.type_name(), stored.as_ref());
+        let properties = match request {
+            ApplyRequest::Create { properties, .. } | ApplyRequest::Update { properties, .. } => {
+                Some(properties)
+            }
+            ApplyRequest::Delete { prior, .. } => prior.properties,
+        };
+        let target = self.for_call(ctx, request.type_name(), stored.as_ref(), properties);
         let resource = match target.await? {
             CallTarget::Resource(resource) => resource,
             CallTarget::DataSource(source) => return source.apply(request).await,
@@ -479,7 +405,13 @@ impl Provider for PluginProvider {
         let Some(stored) = StoredObject::from_private(request.prior.private)? else {
             return Ok(None);
         };
-        match self.for_call(ctx, request.type_name, Some(&stored)).await? {
+        let target = self.for_call(
+            ctx,
+            request.type_name,
+            Some(&stored),
+            Some(request.properties),
+        );
+        match target.await? {
             CallTarget::Resource(resource) => resource.accept(&stored, request).await,
             CallTarget::DataSource(_) => Ok(None),
         }
@@ -500,7 +432,7 @@ impl Provider for PluginProvider {
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Create);
         if request.prior.physical_id.is_some() || !is_lost_create {
-            let response = match self.for_call(ctx, request.type_name, None).await? {
+            let response = match self.for_call(ctx, request.type_name, None, None).await? {
                 CallTarget::Resource(resource) => {
                     resource.wait_for_lost_call(&ctx.idempotency_key).await?
                 }
@@ -513,7 +445,8 @@ impl Provider for PluginProvider {
                 .refresh(ctx, request, response.filter(|_| is_update))
                 .await;
         }
-        let mut resource = match self.for_call(ctx, request.type_name, None).await? {
+        let wanted = request.aim.and_then(|aim| aim.properties);
+        let mut resource = match self.for_call(ctx, request.type_name, None, wanted).await? {
             CallTarget::Resource(resource) => resource,
             CallTarget::DataSource(_) => return Ok(Observed::absent()),
         };
@@ -524,12 +457,13 @@ impl Provider for PluginProvider {
                 realm,
                 ..StoredObject::default()
             };
-            let object = self.for_call(ctx, request.type_name, Some(&begun)).await?;
+            let object = self
+                .for_call(ctx, request.type_name, Some(&begun), wanted)
+                .await?;
             if let CallTarget::Resource(object) = object {
                 resource = object;
             }
         }
-        let wanted = request.aim.and_then(|aim| aim.properties);
         match resource.lost_create(ctx, wanted).await? {
             Some(object) => resource.observe(object, wanted).await,
             None => Ok(Observed::absent()),
@@ -541,21 +475,13 @@ impl Provider for PluginProvider {
         ctx: &CallContext,
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        let target = self.for_call(ctx, request.type_name, None).await?;
+        let target = self
+            .for_call(ctx, request.type_name, None, request.properties)
+            .await?;
         match (target, request.properties) {
             (CallTarget::Resource(resource), Some(wanted)) => resource.find_leftover(wanted).await,
             _ => Ok(None),
         }
-    }
-
-    fn handed_on(&self, private: &[u8]) -> Option<Json> {
-        let stored = StoredObject::from_private(private).ok().flatten()?;
-        serde_json::to_value(PortableState::from_stored(&stored)).ok()
-    }
-
-    fn identity(&self, known: &[u8]) -> String {
-        let known: Option<PortableState> = serde_json::from_slice(known).ok();
-        known.map(|known| known.identity()).unwrap_or_default()
     }
 
     async fn import(
@@ -563,7 +489,8 @@ impl Provider for PluginProvider {
         ctx: &CallContext,
         request: ImportRequest<'_>,
     ) -> Result<ObjectState, Failure> {
-        match self.for_call(ctx, request.type_name, None).await? {
+        let target = self.for_call(ctx, request.type_name, None, Some(request.properties));
+        match target.await? {
             CallTarget::Resource(resource) => {
                 let object = match PortableState::read(request.private)? {
                     Some(stored) => resource.adopt(&stored).await?,

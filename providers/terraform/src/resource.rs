@@ -6,36 +6,35 @@
 use std::sync::Arc;
 
 use anneal_provider::{
-    Applied, CallContext, Failure, FailureClass, Found, ObjectState, Observed, PlannedAction,
-    PropertyDifference, PropertyPath, Values, hosted_id, shown_id,
+    Applied, CallContext, Failure, FailureClass, PlannedAction, PropertyPath, Values, shown_id,
 };
 use bytes::Bytes;
-use prost::Message as _;
-use serde_json::Value as Json;
 
 use crate::call_error::CallError;
 use crate::diagnostics::{
     apply_failure, call_failure, error_summary, format_problems, provider_failure,
 };
-use crate::plan::{differences, normalised, plan_faults, proposed, replacement_paths, storable};
+use crate::plan::{differences, normalised, plan_faults, proposed, replacement_paths};
 use crate::realm::Realm;
-use crate::schema::{Block, ID, Schema};
+use crate::schema::{Block, Schema};
 use crate::session::{Session, Sessions};
 use crate::stored::{ReplaceGuard, StoredObject};
 use crate::typed::configuration;
 use crate::value::{Malformed, Type, Value, ValueExt as _, null};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, ClientCapabilities, DynamicValue,
-    PlanResourceChangeRequest, RawState, ReadResourceRequest, UpgradeResourceStateRequest,
-    ValidateConfigRequest,
+    PlanResourceChangeRequest, RawState, ReadResourceRequest, ResourceIdentityData,
+    UpgradeResourceStateRequest, ValidateConfigRequest,
 };
 
 mod accept;
 mod account;
 mod existing;
 mod guard;
+mod identity;
 mod listed;
 mod lost;
+mod report;
 mod result;
 mod retry;
 
@@ -63,6 +62,9 @@ pub(crate) struct Resource<'a> {
     pub(crate) realm: Realm,
     /// Whether the current provider configuration targets a realm other than `realm`.
     pub(crate) is_moved: bool,
+    /// Whether the resource belongs to a Terraform configuration.
+    pub(crate) is_hcl: bool,
+    pub(crate) provider_meta: Option<DynamicValue>,
 }
 
 /// The decoded state of an existing object, with the provider's private data.
@@ -73,6 +75,7 @@ pub(crate) struct ExistingObject {
     unconfirmed: Option<Value>,
     guard: Option<ReplaceGuard>,
     private: Bytes,
+    identity: Option<ResourceIdentityData>,
     is_tainted: bool,
     /// The idempotency key of the call that produced this state. Empty once the call's response has
     /// been persisted.
@@ -86,6 +89,7 @@ pub(crate) struct ResourcePlan {
     /// because normalisation would change the meaning for the provider.
     wire_state: Option<DynamicValue>,
     private: Bytes,
+    identity: Option<ResourceIdentityData>,
     /// The properties whose changes force a replacement.
     pub(crate) requires_replace: Vec<PropertyPath>,
     /// The state that the plan starts from; null for a create.
@@ -164,6 +168,7 @@ impl Resource<'_> {
             unconfirmed,
             guard: stored.guard.clone(),
             private: stored.private.clone(),
+            identity: self.load_identity(stored).await?,
             is_tainted: stored.is_tainted,
             key: String::new(),
         })
@@ -205,8 +210,12 @@ impl Resource<'_> {
             current_state: self.wire(state)?,
             private: known.private.clone(),
             client_capabilities: Some(CLIENT_CAPABILITIES),
-            provider_meta: None,
-            current_identity: None,
+            provider_meta: self.provider_meta.clone(),
+            // A failed update may have changed the identity.
+            current_identity: known
+                .identity
+                .clone()
+                .filter(|_| known.unconfirmed.is_none()),
         };
         let response = self.session.client.read(&request).await;
         let response = response.map_err(|error| self.call_failure(&error))?;
@@ -225,6 +234,7 @@ impl Resource<'_> {
             unconfirmed: None,
             guard: known.guard.clone(),
             private: response.private,
+            identity: response.new_identity.or_else(|| known.identity.clone()),
             is_tainted: known.is_tainted,
             key: known.key.clone(),
         }))
@@ -249,7 +259,7 @@ impl Resource<'_> {
     async fn plan_from(
         &self,
         prior: &Value,
-        private: &[u8],
+        object: Option<&ExistingObject>,
         config: Value,
     ) -> Result<ResourcePlan, Failure> {
         let proposed = proposed(&self.schema.block, prior, &config);
@@ -258,10 +268,10 @@ impl Resource<'_> {
             prior_state: self.wire(prior)?,
             proposed_new_state: self.wire(&proposed)?,
             config: self.wire(&config)?,
-            prior_private: Bytes::copy_from_slice(private),
+            prior_private: object.map(|it| it.private.clone()).unwrap_or_default(),
             client_capabilities: Some(CLIENT_CAPABILITIES),
-            provider_meta: None,
-            prior_identity: None,
+            provider_meta: self.provider_meta.clone(),
+            prior_identity: object.and_then(|it| it.identity.clone()),
         };
         let response = self.session.client.plan(&request).await;
         let response = response.map_err(|error| self.call_failure(&error))?;
@@ -291,6 +301,7 @@ impl Resource<'_> {
             state,
             wire_state: response.planned_state,
             private: response.planned_private,
+            identity: response.planned_identity.or(request.prior_identity),
             requires_replace: because,
             prior: prior.clone(),
             config,
@@ -433,8 +444,8 @@ impl Resource<'_> {
                 config: self.wire(null())?,
                 prior_private: private,
                 client_capabilities: Some(CLIENT_CAPABILITIES),
-                provider_meta: None,
-                prior_identity: None,
+                provider_meta: self.provider_meta.clone(),
+                prior_identity: object.identity.clone(),
             };
             let response = self.session.client.plan(&request).await;
             let response = response.map_err(|error| self.call_failure(&error))?;
@@ -447,6 +458,7 @@ impl Resource<'_> {
             state: null().clone(),
             wire_state: self.wire(null())?,
             private,
+            identity: object.identity.clone(),
             requires_replace: Vec::new(),
             prior: object.state.clone(),
             config: null().clone(),
@@ -468,7 +480,8 @@ impl Resource<'_> {
             planned_state: planned.wire_state.clone(),
             config: self.wire(&planned.config)?,
             planned_private: planned.private.clone(),
-            planned_identity: None,
+            provider_meta: self.provider_meta.clone(),
+            planned_identity: planned.identity.clone(),
         };
         // Discard any stored response for this key, so that the supervisor runs the call again.
         // This is safe because an earlier attempt has already failed or been probed.
@@ -483,85 +496,6 @@ impl Resource<'_> {
             self.sessions.drop_if_broken(&self.session, &error);
             apply_failure(self.provider(), &error)
         })
-    }
-
-    /// Converts an object into the form that the engine stores.
-    pub(crate) fn to_object(&self, object: &ExistingObject) -> Result<ObjectState, Failure> {
-        let state = storable(&self.schema.block, &object.state);
-        let written = state.to_state(&self.state_type);
-        let unconfirmed = object.unconfirmed.as_ref();
-        let unconfirmed =
-            unconfirmed.map(|it| storable(&self.schema.block, it).to_state(&self.state_type));
-        let unconfirmed = unconfirmed.transpose();
-        let unconfirmed = unconfirmed.map_err(|error| self.malformed(&error))?;
-        let stored = StoredObject {
-            schema_version: self.schema.version,
-            state: written.map_err(|error| self.malformed(&error))?,
-            private: object.private.clone(),
-            is_tainted: object.is_tainted,
-            key: object.key.clone(),
-            realm: self.realm.to_stored(),
-            unconfirmed: unconfirmed.unwrap_or_default(),
-            guard: object.guard.clone(),
-        };
-        let attributes = match state.to_json() {
-            Json::Object(attributes) => attributes,
-            _ => Values::new(),
-        };
-        let id = attributes.get(ID).and_then(Json::as_str).map(str::to_owned);
-        Ok(ObjectState {
-            physical_id: hosted_id(id.as_deref().unwrap_or_default(), self.instance),
-            reference_id: id,
-            attributes,
-            secret_attributes: secret_attributes(&self.schema.block),
-            private: stored.encode_to_vec().into(),
-        })
-    }
-
-    /// Reports an object and how it differs from `properties`. If `properties` is `None`, the only
-    /// possible difference is a changed realm (region, project or account).
-    pub(crate) async fn observe(
-        &self,
-        mut object: ExistingObject,
-        properties: Option<&Values>,
-    ) -> Result<Observed, Failure> {
-        let mut found = Vec::new();
-        if self.is_moved {
-            // The realm may be secret, so redact both values.
-            let secret = || Json::from("******");
-            found.push(PropertyDifference {
-                path: realm_path(),
-                desired: secret(),
-                found: secret(),
-            });
-        }
-        // A tainted object must be recorded even if the provider cannot plan from its state.
-        if let Some(properties) = properties.filter(|_| !object.is_tainted) {
-            let config = self.config(properties, &[])?;
-            let planned = self.plan(Some(&object), config).await?;
-            let block = &self.schema.block;
-            for (path, found_value, desired) in differences(block, &planned.prior, &planned.state) {
-                let is_secret = crate::schema::is_secret(block, &path);
-                let shown = |value: Value| match is_secret {
-                    true => Json::from("******"),
-                    false => value.to_json(),
-                };
-                found.push(PropertyDifference {
-                    path,
-                    desired: shown(desired),
-                    found: shown(found_value),
-                });
-            }
-            if found.is_empty() {
-                (object.unconfirmed, object.guard) = (None, None);
-            }
-        }
-        let reported = self.to_object(&object)?;
-        Ok(Observed::Present(Box::new(Found {
-            made: reported,
-            as_aimed: found.is_empty() && !object.is_tainted,
-            differences: found,
-        })))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Caches connections to configured providers. All resources with the same provider configuration
 //! share a session.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError, Weak};
@@ -20,12 +20,12 @@ use crate::digest::digest;
 use crate::host::Host;
 use crate::install::{Error, ProviderSources, SelectedProvider};
 use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
+use crate::reserved::{self, PROGRAM};
 use crate::typed::configuration;
 use crate::value::ValueExt as _;
-use crate::wire::ConfigureRequest;
+use crate::wire::{ConfigureRequest, IdentitySchema};
+use crate::working_directory::WorkingDirectory;
 
-/// The configuration key under which the template compiler stores the selected provider.
-pub(crate) const PROGRAM: &str = "$program";
 /// The Terraform version reported to providers, some of which reject old versions. This is the
 /// newest version whose calls Anneal fully supports.
 pub const TERRAFORM_VERSION: &str = "1.11.0";
@@ -42,6 +42,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 pub(crate) struct Session {
     pub(crate) program: Arc<InstalledPlugin>,
     pub(crate) client: Client,
+    /// The resource identity schemas, by resource type.
+    pub(crate) identities: BTreeMap<String, IdentitySchema>,
     /// Idempotency keys that have already been acknowledged.
     acknowledge: Mutex<HashSet<String>>,
     /// Whether the session has been used since the last idle check.
@@ -177,21 +179,24 @@ impl Sessions {
     ) -> Result<Arc<Session>, Failure> {
         let chosen = selected_provider(config)?;
         let program = self.program(place, &chosen).await?;
-        let settings = without_program(config);
+        let settings = reserved::provider_arguments(config);
+        let directory = working_directory(place, config)?;
         let text = Json::Object(settings.clone()).to_string();
         let digest = digest([text.as_bytes()]);
         let key = format!(
-            "{} {digest} {} {}",
+            "{} {digest} {} {} {}",
             chosen.sha256,
             place.is_preview,
-            place.host_dir.display()
+            place.host_dir.display(),
+            directory.as_ref().map_or("", |it| &it.digest)
         );
         let entry = cell(&self.sessions, &key);
         let found = entry
             .get_or_try_init(|| async {
-                let client = self.connect(place, &program, &digest).await?;
+                let client = self.connect(place, &program, &digest, directory).await?;
                 configure(&program, &client, &settings).await?;
                 let session = Arc::new(Session {
+                    identities: identity_schemas(&program, &client).await?,
                     program,
                     client,
                     acknowledge: Mutex::default(),
@@ -215,7 +220,7 @@ impl Sessions {
         place: &CallEnvironment,
         program: &InstalledPlugin,
     ) -> Result<Client, Failure> {
-        self.connect(place, program, NOT_CONFIGURED).await
+        self.connect(place, program, NOT_CONFIGURED, None).await
     }
 
     async fn connect(
@@ -223,8 +228,10 @@ impl Sessions {
         place: &CallEnvironment,
         program: &InstalledPlugin,
         digest: &str,
+        directory: Option<WorkingDirectory>,
     ) -> Result<Client, Failure> {
-        let connected = self.host(place).connect(&program.executable, digest).await;
+        let host = self.host(place).in_directory(directory);
+        let connected = host.connect(&program.executable, digest).await;
         connected.map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
     }
 
@@ -270,10 +277,33 @@ pub(crate) fn selected_provider(config: &Json) -> Result<SelectedProvider, Failu
     })
 }
 
-fn without_program(config: &Json) -> Values {
-    let mut settings = config.as_object().cloned().unwrap_or_default();
-    settings.remove(PROGRAM);
-    settings
+fn working_directory(
+    place: &CallEnvironment,
+    config: &Json,
+) -> Result<Option<WorkingDirectory>, Failure> {
+    let Some(wanted) = reserved::directory(config) else {
+        return Ok(None);
+    };
+    let resolved = WorkingDirectory::resolve(&place.host_dir, wanted);
+    resolved.map(Some).map_err(|error| {
+        let message = format!(
+            "cannot use the working directory {}: {error}",
+            wanted.display()
+        );
+        Failure::nothing_done(FailureClass::Transient, message)
+    })
+}
+
+async fn identity_schemas(
+    program: &InstalledPlugin,
+    client: &Client,
+) -> Result<BTreeMap<String, IdentitySchema>, Failure> {
+    match client.identity_schemas().await {
+        Ok(response) => Ok(response.identity_schemas),
+        // The provider predates resource identity.
+        Err(CallError::Refused { .. }) => Ok(BTreeMap::new()),
+        Err(error) => Err(call_failure(&program.name, &error)),
+    }
 }
 
 async fn configure(

@@ -35,13 +35,20 @@ pub(crate) struct StoredObject {
     /// Set after a failure, to prevent automatic retries from replacing the object.
     #[prost(message, optional, tag = "8")]
     pub(crate) guard: Option<ReplaceGuard>,
+    /// The object's resource identity, in the same format as `state`. Empty if the object has none.
+    #[prost(string, tag = "9")]
+    pub(crate) identity: String,
+    /// The version of the identity schema that `identity` conforms to.
+    #[prost(int64, tag = "10")]
+    pub(crate) identity_schema_version: i64,
 }
 
 /// Prevents an object from being replaced until the configuration or the provider differs from that
 /// of the failed request.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplaceGuard {
-    /// The digest of the provider's executable and the resource's configuration.
+    /// The digest of the provider's executable and the resource's configuration, or `*` after a
+    /// failed provisioner.
     #[prost(string, tag = "1")]
     pub(crate) request: String,
     /// The failure, as it is reported to the operator.

@@ -6,12 +6,14 @@
 
 mod convert;
 mod describe;
+mod dynamic;
 
 use std::collections::BTreeMap;
 
 use anneal_provider::{Diagnostic, PropertyPath, Values, nearest};
 use serde_json::Value as Json;
 
+use crate::reserved::{self, METADATA};
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};
 use crate::value::{Type, Value, list_of, map_of, null, set_of};
 pub use describe::type_schema;
@@ -19,7 +21,8 @@ pub use describe::type_schema;
 /// Converts a resource's properties into the configuration value that its provider expects. Omitted
 /// attributes become null, and omitted blocks become empty.
 ///
-/// Values at the `unknown` paths become unknown and are assumed to be valid.
+/// Values at the `unknown` paths become unknown and are assumed to be valid. The reserved property
+/// [`METADATA`] only supplies the types of dynamically typed values.
 pub fn configuration(
     block: &Block,
     properties: &Values,
@@ -27,6 +30,7 @@ pub fn configuration(
 ) -> Result<Value, Vec<Diagnostic>> {
     let mut reader = ConfigBuilder {
         unknown,
+        types: reserved::metadata(properties, "types"),
         found: Vec::new(),
     };
     let value = reader.members(&PropertyPath::default(), block.into(), properties);
@@ -39,6 +43,8 @@ pub fn configuration(
 
 struct ConfigBuilder<'a> {
     unknown: &'a [PropertyPath],
+    /// The recorded types of the top-level arguments that have dynamic parts.
+    types: Option<&'a Json>,
     found: Vec<Diagnostic>,
 }
 
@@ -83,7 +89,7 @@ impl ConfigBuilder<'_> {
     ) {
         let noun = noun(at);
         for name in values.keys() {
-            if known.clone().any(|known| known == name) {
+            if known.clone().any(|known| known == name) || (at.0.is_empty() && name == METADATA) {
                 continue;
             }
             let suggestion = nearest(name, known.clone());
@@ -123,7 +129,7 @@ impl ConfigBuilder<'_> {
                 if attribute.required {
                     self.report_missing(path);
                 }
-                Value::null(attribute.implied_type())
+                self.convert(path, &Json::Null, &attribute.implied_type())
             }
             (Some(json), AttributeKind::Value(of)) => self.convert(path, json, of),
             (
@@ -215,6 +221,7 @@ impl ConfigBuilder<'_> {
             (NestedSchema::Object(_), _) if self.is_unknown(path) => {
                 Value::unknown(item.implied_type())
             }
+            (NestedSchema::Object(_), Json::Null) => Value::null(item.implied_type()),
             (NestedSchema::Block(block), Json::Object(values)) => {
                 self.members(path, block.into(), values)
             }

@@ -5,6 +5,7 @@
 
 mod ephemeral;
 mod function;
+mod identity;
 mod moved;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use prost::{Enumeration, Message, Oneof};
 
 pub use ephemeral::*;
 pub use function::*;
+pub use identity::*;
 pub use moved::*;
 
 /// A value encoded according to its schema type. Providers respond with MessagePack.
@@ -435,6 +437,8 @@ pub struct ApplyResourceChangeRequest {
     pub config: Option<DynamicValue>,
     #[prost(bytes = "bytes", tag = "5")]
     pub planned_private: Bytes,
+    #[prost(message, optional, tag = "6")]
+    pub provider_meta: Option<DynamicValue>,
     #[prost(message, optional, tag = "7")]
     pub planned_identity: Option<ResourceIdentityData>,
 }

@@ -16,11 +16,12 @@ use crate::digest::digest;
 use crate::installed::{InstalledPlugin, split_type_name};
 use crate::plan::property_path;
 use crate::portable::PortableState;
-use crate::provider::PluginProvider;
+use crate::provider::{PluginProvider, describe_type};
+use crate::relative_paths;
 use crate::resource::CLIENT_CAPABILITIES;
 use crate::schema::Schema;
 use crate::session::{CallEnvironment, Sessions};
-use crate::typed::{configuration, type_schema};
+use crate::typed::configuration;
 use crate::value::{Value, ValueExt as _};
 use crate::wire::{RawState, UpgradeResourceStateRequest, ValidateConfigRequest};
 
@@ -41,25 +42,13 @@ impl PluginTypes {
         program: Arc<InstalledPlugin>,
         names: &[&str],
     ) -> Result<Self, Failure> {
-        let defaults = hosted.schemas()[0].clone();
         let (mut schemas, mut types) = (Vec::new(), Vec::new());
         for name in names {
             let schema = program.schema(name)?;
             let schema = schema.ok_or_else(|| {
                 Failure::refused(format!("provider {} has no type {name}", program.name))
             })?;
-            let (_, is_data_source) = split_type_name(name);
-            let known = type_schema(name, &schema, is_data_source);
-            schemas.push(TypeSchema {
-                source: defaults.source.clone(),
-                may_share_name: defaults.may_share_name && !is_data_source,
-                // Data sources have no side effects, so an interrupted read is simply repeated.
-                capabilities: match is_data_source {
-                    true => known.capabilities.clone(),
-                    false => defaults.capabilities.clone(),
-                },
-                ..known
-            });
+            schemas.push(describe_type(name, &schema));
             types.push(schema);
         }
         Ok(Self {
@@ -174,6 +163,10 @@ impl Provider for PluginTypes {
             Ok(config) => config,
             Err(problems) => return problems,
         };
+        let relative = relative_paths::errors(type_name, properties);
+        if !relative.is_empty() {
+            return relative;
+        }
         let validation = self.validate_config(split_type_name(type_name), schema, &config);
         let timed_out = || Failure::refused("the provider did not respond in time");
         let validation = tokio::time::timeout(VALIDATE_TIMEOUT, validation).await;

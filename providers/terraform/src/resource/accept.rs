@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 
 use super::{ExistingObject, Resource};
 use crate::plan::differences;
+use crate::reserved::{METADATA, dynamic_types, set_property};
 use crate::schema::{AttributeKind, Members, Nesting};
 use crate::stored::StoredObject;
 use crate::value::ValueExt as _;
@@ -35,6 +36,7 @@ impl Resource<'_> {
         // Copy only the attributes that have drifted. Others may hold values that the provider
         // reports but would not accept, such as an empty string for an unset attribute.
         let drifted = self.drifted_attributes(&object, applied).await;
+        let types = dynamic_types(&self.state_type, &object.state).unwrap_or_default();
         let mut current = applied.clone();
         for name in drifted.unwrap_or_else(|| applied.keys().cloned().collect()) {
             let attribute = block.attributes.get(&name);
@@ -44,9 +46,10 @@ impl Resource<'_> {
                 continue;
             }
             match state.get(&name) {
-                Some(value) => current.insert(name, value.clone()),
-                None => current.remove(&name),
-            };
+                Some(value) => set_property(&mut current, &name, value.clone(), types.get(&name)),
+                None if name == METADATA => {}
+                None => drop(current.remove(&name)),
+            }
         }
         let mut properties = applied.clone();
         request.paths.copy(&current, &mut properties);

@@ -48,7 +48,9 @@ impl Resource<'_> {
         other: &Resource<'_>,
         stored: &StoredObject,
     ) -> Result<bool, Failure> {
-        let known = self.load_stored(stored).await?;
+        let mut known = self.load_stored(stored).await?;
+        // A provider that finds another object would fail because the identity has changed.
+        known.identity = None;
         let Some(found) = self.refresh(&known).await? else {
             return Ok(false);
         };
@@ -60,10 +62,12 @@ impl Resource<'_> {
     /// why the object is missing or different.
     async fn verify_same_object(
         &self,
-        known: ExistingObject,
+        mut known: ExistingObject,
     ) -> Result<Result<ExistingObject, String>, Failure> {
+        // A provider that finds another object would fail because the identity has changed.
+        let identity = known.identity.take();
         let before = known.state.to_json();
-        let Some(object) = self.refresh(&known).await? else {
+        let Some(mut object) = self.refresh(&known).await? else {
             return Ok(Err("the object no longer exists".to_owned()));
         };
         let after = object.state.to_json();
@@ -82,6 +86,7 @@ impl Resource<'_> {
                 )));
             }
         }
+        object.identity = object.identity.or(identity);
         Ok(Ok(object))
     }
 
@@ -125,6 +130,7 @@ impl Resource<'_> {
             unconfirmed: None,
             guard: None,
             private: stub.private.clone(),
+            identity: stub.identity.clone(),
             is_tainted: false,
             key: String::new(),
         };

@@ -93,6 +93,7 @@ impl Resource<'_> {
             unconfirmed: None,
             guard: guarded.map(|(config, fault)| self.replace_guard(config, fault)),
             private: response.private,
+            identity: response.new_identity,
             is_tainted: has_failed || fault.is_some(),
             key: key.clone(),
         }))
@@ -196,7 +197,7 @@ impl Resource<'_> {
     async fn search(&self, wanted: &Values, config: Value) -> Result<SearchResult, Failure> {
         let mut names = NAME_PROPERTIES.iter();
         let name = names.find_map(|key| Some((key, wanted.get(*key)?.as_str()?)));
-        let object = match (self.identity(&config).await?, name) {
+        let object = match (self.identity(&config)?, name) {
             (Some(identity), _) => match self.find("", Some(identity)).await {
                 Ok(Some(object)) => object,
                 Ok(None) => return Ok(SearchResult::Absent),
@@ -255,14 +256,8 @@ impl Resource<'_> {
 
     /// Returns the object's resource identity, if the provider defines an identity for the type and
     /// `config` sets all required parts.
-    async fn identity(&self, config: &Value) -> Result<Option<ResourceIdentityData>, Failure> {
-        let schemas = match self.session.client.identity_schemas().await {
-            Ok(schemas) => schemas.identity_schemas,
-            // The provider predates resource identity.
-            Err(CallError::Refused { .. }) => return Ok(None),
-            Err(error) => return Err(self.call_failure(&error)),
-        };
-        let Some(schema) = schemas.get(self.type_name) else {
+    fn identity(&self, config: &Value) -> Result<Option<ResourceIdentityData>, Failure> {
+        let Some(schema) = self.session.identities.get(self.type_name) else {
             return Ok(None);
         };
         let Some((of, identity)) = identity_of(&schema.identity_attributes, config) else {

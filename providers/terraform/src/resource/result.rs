@@ -28,6 +28,7 @@ impl Resource<'_> {
             unconfirmed: None,
             guard: None,
             private: response.private.clone(),
+            identity: (response.new_identity.clone()).or_else(|| before?.identity.clone()),
             is_tainted: before.is_some_and(|it| it.is_tainted),
             key: key.to_owned(),
         };

@@ -48,11 +48,9 @@ impl Resource<'_> {
         config: Value,
     ) -> Result<ResourcePlan, Failure> {
         let Some(object) = object else {
-            return self.plan_from(null(), &[], config).await;
+            return self.plan_from(null(), None, config).await;
         };
-        let planned = self
-            .plan_from(&object.state, &object.private, config)
-            .await?;
+        let planned = self.plan_from(&object.state, Some(object), config).await?;
         let Some(unconfirmed) = &object.unconfirmed else {
             return Ok(planned);
         };
@@ -61,7 +59,7 @@ impl Resource<'_> {
             return Ok(planned);
         }
         let config = planned.config.clone();
-        let retry = self.plan_from(&prior, &object.private, config).await?;
+        let retry = self.plan_from(&prior, Some(object), config).await?;
         // An unconfirmed value justifies an update, but never a replacement.
         Ok(if retry.requires_replace.is_empty() {
             retry
@@ -108,6 +106,7 @@ impl Resource<'_> {
             unconfirmed,
             guard: config.map(|config| self.replace_guard(&config, UPDATE_FAILED)),
             private: response.private.clone(),
+            identity: response.new_identity.clone().or(before.identity),
             is_tainted: before.is_tainted,
             key: key.to_owned(),
         })

@@ -35,6 +35,9 @@ pub(crate) struct PluginSpec {
     /// When to restart the plugin process. Engines of release `4b966fbe` do not send this field.
     #[serde(default)]
     pub(crate) lifetime: super::Lifetime,
+    /// The plugin's working directory. If `None`, the plugin runs in `/`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) directory: Option<PathBuf>,
 }
 
 /// Asks the supervisor to start the plugin if it is not already running.

@@ -262,6 +262,9 @@ pub(crate) fn command(
     for name in REMOVED_VARIABLES {
         command.env_remove(name);
     }
+    if let Some(directory) = &spec.directory {
+        command.current_dir(directory).env("PWD", directory);
+    }
     command
 }
 

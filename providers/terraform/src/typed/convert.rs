@@ -5,7 +5,7 @@ use anneal_provider::{PropertyPath, value::as_boolean};
 use serde_json::Value as Json;
 
 use super::ConfigBuilder;
-use crate::value::{Type, Value, ValueExt as _, list_of, map_of, null, number_text, set_of};
+use crate::value::{Type, Value, ValueExt as _, list_of, map_of, number_text, set_of};
 
 impl ConfigBuilder<'_> {
     pub(super) fn convert(&mut self, path: &PropertyPath, json: &Json, of: &Type) -> Value {
@@ -13,11 +13,11 @@ impl ConfigBuilder<'_> {
             return Value::unknown(of.clone());
         }
         let scalar = match (of, json) {
+            (Type::Dynamic, _) => Some(self.convert_dynamic(path, json, &self.recorded_type(path))),
             (_, Json::Null) => Some(Value::null(of.clone())),
             (Type::Bool, _) => as_boolean(json).map(Value::bool),
             (Type::Number, _) => number(json),
             (Type::String, _) => text(json),
-            (Type::Dynamic, _) => return self.convert_untyped(path, json),
             (Type::List(of), _) => self.items(path, json, of).map(|items| list_of(of, items)),
             (Type::Set(of), _) => self.items(path, json, of).map(|items| set_of(of, items)),
             (Type::Tuple(types), Json::Array(items)) if types.len() == items.len() => {
@@ -55,25 +55,6 @@ impl ConfigBuilder<'_> {
             }
             (Json::Object(_), Type::Object(_)) => Some(vec![self.convert(path, json, of)]),
             _ => None,
-        }
-    }
-
-    /// Converts a value for a dynamically typed attribute, inferring the type from the value.
-    fn convert_untyped(&mut self, path: &PropertyPath, json: &Json) -> Value {
-        match json {
-            _ if self.is_unknown(path) => Value::dynamic(),
-            Json::Array(items) => {
-                let items = items.iter().enumerate();
-                let read = items.map(|(at, json)| self.convert_untyped(&path.index(at), json));
-                Value::tuple(read)
-            }
-            Json::Object(values) => {
-                let values = values.iter();
-                let read = values
-                    .map(|(name, json)| (&**name, self.convert_untyped(&path.name(name), json)));
-                Value::object(read)
-            }
-            scalar => Value::from_json(scalar).unwrap_or_else(|_| null().clone()),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Evaluates the property values of a provider request and collects the secrets among them.
 
 use anneal_definition::EvaluateError;
+use anneal_resource::config::hidden_texts;
 use anneal_resource::parameters::read_parameters;
 use anneal_resource::secrets::{Secrets, texts_at, texts_of};
 use anneal_resource::values::{ResolvedValues, StoredValue, UnreadableValue, canonical};
@@ -125,14 +126,13 @@ impl ProviderRequest {
             return Ok(Secrets::default());
         }
         let mut texts = texts_at(properties, sensitive);
-        let mut add = |secret: &serde_json::Value| texts.extend(texts_of(secret));
-        values.sensitive().for_each(&mut add);
+        texts.extend(values.sensitive().flat_map(texts_of));
         if let Some(parameters) = self.snapshot.parameters {
             let stored = rows.blob(parameters)?.unwrap_or_default();
             // Skip parameters that cannot be decoded, because no definition can have used them.
             let parameters = read_parameters(&stored).unwrap_or_default();
             let hidden = parameters.values().filter(|parameter| parameter.hidden);
-            hidden.for_each(|parameter| add(&parameter.value));
+            texts.extend(hidden.flat_map(|parameter| hidden_texts(&parameter.value)));
         }
         Ok(Secrets {
             texts,

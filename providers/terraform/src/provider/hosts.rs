@@ -1,0 +1,197 @@
+//! Selects and installs provider plugins, and supplies their schemas to the planner.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anneal_provider::{Companion, Hosts, PluginPeers, Provider, Values, default_host_dir};
+use async_trait::async_trait;
+use serde_json::Value as Json;
+
+use super::offline::{PluginTypes, upgrade_foreign_state};
+use super::router::Router;
+use super::{PluginProvider, base_schema, describe_type};
+use crate::builtin::{self, BuiltinProvider};
+use crate::install::{
+    Address, Constraint, ProviderSources, SelectedProvider, choose, local_executable,
+    newest_available_locally,
+};
+use crate::portable::PortableState;
+use crate::provision::{self, Provisioners};
+use crate::reserved::BUILTIN_PROGRAM;
+use crate::schema::Schema;
+use crate::session::Sessions;
+use crate::supervisor;
+use crate::value::{Value, ValueExt as _};
+
+/// Installs and runs Terraform provider plugins.
+#[derive(Clone)]
+pub struct TerraformProviders {
+    hosted: Arc<PluginProvider>,
+    provisioners: Option<Arc<dyn Provisioners>>,
+}
+
+impl TerraformProviders {
+    /// Creates the plugin host. Supervisors are started from `companion`, an executable that calls
+    /// [`companion_main`](crate::companion_main).
+    ///
+    /// `warn` is called once if Terraform's CLI configuration has a non-fatal problem.
+    pub fn new(companion: &Companion, warn: fn(&str)) -> Self {
+        Self {
+            hosted: Arc::new(PluginProvider {
+                sessions: Sessions::new(companion.clone(), warn),
+                schemas: vec![base_schema()],
+            }),
+            provisioners: None,
+        }
+    }
+
+    /// Sets the runner of provisioners. Without a runner, resources that have provisioners fail.
+    #[must_use]
+    pub fn with_provisioners(mut self, provisioners: Arc<dyn Provisioners>) -> Self {
+        self.provisioners = Some(provisioners);
+        self
+    }
+
+    /// Returns the schema of a type in a [selected](Hosts::choose) provider, or `None` if the
+    /// provider has no such type. The type is named as in templates.
+    ///
+    /// # Errors
+    ///
+    /// Returns a user-facing error message if the schema cannot be loaded.
+    pub async fn schema(
+        &self,
+        program: &Json,
+        type_name: &str,
+    ) -> Result<Option<Arc<Schema>>, String> {
+        if program == BUILTIN_PROGRAM {
+            return Ok(builtin::schema(type_name).ok());
+        }
+        let program = self.hosted.program(program).await;
+        let program = program.map_err(|failure| failure.message)?;
+        let schema = program.schema(type_name);
+        schema.map_err(|failure| failure.message)
+    }
+
+    /// Returns the configuration schema of a selected provider.
+    ///
+    /// # Errors
+    /// Returns a user-facing message if the schema cannot be loaded.
+    pub async fn config_schema(&self, program: &Json) -> Result<Arc<Schema>, String> {
+        if program == BUILTIN_PROGRAM {
+            return Ok(Arc::default());
+        }
+        let program = self.hosted.program(program).await;
+        let program = program.map_err(|failure| failure.message)?;
+        let schema = program.config_schema();
+        schema.map_err(|failure| failure.message)
+    }
+
+    /// Upgrades an object's state to the provider's current schema.
+    ///
+    /// # Errors
+    /// Returns a user-facing message if the upgrade fails, usually because a newer provider version
+    /// wrote the state.
+    pub async fn upgraded(
+        &self,
+        program: &Json,
+        type_name: &str,
+        known: &PortableState,
+    ) -> Result<Values, String> {
+        if program == BUILTIN_PROGRAM {
+            let schema = builtin::schema(type_name).map_err(|failure| failure.message)?;
+            let state =
+                Value::from_state(known.attributes.as_bytes(), &schema.block.implied_type());
+            let state = state.map_err(|error| error.to_string())?.to_json();
+            return serde_json::from_value(state).map_err(|error| error.to_string());
+        }
+        let program = self.hosted.program(program).await;
+        let program = program.map_err(|failure| failure.message)?;
+        let upgraded =
+            upgrade_foreign_state(&self.hosted.sessions, &program, type_name, known).await;
+        upgraded.map_err(|failure| failure.message)
+    }
+}
+
+#[async_trait]
+impl Hosts for TerraformProviders {
+    async fn choose(
+        &self,
+        source: &str,
+        versions: &str,
+        before: Option<&Json>,
+    ) -> Result<Json, String> {
+        let address: Address = source.parse().map_err(|error| format!("{error}"))?;
+        let constraint: Constraint = versions.parse().map_err(|error| format!("{error}"))?;
+        let before: Option<SelectedProvider> =
+            before.and_then(|before| serde_json::from_value(before.clone()).ok());
+        let places = self.places()?;
+        let chosen = choose(&places, &address, &constraint, before.as_ref()).await;
+        let chosen = chosen.map_err(|error| error.to_string())?;
+        serde_json::to_value(chosen).map_err(|error| error.to_string())
+    }
+
+    async fn names(&self, program: &Json) -> Result<Vec<String>, String> {
+        if program == BUILTIN_PROGRAM {
+            return Ok(builtin::NAMES.map(str::to_owned).into());
+        }
+        let program = self.hosted.program(program).await;
+        Ok(program.map_err(|failure| failure.message)?.names())
+    }
+
+    async fn types(&self, program: &Json, names: &[&str]) -> Result<Arc<dyn Provider>, String> {
+        if program == BUILTIN_PROGRAM {
+            let describe = |name: &&str| builtin::schema(name).map(|it| describe_type(name, &it));
+            let schemas: Result<_, _> = names.iter().map(describe).collect();
+            let schemas = schemas.map_err(|failure| failure.message)?;
+            return Ok(Arc::new(BuiltinProvider { schemas }));
+        }
+        let program = self.hosted.program(program).await;
+        let program = program.map_err(|failure| failure.message)?;
+        let types = PluginTypes::load(Arc::clone(&self.hosted), program, names).await;
+        Ok(Arc::new(types.map_err(|failure| failure.message)?))
+    }
+
+    fn borrow_from(&self, lenders: Arc<dyn PluginPeers>) {
+        self.hosted.sessions.borrow_from(lenders);
+    }
+
+    async fn here(&self, source: &str, versions: &str) -> Result<Option<Json>, String> {
+        let source: Address = source.parse().map_err(|error| format!("{error}"))?;
+        let versions: Constraint = versions.parse().map_err(|error| format!("{error}"))?;
+        let here = newest_available_locally(&self.places()?, &source, &versions).await;
+        let program = here
+            .map_err(|error| error.to_string())?
+            .map(serde_json::to_value);
+        program.transpose().map_err(|error| error.to_string())
+    }
+
+    async fn file(&self, program: &Json) -> Result<Option<PathBuf>, String> {
+        if program == BUILTIN_PROGRAM {
+            return Ok(None);
+        }
+        let chosen = serde_json::from_value(program.clone()).map_err(|error| error.to_string())?;
+        let file = local_executable(&self.places()?, &chosen).await;
+        file.map_err(|error| error.to_string())
+    }
+
+    fn forget_calls(&self, host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()> {
+        provision::remove_unneeded(host_dir, is_needed)?;
+        supervisor::remove_unneeded(host_dir, is_needed)
+    }
+
+    fn provider(&self) -> Arc<dyn Provider> {
+        Arc::new(Router {
+            plugins: Arc::clone(&self.hosted),
+            builtin: BuiltinProvider::default(),
+            provisioners: self.provisioners.clone(),
+        })
+    }
+}
+
+impl TerraformProviders {
+    fn places(&self) -> Result<ProviderSources, String> {
+        let places = self.hosted.sessions.places(&default_host_dir());
+        places.map_err(|error| error.to_string())
+    }
+}

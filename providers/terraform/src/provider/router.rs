@@ -1,0 +1,179 @@
+//! The engine-facing provider. Routes each call to a plugin or to the built-in types, and runs
+//! provisioners around creates and deletes.
+
+use std::sync::Arc;
+
+use anneal_provider::{
+    AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, Diagnostic,
+    Failure, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PropertyPath,
+    Provider, ReadRequest, TypeSchema, Values,
+};
+use async_trait::async_trait;
+use serde_json::Value as Json;
+
+use super::PluginProvider;
+use crate::builtin::BuiltinProvider;
+use crate::portable::PortableState;
+use crate::provision::{self, LostProvisioning, ProvisionWhen, Provisioners, Provisioning};
+use crate::realm::Realm;
+use crate::relative_paths;
+use crate::reserved::is_builtin;
+
+pub(super) struct Router {
+    pub(super) plugins: Arc<PluginProvider>,
+    pub(super) builtin: BuiltinProvider,
+    pub(super) provisioners: Option<Arc<dyn Provisioners>>,
+}
+
+impl Router {
+    fn route(&self, config: &Json) -> &dyn Provider {
+        match is_builtin(config) {
+            true => &self.builtin,
+            false => &*self.plugins,
+        }
+    }
+
+    async fn probe_create(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+        aim: Aim<'_>,
+    ) -> Result<Observed, Failure> {
+        let provider = self.route(&ctx.config);
+        let cause = match LostProvisioning::find(self.provisioners.as_ref(), ctx, aim).await? {
+            LostProvisioning::Complete => return provider.look(ctx, request).await,
+            // A built-in type has no other effect, so its create can simply be repeated.
+            LostProvisioning::NotStarted if is_builtin(&ctx.config) => {
+                return Ok(Observed::absent());
+            }
+            LostProvisioning::NotStarted => {
+                "the create was interrupted before its provisioners ran".to_owned()
+            }
+            LostProvisioning::Failed(cause) => cause,
+        };
+        // The built-in object must be recorded even if its properties are no longer known.
+        let none = Values::new();
+        let fallback = is_builtin(&ctx.config).then_some(&none);
+        let aim = Some(Aim {
+            properties: aim.properties.or(fallback),
+            ..aim
+        });
+        let mut observed = provider.look(ctx, ReadRequest { aim, ..request }).await?;
+        provision::taint(&mut observed, cause)?;
+        Ok(observed)
+    }
+}
+
+#[async_trait]
+impl Provider for Router {
+    fn schemas(&self) -> &[TypeSchema] {
+        self.plugins.schemas()
+    }
+
+    async fn validate(
+        &self,
+        _type_name: &str,
+        _properties: &Values,
+        _unknown: &[PropertyPath],
+    ) -> Vec<Diagnostic> {
+        // Validation happens in `offline`, which knows the types that the template uses.
+        Vec::new()
+    }
+
+    fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
+        // Ambiguous cases are settled later by reading the object. See `resolve_target`.
+        !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
+    }
+
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        self.route(request.config).plan(request).await
+    }
+
+    async fn apply(
+        &self,
+        ctx: &CallContext,
+        request: ApplyRequest<'_>,
+    ) -> Result<Applied, Failure> {
+        let (runner, type_name) = (self.provisioners.as_ref(), request.type_name());
+        let mut after_create = None;
+        match request {
+            ApplyRequest::Create { properties, .. } => {
+                relative_paths::warn(ctx, type_name, properties);
+                after_create = Provisioning::select(runner, properties, ProvisionWhen::Create)?;
+            }
+            ApplyRequest::Update {
+                prior, properties, ..
+            } => {
+                relative_paths::warn(ctx, type_name, properties);
+                provision::check_updatable(prior)?;
+            }
+            ApplyRequest::Delete { prior, .. } => {
+                if let Some(provisioning) = Provisioning::for_delete(runner, ctx, prior)? {
+                    let secret = match is_builtin(&ctx.config) {
+                        true => Vec::new(),
+                        false => self.plugins.secret_attributes(ctx, type_name).await?,
+                    };
+                    provisioning.before_delete(ctx, prior, &secret).await?;
+                }
+            }
+        }
+        let applied = self.route(&ctx.config).apply(ctx, request).await?;
+        if let (Some(provisioning), Applied::Done(object)) = (after_create, &applied) {
+            provisioning.after_create(ctx, object).await?;
+        }
+        Ok(applied)
+    }
+
+    async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
+        self.route(&ctx.config).read(ctx, request).await
+    }
+
+    async fn accept_changes(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        self.route(&ctx.config).accept_changes(ctx, request).await
+    }
+
+    async fn look_up(
+        &self,
+        ctx: &CallContext,
+        request: LookUpRequest<'_>,
+    ) -> Result<Option<String>, Failure> {
+        self.route(&ctx.config).look_up(ctx, request).await
+    }
+
+    async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
+        match request.aim.filter(|aim| aim.action == ActionKind::Create) {
+            Some(aim) => self.probe_create(ctx, request, aim).await,
+            None => self.route(&ctx.config).look(ctx, request).await,
+        }
+    }
+
+    async fn left_by_another_cluster(
+        &self,
+        ctx: &CallContext,
+        request: LookUpRequest<'_>,
+    ) -> Result<Option<String>, Failure> {
+        let provider = self.route(&ctx.config);
+        provider.left_by_another_cluster(ctx, request).await
+    }
+
+    fn handed_on(&self, private: &[u8]) -> Option<Json> {
+        serde_json::to_value(PortableState::from_private(private)?).ok()
+    }
+
+    fn identity(&self, known: &[u8]) -> String {
+        let known: Option<PortableState> = serde_json::from_slice(known).ok();
+        known.map(|it| it.distinguishing_key()).unwrap_or_default()
+    }
+
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        self.route(&ctx.config).import(ctx, request).await
+    }
+}

@@ -1,0 +1,253 @@
+//! Decides when provisioners run and what their failure means. [`Provisioners`] runs them.
+//!
+//! A failed creation-time provisioner must leave the object tainted without being retried. The
+//! engine replaces an object whose create failed, so the failure is reported as an unknown outcome
+//! instead. The probe that follows records the object with a guard that blocks every update, until
+//! an applied plan replaces the object. An interrupted provisioner takes the same path.
+
+mod journal;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anneal_provider::{
+    Aim, CallContext, Failure, FailureClass, ObjectState, Observed, Prior, Values,
+};
+use async_trait::async_trait;
+use prost::Message as _;
+use serde_json::Value as Json;
+
+use crate::reserved::{self, DESTROY_PROVISIONERS, METADATA};
+use crate::stored::{ReplaceGuard, StoredObject};
+use journal::Progress;
+pub(crate) use journal::remove_unneeded;
+
+/// The [`ReplaceGuard::request`] that matches every request.
+const EVERY_REQUEST: &str = "*";
+
+/// The point in an object's lifecycle at which a provisioner runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProvisionWhen {
+    /// After the object has been created.
+    Create,
+    /// Before the object is deleted.
+    Destroy,
+}
+
+/// A request to run the provisioners of one object.
+#[derive(Clone, Copy, Debug)]
+pub struct ProvisionRequest<'a> {
+    /// Selects the provisioners to run.
+    pub when: ProvisionWhen,
+    /// All provisioners of the resource. For a delete, these are the last applied provisioners.
+    pub provisioners: &'a Json,
+    /// The object's attributes, which expressions reference as `self`.
+    pub attributes: &'a Values,
+    /// The names of the attributes that the provider's schema marks as sensitive.
+    pub secret_attributes: &'a [String],
+    /// The configuration's working directory, which may not exist on this host.
+    pub directory: Option<&'a Path>,
+}
+
+/// Runs the provisioners of Terraform configurations.
+#[async_trait]
+pub trait Provisioners: Send + Sync {
+    /// Returns `true` if at least one of `provisioners` runs at `when`.
+    fn any(&self, provisioners: &Json, when: ProvisionWhen) -> bool;
+
+    /// Runs the selected provisioners in order. The future is dropped if the call times out or
+    /// loses its lease.
+    ///
+    /// # Errors
+    ///
+    /// Returns a user-facing message if a provisioner fails and must not be ignored.
+    async fn run(&self, ctx: &CallContext, request: ProvisionRequest<'_>) -> Result<(), String>;
+}
+
+/// The provisioners of one resource that run at the same point.
+pub(crate) struct Provisioning<'a> {
+    runner: &'a dyn Provisioners,
+    when: ProvisionWhen,
+    provisioners: &'a Json,
+}
+
+impl<'a> Provisioning<'a> {
+    /// Returns the provisioners in `properties` that run at `when`, or `None` if none does.
+    pub(crate) fn select(
+        runner: Option<&'a Arc<dyn Provisioners>>,
+        properties: &'a Values,
+        when: ProvisionWhen,
+    ) -> Result<Option<Self>, Failure> {
+        let Some(provisioners) = reserved::metadata(properties, "provisioners") else {
+            return Ok(None);
+        };
+        let runner = runner.ok_or_else(|| {
+            Failure::refused("the resource has provisioners, which this engine cannot run")
+        })?;
+        Ok(runner.any(provisioners, when).then(|| Self {
+            runner: &**runner,
+            when,
+            provisioners,
+        }))
+    }
+
+    /// Returns the provisioners to run before a delete. A tainted object has none, and neither has
+    /// an object whose block no longer declares any.
+    pub(crate) fn for_delete(
+        runner: Option<&'a Arc<dyn Provisioners>>,
+        ctx: &CallContext,
+        prior: Prior<'a>,
+    ) -> Result<Option<Self>, Failure> {
+        let declared = ctx.config[DESTROY_PROVISIONERS].as_array();
+        let is_declared = declared.is_some_and(|it| it.contains(&block_of(&ctx.resource).into()));
+        let Some(properties) = prior.properties.filter(|_| is_declared) else {
+            return Ok(None);
+        };
+        match StoredObject::from_private(prior.private)? {
+            Some(stored) if stored.is_tainted => Ok(None),
+            _ => Self::select(runner, properties, ProvisionWhen::Destroy),
+        }
+    }
+
+    async fn run(
+        &self,
+        ctx: &CallContext,
+        attributes: &Values,
+        secret_attributes: &[String],
+    ) -> Result<(), String> {
+        let request = ProvisionRequest {
+            when: self.when,
+            provisioners: self.provisioners,
+            attributes,
+            secret_attributes,
+            directory: reserved::directory(&ctx.config),
+        };
+        self.runner.run(ctx, request).await
+    }
+
+    pub(crate) async fn after_create(
+        &self,
+        ctx: &CallContext,
+        object: &ObjectState,
+    ) -> Result<(), Failure> {
+        journal::write(ctx, Progress::Started).await?;
+        let result = self
+            .run(ctx, &object.attributes, &object.secret_attributes)
+            .await;
+        let ended = result
+            .clone()
+            .map_or_else(Progress::Failed, |()| Progress::Succeeded);
+        // Without this record, a probe treats the provisioners as interrupted, which is safe.
+        if let Err(error) = journal::write(ctx, ended).await {
+            tracing::warn!(%error, "failed to record the result of the provisioners");
+        }
+        result.map_err(|message| Failure::unknown_outcome(FailureClass::Permanent, message))
+    }
+
+    pub(crate) async fn before_delete(
+        &self,
+        ctx: &CallContext,
+        prior: Prior<'_>,
+        secret_attributes: &[String],
+    ) -> Result<(), Failure> {
+        let none = Values::new();
+        let result = self.run(ctx, prior.attributes.unwrap_or(&none), secret_attributes);
+        result.await.map_err(Failure::refused)
+    }
+}
+
+/// The status of the creation-time provisioners of a create whose result was lost.
+pub(crate) enum LostProvisioning {
+    /// The resource has no such provisioners, or they succeeded.
+    Complete,
+    /// The provisioners never started, or it is unknown whether the resource has any.
+    NotStarted,
+    /// The provisioners failed or may have been interrupted, for the given reason.
+    Failed(String),
+}
+
+impl LostProvisioning {
+    pub(crate) async fn find(
+        runner: Option<&Arc<dyn Provisioners>>,
+        ctx: &CallContext,
+        aim: Aim<'_>,
+    ) -> Result<Self, Failure> {
+        let interrupted = || Self::Failed("a provisioner was interrupted".to_owned());
+        match journal::read(ctx).await? {
+            Some(Progress::Succeeded) => return Ok(Self::Complete),
+            Some(Progress::Started) => return Ok(interrupted()),
+            Some(Progress::Failed(message)) => return Ok(Self::Failed(message)),
+            None => {}
+        }
+        let left_out = aim.certain.map_or(&[][..], |it| it.left_out);
+        if left_out.iter().any(|name| name == METADATA) {
+            return Ok(Self::NotStarted);
+        }
+        let properties = aim.properties.or(aim.certain.map(|it| it.properties));
+        let selected = properties.map(|it| Provisioning::select(runner, it, ProvisionWhen::Create));
+        Ok(match selected.transpose()?.flatten() {
+            None => Self::Complete,
+            Some(_) if ctx.host_bound => Self::NotStarted,
+            // The call ran on another host, whose journal is not available.
+            Some(_) => interrupted(),
+        })
+    }
+}
+
+/// Marks a probed object as tainted, and blocks its automatic replacement.
+pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failure> {
+    let Observed::Present(found) = observed else {
+        return Ok(());
+    };
+    let stored = StoredObject::from_private(&found.made.private)?;
+    // If the create itself failed, no provisioner has run, so the engine may retry.
+    if let Some(mut stored) = stored.filter(|it| !it.is_tainted) {
+        let request = EVERY_REQUEST.to_owned();
+        (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));
+        found.made.private = stored.encode_to_vec().into();
+        found.as_aimed = false;
+    }
+    Ok(())
+}
+
+/// Fails if the object was tainted by [`taint`].
+pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
+    let guard = StoredObject::from_private(prior.private)?.and_then(|stored| stored.guard);
+    match guard.filter(|guard| guard.request == EVERY_REQUEST) {
+        Some(guard) => Err(Failure::refused(format!(
+            "{}\nThe object is tainted. Run `anneal apply` to replace it",
+            guard.cause.trim_end()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Removes the instance keys from a resource instance's address.
+fn block_of(address: &str) -> String {
+    let mut block = String::new();
+    let (mut in_key, mut in_string) = (false, false);
+    let mut characters = address.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' if in_string => drop(characters.next()),
+            '"' => in_string = !in_string,
+            _ if in_string => {}
+            '[' | ']' => in_key = character == '[',
+            _ if in_key => {}
+            _ => block.push(character),
+        }
+    }
+    block
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn block_address_has_no_instance_keys() {
+        assert_eq!(block_of("a.b"), "a.b");
+        assert_eq!(block_of("module.m[0].a.b[12]"), "module.m.a.b");
+        assert_eq!(block_of(r#"module.m["x].\"y\\"].a.b["["]"#), "module.m.a.b");
+    }
+}

@@ -1,0 +1,87 @@
+//! Records the progress of creation-time provisioners on the host, for the probe that follows a
+//! failed or lost create. Each call has the file `terraform/provisioners/KEY`.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::Path;
+
+use anneal_provider::{CallContext, Failure, FailureClass};
+use serde::{Deserialize, Serialize};
+use tempfile::NamedTempFile;
+use tokio::task::spawn_blocking;
+
+const DIRECTORY: &str = "terraform/provisioners";
+
+/// The format is durable, so variants must not be renamed.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Progress {
+    Started,
+    Succeeded,
+    Failed(String),
+}
+
+/// Returns the record's path within the host directory. Encryption is bound to this path.
+fn relative_path(ctx: &CallContext) -> String {
+    format!("{DIRECTORY}/{}", ctx.idempotency_key)
+}
+
+fn failure(ctx: &CallContext, error: &dyn std::fmt::Display) -> Failure {
+    let path = ctx.host_dir.join(relative_path(ctx));
+    let message = format!("cannot access {}: {error}", path.display());
+    Failure::unknown_outcome(FailureClass::Transient, message)
+}
+
+/// Replaces the call's record durably.
+pub(super) async fn write(ctx: &CallContext, progress: Progress) -> Result<(), Failure> {
+    let plain = serde_json::to_vec(&progress).map_err(|error| failure(ctx, &error))?;
+    let relative = relative_path(ctx);
+    let sealed = ctx.seals.seal(relative.as_bytes(), &plain);
+    let (directory, path) = (ctx.host_dir.join(DIRECTORY), ctx.host_dir.join(relative));
+    let written = spawn_blocking(move || {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&directory)?;
+        let mut file = NamedTempFile::new_in(&directory)?;
+        file.write_all(&sealed)?;
+        file.as_file().sync_data()?;
+        file.persist(path)?;
+        File::open(directory)?.sync_all()
+    });
+    let written = written.await.map_err(|error| failure(ctx, &error))?;
+    written.map_err(|error| failure(ctx, &error))
+}
+
+/// Returns the call's record, or `None` if no provisioner has started on this host.
+pub(super) async fn read(ctx: &CallContext) -> Result<Option<Progress>, Failure> {
+    let relative = relative_path(ctx);
+    let path = ctx.host_dir.join(&relative);
+    let stored = spawn_blocking(move || fs::read(path)).await;
+    let stored = match stored.map_err(|error| failure(ctx, &error))? {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        stored => stored.map_err(|error| failure(ctx, &error))?,
+    };
+    // A record that cannot be decrypted still proves that a provisioner started.
+    let plain = ctx.seals.unseal(relative.as_bytes(), stored).ok();
+    let progress = plain.and_then(|plain| serde_json::from_slice(&plain).ok());
+    Ok(Some(progress.unwrap_or(Progress::Started)))
+}
+
+/// Removes the record of every call for whose key `is_needed` returns `false`.
+pub(crate) fn remove_unneeded(host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()> {
+    let entries = match fs::read_dir(host_dir.join(DIRECTORY)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+    for entry in entries.flatten() {
+        let name = entry.file_name();
+        let key = name.to_str().filter(|name| !name.starts_with('.'));
+        if key.is_some_and(|key| !is_needed(key)) {
+            // Another engine on this host may have removed the file already.
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+    Ok(())
+}

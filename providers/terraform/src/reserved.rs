@@ -1,0 +1,84 @@
+//! Reserved names through which Terraform configurations pass information that is not part of a
+//! provider's schema. None of these entries reaches a plugin as an argument.
+
+use std::path::Path;
+
+use anneal_provider::Values;
+use serde_json::Value as Json;
+
+use crate::value::{Type, TypeExt as _, Value};
+
+/// The property that holds a resource's `provider_meta`, `provisioners` and `types`.
+pub const METADATA: &str = anneal_provider::TERRAFORM_PROPERTY;
+/// The attribute that reports the actual type of each dynamically typed attribute.
+pub const TYPES: &str = "$types";
+
+/// The configuration key of the selected provider plugin.
+pub const PROGRAM: &str = "$program";
+/// The value of [`PROGRAM`] that selects the built-in resource types.
+pub const BUILTIN_PROGRAM: &str = "builtin";
+/// The configuration key of the directory in which plugins and provisioners run.
+pub const DIRECTORY: &str = "$directory";
+/// The configuration key that lists the resource blocks with a destroy-time provisioner.
+pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
+
+/// Returns the entry `name` of the [`METADATA`] property, unless the entry is missing or null.
+pub(crate) fn metadata<'a>(properties: &'a Values, name: &str) -> Option<&'a Json> {
+    let entry = properties.get(METADATA)?.get(name);
+    entry.filter(|it| !it.is_null())
+}
+
+pub(crate) fn is_builtin(config: &Json) -> bool {
+    config[PROGRAM] == BUILTIN_PROGRAM
+}
+
+pub(crate) fn directory(config: &Json) -> Option<&Path> {
+    let directory = config[DIRECTORY].as_str();
+    directory.filter(|it| !it.is_empty()).map(Path::new)
+}
+
+/// Returns `true` if the call is for a Terraform configuration and not for a template. The provider
+/// configuration decides for calls that have no properties, such as some probes.
+pub(crate) fn is_hcl(config: &Json, properties: Option<&Values>) -> bool {
+    config.get(DIRECTORY).is_some() || properties.is_some_and(|it| it.contains_key(METADATA))
+}
+
+/// Returns the provider's own arguments.
+pub(crate) fn provider_arguments(config: &Json) -> Values {
+    let mut arguments = config.as_object().cloned().unwrap_or_default();
+    for key in [PROGRAM, DIRECTORY, DESTROY_PROVISIONERS] {
+        arguments.remove(key);
+    }
+    arguments
+}
+
+/// Returns the actual types of the attributes whose declared types have dynamic parts, or `None` if
+/// the schema has no such attribute.
+pub(crate) fn dynamic_types(declared: &Type, state: &Value) -> Option<Values> {
+    let attributes = declared.attributes().filter(|_| declared.has_dynamic())?;
+    let dynamic = attributes.iter().filter(|(_, of)| of.has_dynamic());
+    let actual = dynamic.filter_map(|(name, _)| {
+        let of = state.get(name)?.ty();
+        (!of.is_dynamic()).then(|| (name.to_string(), of.to_json()))
+    });
+    Some(actual.collect())
+}
+
+/// Adds the [`TYPES`] attribute if the schema has dynamic parts.
+pub(crate) fn report_types(attributes: &mut Values, declared: &Type, state: &Value) {
+    if let Some(types) = dynamic_types(declared, state) {
+        attributes.insert(TYPES.to_owned(), types.into());
+    }
+}
+
+/// Sets the property `name`. The type `of` is recorded with the value if the properties come from a
+/// Terraform configuration.
+pub(crate) fn set_property(properties: &mut Values, name: &str, value: Json, of: Option<&Json>) {
+    properties.insert(name.to_owned(), value);
+    if let Some((Json::Object(metadata), of)) = properties.get_mut(METADATA).zip(of) {
+        let types = metadata.entry("types").or_insert(Json::Null);
+        if types.is_null() || types.is_object() {
+            types[name] = of.clone();
+        }
+    }
+}

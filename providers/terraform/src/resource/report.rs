@@ -1,0 +1,102 @@
+//! Reports an object's state and drift to the engine.
+
+use anneal_provider::{
+    Failure, Found, ObjectState, Observed, PropertyDifference, Values, hosted_id,
+};
+use prost::Message as _;
+use serde_json::Value as Json;
+
+use super::{ExistingObject, Resource, realm_path, secret_attributes};
+use crate::plan::{differences, storable};
+use crate::reserved::report_types;
+use crate::schema::ID;
+use crate::stored::StoredObject;
+use crate::value::{Value, ValueExt as _};
+
+impl Resource<'_> {
+    /// Converts an object into the form that the engine stores.
+    pub(crate) fn to_object(&self, object: &ExistingObject) -> Result<ObjectState, Failure> {
+        let state = storable(&self.schema.block, &object.state);
+        let written = state.to_state(&self.state_type);
+        let unconfirmed = object.unconfirmed.as_ref();
+        let unconfirmed =
+            unconfirmed.map(|it| storable(&self.schema.block, it).to_state(&self.state_type));
+        let unconfirmed = unconfirmed.transpose();
+        let unconfirmed = unconfirmed.map_err(|error| self.malformed(&error))?;
+        let identity = self.identity_to_store(object.identity.as_ref());
+        let (identity_schema_version, identity) = identity.unwrap_or_default();
+        let stored = StoredObject {
+            schema_version: self.schema.version,
+            state: written.map_err(|error| self.malformed(&error))?,
+            private: object.private.clone(),
+            is_tainted: object.is_tainted,
+            key: object.key.clone(),
+            realm: self.realm.to_stored(),
+            unconfirmed: unconfirmed.unwrap_or_default(),
+            guard: object.guard.clone(),
+            identity,
+            identity_schema_version,
+        };
+        let mut attributes = match state.to_json() {
+            Json::Object(attributes) => attributes,
+            _ => Values::new(),
+        };
+        if self.is_hcl {
+            report_types(&mut attributes, &self.state_type, &state);
+        }
+        let id = attributes.get(ID).and_then(Json::as_str).map(str::to_owned);
+        Ok(ObjectState {
+            physical_id: hosted_id(id.as_deref().unwrap_or_default(), self.instance),
+            reference_id: id,
+            attributes,
+            secret_attributes: secret_attributes(&self.schema.block),
+            private: stored.encode_to_vec().into(),
+        })
+    }
+
+    /// Reports an object and how it differs from `properties`. If `properties` is `None`, the only
+    /// possible difference is a changed realm (region, project or account).
+    pub(crate) async fn observe(
+        &self,
+        mut object: ExistingObject,
+        properties: Option<&Values>,
+    ) -> Result<Observed, Failure> {
+        let mut found = Vec::new();
+        if self.is_moved {
+            // The realm may be secret, so redact both values.
+            let secret = || Json::from("******");
+            found.push(PropertyDifference {
+                path: realm_path(),
+                desired: secret(),
+                found: secret(),
+            });
+        }
+        // A tainted object must be recorded even if the provider cannot plan from its state.
+        if let Some(properties) = properties.filter(|_| !object.is_tainted) {
+            let config = self.config(properties, &[])?;
+            let planned = self.plan(Some(&object), config).await?;
+            let block = &self.schema.block;
+            for (path, found_value, desired) in differences(block, &planned.prior, &planned.state) {
+                let is_secret = crate::schema::is_secret(block, &path);
+                let shown = |value: Value| match is_secret {
+                    true => Json::from("******"),
+                    false => value.to_json(),
+                };
+                found.push(PropertyDifference {
+                    path,
+                    desired: shown(desired),
+                    found: shown(found_value),
+                });
+            }
+            if found.is_empty() {
+                (object.unconfirmed, object.guard) = (None, None);
+            }
+        }
+        let reported = self.to_object(&object)?;
+        Ok(Observed::Present(Box::new(Found {
+            made: reported,
+            as_aimed: found.is_empty() && !object.is_tainted,
+            differences: found,
+        })))
+    }
+}

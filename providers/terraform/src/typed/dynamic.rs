@@ -1,0 +1,85 @@
+//! Restores the types of dynamically typed values, which JSON cannot express.
+
+use anneal_hcl_value::json::decode_type;
+use anneal_provider::{PropertyPath, Step};
+use serde_json::Value as Json;
+
+use super::ConfigBuilder;
+use crate::value::{Type, Value, ValueExt as _, null};
+
+impl ConfigBuilder<'_> {
+    /// Returns the type that the configuration recorded for the value at `path`, or the dynamic
+    /// type if none is recorded.
+    pub(super) fn recorded_type(&self, path: &PropertyPath) -> Type {
+        let recorded = self.types.zip(path.top());
+        let recorded = recorded.and_then(|(types, name)| decode_type(types.get(name)?).ok());
+        let mut of = recorded.as_ref().unwrap_or(&Type::Dynamic);
+        for step in path.0.iter().skip(1) {
+            of = child_type(of, step);
+        }
+        of.clone()
+    }
+
+    /// Converts a value for a dynamically typed attribute. Where the value does not fit the
+    /// `recorded` type, as after `ignore_changes` kept an older part, the type is inferred.
+    pub(super) fn convert_dynamic(
+        &self,
+        path: &PropertyPath,
+        json: &Json,
+        recorded: &Type,
+    ) -> Value {
+        let child = |step: Step, json| {
+            let of = child_type(recorded, &step);
+            let mut path = path.clone();
+            path.0.push(step);
+            self.convert_dynamic(&path, json, of)
+        };
+        match (json, recorded) {
+            _ if self.is_unknown(path) => Value::dynamic(),
+            (Json::Null, _) => Value::null(recorded.clone()),
+            // Numbers that JSON parsers would round travel as strings.
+            (Json::String(text), Type::Number) => {
+                Value::decimal(text).unwrap_or_else(|| Value::string(text))
+            }
+            (Json::Array(items), _) => {
+                let items = items.iter().enumerate();
+                let items = items.map(|(at, json)| child(Step::Index(at), json));
+                sequence(recorded, items.collect())
+            }
+            (Json::Object(values), _) => {
+                let values = values.iter();
+                let values =
+                    values.map(|(key, json)| (&**key, child(Step::Name(key.clone()), json)));
+                mapping(recorded, values.collect())
+            }
+            (scalar, _) => Value::from_json(scalar).unwrap_or_else(|_| null().clone()),
+        }
+    }
+}
+
+fn child_type<'t>(of: &'t Type, step: &Step) -> &'t Type {
+    let child = match (of, step) {
+        (Type::Object(attributes), Step::Name(name)) => attributes.get(name.as_str()),
+        (Type::Tuple(types), Step::Index(at)) => types.get(*at),
+        _ => of.element(),
+    };
+    child.unwrap_or(&Type::Dynamic)
+}
+
+fn sequence(recorded: &Type, items: Vec<Value>) -> Value {
+    let fit = |of: &Type| items.iter().all(|item| item.ty() == of);
+    match recorded {
+        Type::List(of) if fit(of) => Value::list(Type::clone(of), items),
+        Type::Set(of) if fit(of) => Value::set(Type::clone(of), items),
+        _ => Value::tuple(items),
+    }
+}
+
+fn mapping(recorded: &Type, entries: Vec<(&str, Value)>) -> Value {
+    match recorded {
+        Type::Map(of) if entries.iter().all(|(_, value)| value.ty() == &**of) => {
+            Value::map(Type::clone(of), entries)
+        }
+        _ => Value::object(entries),
+    }
+}

@@ -1,0 +1,54 @@
+//! Selects the directory in which a plugin runs.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use crate::digest::digest;
+
+/// An existing directory in which a plugin runs.
+#[derive(Clone, Debug)]
+pub(crate) struct WorkingDirectory {
+    pub(crate) path: PathBuf,
+    /// A digest of the path and the inode. A directory that was deleted and recreated needs a new
+    /// plugin process, because the old process is still in the deleted directory.
+    pub(crate) digest: String,
+}
+
+impl WorkingDirectory {
+    /// Returns `wanted`, or an initially empty substitute if this host has no such directory.
+    pub(crate) fn resolve(host_dir: &Path, wanted: &Path) -> io::Result<Self> {
+        let mut path = wanted.to_owned();
+        if !path.is_dir() {
+            let name = digest([wanted.as_os_str().as_bytes()]);
+            path = host_dir.join("terraform/substitutes").join(name);
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&path)?;
+        }
+        let inode = fs::metadata(&path)?.ino().to_be_bytes();
+        let digest = digest([path.as_os_str().as_bytes(), &inode]);
+        Ok(Self { path, digest })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_directory_is_substituted_until_it_exists() {
+        let root = tempfile::tempdir().unwrap();
+        let wanted = root.path().join("configuration");
+        let resolve = || WorkingDirectory::resolve(&root.path().join("host"), &wanted).unwrap();
+        let substitute = resolve();
+        assert_eq!(fs::read_dir(&substitute.path).unwrap().count(), 0);
+        assert!(!wanted.exists());
+        fs::create_dir(&wanted).unwrap();
+        assert_eq!(resolve().path, wanted);
+        assert_ne!(resolve().digest, substitute.digest);
+    }
+}
