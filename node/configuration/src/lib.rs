@@ -1,1 +1,126 @@
 //! Plans and compiles Terraform configurations on a member.
+//!
+//! [`Configurations`] loads a configuration from its working directory, plans it against the stored
+//! stack, and compiles the result to definitions. A preview returns a record of the reviewed
+//! changes. An apply plans again with that record, and fails if the two plans disagree.
+//!
+//! This crate changes no managed object, and knows nothing about the log or gRPC.
+
+mod actions;
+mod applied;
+mod data_sources;
+mod directory;
+mod document;
+mod files;
+mod load;
+mod partial_destroy;
+mod pin;
+mod problems;
+mod record;
+mod remote_state;
+mod run;
+mod state_file;
+mod state_import;
+mod stored;
+
+use std::path::PathBuf;
+use std::{panic, thread};
+
+use anneal_definition::Budget;
+use anneal_hcl_host::providers::PluginPool;
+use anneal_planner::configuration::{
+    ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
+};
+use anneal_planner::submit::SubmitError;
+
+use crate::directory::WorkingDirectory;
+
+/// Stack size of the planning thread, in bytes. The parser, the evaluator and values each have a
+/// depth limit, but their depths add up. Untouched pages cost no memory.
+const STACK_BYTES: usize = 256 << 20;
+
+/// The settings of a member that affect plans.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The directory for installed providers and for the working directories of stacks.
+    pub host_directory: PathBuf,
+    /// Whether a request may name a directory on this machine instead of uploading its files.
+    pub allows_local_directory: bool,
+}
+
+/// Plans Terraform configurations, and keeps provider plugins running between plans.
+pub struct Configurations {
+    settings: Settings,
+    pool: PluginPool,
+}
+
+impl Configurations {
+    pub fn new(settings: Settings) -> Self {
+        let pool = PluginPool::default();
+        Self { settings, pool }
+    }
+
+    /// Plans a configuration only to display the plan. The result has a summary and a document, but
+    /// no plan id, and cannot be applied.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the configuration is invalid.
+    pub fn display(
+        &self,
+        request: &ConfigurationRequest<'_>,
+    ) -> Result<ConfigurationPlan, SubmitError> {
+        on_large_stack(request, || self.run(request, true))
+    }
+
+    fn run(
+        &self,
+        request: &ConfigurationRequest<'_>,
+        is_display_only: bool,
+    ) -> Result<ConfigurationPlan, SubmitError> {
+        let missing = || SubmitError::Argument("the request has no configuration".to_owned());
+        let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
+        let host_directory = &self.settings.host_directory;
+        let directory = match configuration.local_directory.is_empty() {
+            true => WorkingDirectory::uploaded(host_directory, request, configuration)?,
+            false if self.settings.allows_local_directory => {
+                WorkingDirectory::local(configuration)?
+            }
+            false => {
+                let reason = "this member does not accept `local_directory`; upload the files";
+                return Err(SubmitError::Argument(reason.to_owned()));
+            }
+        };
+        let run = run::Run {
+            request,
+            configuration,
+            directory: &directory,
+            host_directory,
+            pool: &self.pool,
+            is_display_only,
+        };
+        run.execute()
+    }
+}
+
+impl ConfigurationPlanner for Configurations {
+    fn plan(&self, request: &ConfigurationRequest<'_>) -> Result<ConfigurationPlan, SubmitError> {
+        on_large_stack(request, || self.run(request, false))
+    }
+}
+
+/// Runs `job` on a new thread, under the request's limits.
+fn on_large_stack(
+    request: &ConfigurationRequest<'_>,
+    job: impl FnOnce() -> Result<ConfigurationPlan, SubmitError> + Send,
+) -> Result<ConfigurationPlan, SubmitError> {
+    let budget = Budget::child(request.limits);
+    thread::scope(|scope| {
+        let thread = thread::Builder::new()
+            .name("configuration".into())
+            .stack_size(STACK_BYTES)
+            .spawn_scoped(scope, || budget.run(job))
+            .map_err(|error| SubmitError::Internal(format!("cannot start a thread: {error}")))?;
+        thread.join().unwrap_or_else(|it| panic::resume_unwind(it))
+    })
+}

@@ -1,1 +1,145 @@
 //! Plans against an existing stack.
+
+use anneal_test_configurations::Project;
+use serde_json::json;
+
+const CHAIN: &str = r#"
+resource "terraform_data" "a" {
+  input = "one"
+}
+
+resource "terraform_data" "b" {
+  input = terraform_data.a.output
+}
+
+output "b" {
+  value = terraform_data.b.output
+}
+"#;
+
+const THING: &str = r#"
+resource "rehearsal_thing" "a" {
+  name  = "a"
+  value = "one"
+}
+"#;
+
+/// A state file with a `terraform_data` resource for each name and input.
+fn state_file(objects: &[(&str, &str)]) -> String {
+    let resources = objects.iter().map(|(name, input)| {
+        let input = json!({"value": input, "type": "string"});
+        let id = format!("id-of-{name}");
+        let attributes = json!({"id": id, "input": input, "output": input});
+        json!({
+            "mode": "managed",
+            "type": "terraform_data",
+            "name": name,
+            "provider": "provider[\"terraform.io/builtin/terraform\"]",
+            "instances": [{"schema_version": 0, "attributes": attributes}],
+        })
+    });
+    let resources: Vec<_> = resources.collect();
+    let outputs = json!({"zones": {"value": ["x", "y"], "type": ["set", "string"]}});
+    json!({"version": 4, "serial": 1, "lineage": "l", "outputs": outputs, "resources": resources})
+        .to_string()
+}
+
+#[test]
+fn values_keep_their_types_and_marks_between_plans() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "a" {
+          input = { set = toset(["x"]), map = tomap({ n = 1 }), key = sensitive("hunter22") }
+        }
+        output "set" { value = terraform_data.a.output.set }
+        output "none" { value = null }
+        output "key" {
+          value     = terraform_data.a.input.key
+          sensitive = true
+        }
+        "#,
+    );
+    project.apply();
+    project.assert_no_changes();
+    project.edit("n = 1", "n = 2");
+    assert_eq!(project.actions(&[]), ["terraform_data.a: update"]);
+    project.write("main.tf", "");
+    let plan = project.ok(&["plan"]).out;
+    assert!(plan.contains("1 to destroy"), "{plan}");
+    assert!(!plan.contains("input = \"hunter22"), "{plan}");
+}
+
+#[test]
+fn saved_plan_is_stale_after_another_apply() {
+    let project = Project::new(CHAIN).served();
+    project.apply();
+    project.edit("one", "two");
+    project.ok(&["plan", "--out", "../saved"]);
+    project.edit("two", "three");
+    project.apply();
+    let error = project.fails(&["apply", "../saved"]);
+    assert!(error.contains("the stack has changed"), "{error}");
+    assert_eq!(project.output("b"), "three");
+}
+
+#[test]
+fn saved_plan_is_stale_if_an_object_has_vanished() {
+    let project = Project::new(THING).with_provider();
+    project.apply();
+    project.edit("one", "two");
+    project.ok(&["plan", "--refresh", "--out", "../saved"]);
+    project.cloud.remove("a");
+    project.cloud.take_changes();
+    let error = project.fails(&["apply", "../saved"]);
+    assert!(error.contains("change of rehearsal_thing.a"), "{error}");
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+}
+
+#[test]
+fn apply_uses_the_reviewed_results_of_data_sources() {
+    let project = Project::new(
+        r#"
+        data "terraform_remote_state" "other" {
+          backend = "local"
+          config  = { path = "other.json" }
+        }
+        output "zones" { value = data.terraform_remote_state.other.outputs.zones }
+        "#,
+    );
+    project.write("other.json", &state_file(&[]));
+    project.ok(&["plan", "--out", "../saved"]);
+    project.write("other.json", &state_file(&[]).replace("\"y\"", "\"z\""));
+    project.ok(&["apply", "../saved"]);
+    assert_eq!(project.output("zones"), json!(["x", "y"]));
+    project.apply();
+    assert_eq!(project.output("zones"), json!(["x", "z"]));
+}
+
+#[test]
+fn remote_state_rejects_other_backends() {
+    let project = Project::new(r#"data "terraform_remote_state" "a" { backend = "s3" }"#);
+    let error = project.fails(&["plan"]);
+    assert!(error.contains("the backend \"s3\""), "{error}");
+}
+
+#[test]
+fn provider_of_a_removed_resource_still_deletes_the_object() {
+    let project = Project::new(THING).with_provider();
+    project.apply();
+    project.write("main.tf", "");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete"]);
+    project.apply();
+    assert!(project.cloud.names().is_empty());
+}
+
+#[test]
+fn targeted_destroy_keeps_the_other_objects() {
+    let project = Project::new(&format!("{CHAIN}{THING}")).with_provider();
+    project.apply();
+    project.ok(&["destroy", "--yes", "--target", "terraform_data.a"]);
+    assert_eq!(
+        project.actions(&[]),
+        ["terraform_data.a: create", "terraform_data.b: create"]
+    );
+    assert_eq!(project.cloud.take_changes(), ["create a"]);
+}

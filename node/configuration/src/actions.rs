@@ -1,0 +1,201 @@
+//! Translates the changes of a plan to actions on the stored instances.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::Compiled;
+use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
+use anneal_hcl_plan::{
+    Action, ActionReason, Plan, Providers, ResourceChange, StateObject, resource_schema,
+};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::{Value, json};
+use anneal_planner::configuration::{InstanceAction, PlannedInstance, RecordedDrift};
+use anneal_terraform::PortableState;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+
+use crate::applied::members_equal;
+use crate::stored::{Stored, applied_provider};
+
+/// Adds the deletion of each unfinished create whose definition is dropped. Such an instance is
+/// not in the prior state, but may have an object by the time that the plan is applied.
+pub(crate) fn add_unfinished_deletions(
+    plan: &mut Plan,
+    stored: &Stored<'_>,
+    providers: &dyn Providers,
+    survives: impl Fn(&str) -> bool,
+) {
+    let count = plan.resources.len();
+    let unfinished = stored.managed().filter(|it| it.1.private.is_empty());
+    for (address, instance) in unfinished.filter(|it| !survives(&it.1.name)) {
+        let record = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment);
+        let declared = record.and_then(|record| record.provider_instance());
+        let Some(provider) = declared.or_else(|| applied_provider(instance)) else {
+            continue;
+        };
+        let (source, type_name) = (&provider.config.provider, &address.resource.type_name);
+        let schema = resource_schema(providers, source, ResourceMode::Managed, type_name);
+        let schema = schema.ok().flatten().unwrap_or_default();
+        let ty = schema.block.implied_type();
+        let attributes = ty.attributes().into_iter().flatten();
+        let nulls = attributes.map(|(name, ty)| (name.clone(), Value::null(ty.clone())));
+        plan.resources.push(ResourceChange {
+            address,
+            previous_address: None,
+            provider: Arc::new(provider),
+            schema,
+            action: Action::Delete,
+            reason: None,
+            before: Value::object(nulls),
+            after: Value::null(ty),
+            replace_paths: Vec::new(),
+            import_id: None,
+            private: Vec::new(),
+        });
+    }
+    if plan.resources.len() > count {
+        plan.resources.sort_by(|a, b| a.address.cmp(&b.address));
+    }
+}
+
+/// Returns the actions on managed objects. With `imports_all`, the prior state is a state file.
+pub(crate) fn managed(
+    plan: &Plan,
+    stored: &Stored<'_>,
+    imports_all: bool,
+) -> Result<Vec<PlannedInstance>, Diagnostic> {
+    let mut drift: BTreeMap<_, _> = plan.drift.iter().map(|it| (&it.address, it)).collect();
+    let mut instances = Vec::new();
+    let changes = plan.resources.iter();
+    for change in changes.filter(|it| it.address.resource.mode == ResourceMode::Managed) {
+        let drift = drift.remove(&change.address).map(drift_kind);
+        let mut planned = existing(change, stored, action(change));
+        if matches!(change.action, Action::Delete | Action::Forget) {
+            instances.extend(planned.instance.is_some().then_some(planned));
+            continue;
+        }
+        let is_converted = planned.type_name != *change.address.resource.type_name;
+        if is_converted && planned.instance.is_some() {
+            instances.push(existing(change, stored, InstanceAction::Forget));
+            planned.instance = None;
+        }
+        planned.name = change.address.to_resource_name();
+        planned.type_name = change.address.resource.type_name.to_string();
+        planned.drift = drift.filter(|_| planned.instance.is_some());
+        if imports_all || is_converted || change.import_id.is_some() {
+            let object = plan.prior_state.resources.get(&change.address);
+            planned.import = object.map(|it| export(change, it)).transpose()?;
+        }
+        let is_idle = change.action == Action::NoOp && change.previous_address.is_none();
+        if !is_idle || planned.drift.is_some() || planned.import.is_some() {
+            instances.push(planned);
+        }
+    }
+    // An undeclared object that has vanished has no change, but its instance must be removed.
+    for change in drift.into_values().filter(|it| it.action == Action::Delete) {
+        let mut planned = existing(change, stored, InstanceAction::Delete);
+        planned.drift = Some(RecordedDrift::Vanished);
+        instances.extend(planned.instance.is_some().then_some(planned));
+    }
+    Ok(instances)
+}
+
+/// Returns an action on the stored instance of `change`, under the instance's stored name.
+fn existing(
+    change: &ResourceChange,
+    stored: &Stored<'_>,
+    action: InstanceAction,
+) -> PlannedInstance {
+    let address = change.previous_address.as_ref().unwrap_or(&change.address);
+    PlannedInstance {
+        name: address.to_resource_name(),
+        type_name: address.resource.type_name.to_string(),
+        instance: stored.instance(address).map(|instance| instance.id),
+        action,
+        drift: None,
+        import: None,
+    }
+}
+
+fn action(change: &ResourceChange) -> InstanceAction {
+    match change.action {
+        Action::NoOp | Action::Read | Action::Open => InstanceAction::Unchanged,
+        Action::Create => InstanceAction::Create,
+        Action::Update => InstanceAction::Update,
+        Action::DeleteThenCreate | Action::CreateThenDelete => InstanceAction::Replace {
+            is_forced: change.reason != Some(ActionReason::ReplaceBecauseCannotUpdate),
+        },
+        Action::Delete => InstanceAction::Delete,
+        Action::Forget => InstanceAction::Forget,
+    }
+}
+
+fn drift_kind(change: &ResourceChange) -> RecordedDrift {
+    match change.action {
+        Action::Delete => RecordedDrift::Vanished,
+        _ => RecordedDrift::Changed,
+    }
+}
+
+/// Returns the id and the full state with which an object is imported.
+fn export(change: &ResourceChange, object: &StateObject) -> Result<(String, Bytes), Diagnostic> {
+    let failed = |reason: String| {
+        Diagnostic::error(format!("cannot import the object: {reason}"))
+            .for_address(&change.address)
+    };
+    let value = object.value.unmark_deep().0;
+    let attributes = json::encode_typed(&value, &change.schema.block.implied_type());
+    let state = PortableState {
+        schema_version: object.schema_version,
+        attributes: attributes.map_err(|error| failed(error.to_string()))?,
+        private: STANDARD.encode(&object.private),
+        ..PortableState::default()
+    };
+    let state = serde_json::to_vec(&state).map_err(|error| failed(error.to_string()))?;
+    let id = value.get("id").and_then(Value::as_str);
+    let id = id.filter(|id| !id.is_empty()).map(str::to_owned);
+    let id = id.or_else(|| change.import_id.clone());
+    Ok((
+        id.unwrap_or_else(|| change.address.to_string()),
+        state.into(),
+    ))
+}
+
+/// Returns the stored data sources that must be read again, so that their dependents are applied
+/// with the values that the plan showed.
+pub(crate) fn outdated_data_sources(
+    plan: &Plan,
+    stored: &Stored<'_>,
+    compiled: &Compiled,
+) -> Vec<PlannedInstance> {
+    let pending = plan.resources.iter().filter(|it| it.action == Action::Read);
+    let pending: BTreeSet<_> = pending.map(|change| &change.address).collect();
+    let outdated = compiled.resources.iter().filter_map(|resource| {
+        let instance = stored.current.get(&*resource.name)?;
+        let address = InstanceAddress::from_resource_name(&resource.name)?;
+        let is_current = || {
+            let result = plan.prior_state.resources.get(&address);
+            result.is_some_and(|it| members_equal(&it.value, &instance.attributes, None))
+        };
+        let is_data = address.resource.mode == ResourceMode::Data;
+        (is_data && (pending.contains(&address) || !is_current())).then(|| PlannedInstance {
+            name: resource.name.clone(),
+            type_name: instance.type_name.clone(),
+            instance: Some(instance.id),
+            action: InstanceAction::Update,
+            drift: Some(RecordedDrift::Changed),
+            import: None,
+        })
+    });
+    outdated.collect()
+}
+
+/// Keeps only the moves that rename a stored instance. Other moved objects are deleted under their
+/// old names, or imported under their new names.
+pub(crate) fn retain_renames(compiled: &mut Compiled, instances: &[PlannedInstance]) {
+    let renamed = instances.iter().filter(|it| it.instance.is_some());
+    let renamed: BTreeSet<_> = renamed.map(|instance| &instance.name).collect();
+    compiled.moved.retain(|_, new| renamed.contains(new));
+}

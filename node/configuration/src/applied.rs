@@ -1,0 +1,114 @@
+//! Recognizes the instances that a plan can skip, because drift detection has read them recently
+//! and their configuration is the one that was applied.
+
+use std::collections::BTreeMap;
+
+use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
+use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
+use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
+use anneal_hcl_value::schema::{Block, Nesting};
+use anneal_hcl_value::{Data, Number, Value};
+use anneal_provider::Values;
+use serde_json::Value as Json;
+
+use crate::stored::{Stored, applied_provider};
+
+/// The applied configuration of each settled instance without recorded drift.
+pub(crate) struct Applied(BTreeMap<InstanceAddress, AppliedConfig>);
+
+struct AppliedConfig {
+    properties: Values,
+    provider: ProviderInstance,
+    provider_config: Values,
+}
+
+impl Applied {
+    /// Leaves out the instances that were applied with another plugin than `programs` selects.
+    pub(crate) fn new(stored: &Stored<'_>, programs: &BTreeMap<ProviderAddress, Json>) -> Self {
+        let settled = stored.managed();
+        let settled = settled.filter(|(_, it)| it.is_settled && it.drift.is_none());
+        let configs = settled.filter_map(|(address, instance)| {
+            let provider = applied_provider(instance)?;
+            let program = programs.get(&provider.config.provider)?;
+            let config = ProviderConfig::of(&instance.body).ok()??;
+            let secrets = config.secrets(&stored.stack.parameters)?;
+            let Json::Object(provider_config) = config.with_secrets(secrets) else {
+                return None;
+            };
+            let config = AppliedConfig {
+                properties: instance.properties.clone()?,
+                provider,
+                provider_config,
+            };
+            (config.provider_config.get(PLUGIN_KEY) == Some(program)).then_some((address, config))
+        });
+        Self(configs.collect())
+    }
+}
+
+impl AppliedConfigs for Applied {
+    fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool {
+        self.0.get(instance.address).is_some_and(|applied| {
+            let block = Some(&instance.schema.block);
+            applied.provider == *instance.provider
+                && members_equal(instance.config, &applied.properties, block)
+                && members_equal(instance.provider_config, &applied.provider_config, None)
+        })
+    }
+}
+
+/// Compares an object with stored JSON, from which null arguments and absent blocks may be missing.
+/// Without a schema, any empty collection may be an absent block.
+pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Block>) -> bool {
+    let is_known = |name: &String| name.starts_with('$') || object.get(name).is_some();
+    let is_equal = |(name, value): (&anneal_hcl_value::Name, &Value)| {
+        let nested = block.and_then(|block| block.blocks.get(&**name));
+        match (stored.get(&**name), nested) {
+            (None, _) if value.is_null() => true,
+            (None, _) => (block.is_none() || nested.is_some()) && value.known_length() == Some(0),
+            (Some(Json::Object(json)), Some(nested)) if nested.nesting != Nesting::Map => {
+                members_equal(value, json, Some(&nested.block))
+            }
+            (Some(json), Some(nested)) => children_equal(value, json, &|item, json| {
+                let json = json.as_object();
+                json.is_some_and(|json| members_equal(item, json, Some(&nested.block)))
+            }),
+            (Some(json), None) => equals(value, json),
+        }
+    };
+    stored.keys().all(is_known) && object.entries().iter().all(is_equal)
+}
+
+fn equals(value: &Value, json: &Json) -> bool {
+    match (value.data(), json) {
+        (Data::Bool(flag), Json::Bool(stored)) => flag == stored,
+        (Data::String(text), Json::String(stored)) => **text == **stored,
+        (Data::Number(number), Json::Number(stored)) => {
+            Number::parse(&stored.to_string()).as_ref() == Some(number)
+        }
+        _ => children_equal(value, json, &equals),
+    }
+}
+
+fn children_equal(value: &Value, json: &Json, equal: &dyn Fn(&Value, &Json) -> bool) -> bool {
+    match (value.data(), json) {
+        (Data::Null, Json::Null) => true,
+        (Data::List(items) | Data::Tuple(items), Json::Array(stored)) => {
+            items.len() == stored.len() && items.iter().zip(stored).all(|(a, b)| equal(a, b))
+        }
+        (Data::Set(items), Json::Array(stored)) => {
+            let is_stored = |(at, item)| {
+                let (before, after) = stored.split_at(at);
+                after.iter().chain(before).any(|json| equal(item, json))
+            };
+            items.len() == stored.len() && items.iter().enumerate().all(is_stored)
+        }
+        (Data::Map(entries) | Data::Object(entries), Json::Object(stored)) => {
+            let is_stored = |(key, json): (&String, _)| {
+                entries.get(&**key).is_some_and(|item| equal(item, json))
+            };
+            entries.len() == stored.len() && stored.iter().all(is_stored)
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,184 @@
+//! Records the results of data sources during a preview, and replays the results during the apply.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
+use anneal_hcl_functions::Host;
+use anneal_hcl_host::providers::Plugins;
+use anneal_hcl_plan::{
+    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
+    Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
+};
+use anneal_hcl_value::schema::{FunctionSchema, Schema};
+use anneal_hcl_value::{Type, Value, json};
+
+use crate::{pin, remote_state};
+
+/// The typed JSON of each result, by a digest of the data source's address and arguments.
+pub(crate) type Results = BTreeMap<String, String>;
+
+/// Intercepts the reads of data sources, and forwards all other requests to the plugins.
+pub(crate) struct Recorder<'a> {
+    pub(crate) plugins: &'a Plugins,
+    pub(crate) host: &'a dyn Host,
+    /// The directories of the plan and of the apply, if they differ.
+    pub(crate) copies: Option<(&'a str, &'a str)>,
+    pub(crate) reviewed: &'a Results,
+    pub(crate) results: RefCell<Results>,
+}
+
+impl Recorder<'_> {
+    fn reviewed(&self, key: Option<&String>) -> Option<Value> {
+        json::decode_typed(self.reviewed.get(key?)?, &Type::Dynamic).ok()
+    }
+
+    /// Reads from the plugins. Paths in the apply's directory are redirected to the plan's.
+    fn read_plugins(&self, mut requests: Vec<ReadRequest>) -> Vec<Response<Value>> {
+        let Some((plan, apply)) = self.copies else {
+            return self.plugins.read(&requests);
+        };
+        for request in &mut requests {
+            request.config = replace_text(&request.config, apply, plan);
+        }
+        let mut responses = self.plugins.read(&requests);
+        for value in responses.iter_mut().filter_map(|it| it.value.as_mut()) {
+            *value = replace_text(value, plan, apply);
+        }
+        responses
+    }
+
+    /// A data source that may write files runs again even if its result is replayed, because
+    /// another preview may have rebuilt the plan's directory since the review.
+    fn needs_plugin(&self, request: &ReadRequest, is_replayed: bool) -> bool {
+        let provider = &request.provider.config.provider;
+        let writes_files = self.copies.is_some() && pin::uses_disk(provider);
+        !provider.is_builtin() && (!is_replayed || writes_files)
+    }
+}
+
+/// Returns `None` for an ephemeral resource, whose value must not be recorded.
+fn key(request: &ReadRequest) -> Option<String> {
+    if request.address.resource.mode != ResourceMode::Data {
+        return None;
+    }
+    let text = format!(
+        "{} {}",
+        request.address,
+        json::encode(&request.config).ok()?
+    );
+    Some(blake3::hash(text.as_bytes()).to_string())
+}
+
+fn replace_text(value: &Value, from: &str, to: &str) -> Value {
+    match value.as_str() {
+        Some(text) if text.contains(from) => Value::string(text.replace(from, to)),
+        _ => value.map_children(|_, child| replace_text(child, from, to)),
+    }
+}
+
+impl Providers for Recorder<'_> {
+    fn read(&self, requests: &[ReadRequest]) -> Vec<Response<Value>> {
+        let lookups = requests.iter().map(|request| {
+            let key = key(request);
+            let reviewed = self.reviewed(key.as_ref());
+            let is_forwarded = self.needs_plugin(request, reviewed.is_some());
+            (request, key, reviewed, is_forwarded)
+        });
+        let lookups: Vec<_> = lookups.collect();
+        let forwarded = lookups.iter().filter(|it| it.3).map(|it| it.0.clone());
+        let mut responses = self.read_plugins(forwarded.collect()).into_iter();
+        let respond = |(request, key, reviewed, is_forwarded): (&ReadRequest, _, _, bool)| {
+            let fresh = is_forwarded.then(|| responses.next()).flatten();
+            let response = match (fresh, reviewed) {
+                (Some(fresh), _) if fresh.value.is_none() => fresh,
+                (_, Some(reviewed)) => Response::ok(reviewed),
+                (Some(fresh), None) => fresh,
+                (None, None) => remote_state::read(&request.config, self.host),
+            };
+            if let (Some(key), Some(value)) = (key, &response.value)
+                && let Ok(text) = json::encode_typed(value, &Type::Dynamic)
+            {
+                self.results.borrow_mut().insert(key, text);
+            }
+            response
+        };
+        lookups.into_iter().map(respond).collect()
+    }
+
+    fn provider_schema(&self, provider: &ProviderAddress) -> Result<Arc<Schema>, String> {
+        self.plugins.provider_schema(provider)
+    }
+
+    fn meta_schema(&self, provider: &ProviderAddress) -> Result<Option<Arc<Schema>>, String> {
+        self.plugins.meta_schema(provider)
+    }
+
+    fn resource_schema(
+        &self,
+        provider: &ProviderAddress,
+        mode: ResourceMode,
+        type_name: &str,
+    ) -> Result<Option<Arc<Schema>>, String> {
+        self.plugins.resource_schema(provider, mode, type_name)
+    }
+
+    fn resource_types(&self, provider: &ProviderAddress, mode: ResourceMode) -> Vec<String> {
+        self.plugins.resource_types(provider, mode)
+    }
+
+    fn validate_provider(&self, provider: &ProviderAddress, config: &Value) -> Response<()> {
+        self.plugins.validate_provider(provider, config)
+    }
+
+    fn configure(&self, instance: &ProviderInstance, config: &Value) -> Response<()> {
+        match self.copies {
+            Some((plan, apply)) => {
+                (self.plugins).configure(instance, &replace_text(config, apply, plan))
+            }
+            None => self.plugins.configure(instance, config),
+        }
+    }
+
+    fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {
+        self.plugins.validate(requests)
+    }
+
+    fn upgrade(&self, requests: &[UpgradeRequest]) -> Vec<Response<Value>> {
+        self.plugins.upgrade(requests)
+    }
+
+    fn refresh(&self, requests: &[RefreshRequest]) -> Vec<Response<ProviderObject>> {
+        self.plugins.refresh(requests)
+    }
+
+    fn plan(&self, requests: &[PlanRequest]) -> Vec<Response<PlannedObject>> {
+        self.plugins.plan(requests)
+    }
+
+    fn import(&self, requests: &[ImportRequest]) -> Vec<Response<ProviderObject>> {
+        self.plugins.import(requests)
+    }
+
+    fn move_state(&self, request: &MoveRequest) -> Response<ProviderObject> {
+        self.plugins.move_state(request)
+    }
+
+    fn function_schema(
+        &self,
+        provider: &ProviderAddress,
+        name: &str,
+    ) -> Result<Option<Arc<FunctionSchema>>, String> {
+        self.plugins.function_schema(provider, name)
+    }
+
+    fn call_function(
+        &self,
+        provider: &ProviderAddress,
+        name: &str,
+        arguments: &[Value],
+    ) -> Result<Value, String> {
+        self.plugins.call_function(provider, name, arguments)
+    }
+}

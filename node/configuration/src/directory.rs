@@ -1,0 +1,171 @@
+//! The directory in which a configuration is planned and applied.
+//!
+//! An embedded member uses the user's own directory. A member of a cluster keeps two copies of the
+//! uploaded files for each stack, so that a preview never alters the files of running actions:
+//!
+//! ```text
+//! HOST_DIRECTORY/configurations/CLUSTER/NAMESPACE/STACK/
+//!     plan/           rebuilt for each plan from the upload and the generated files in apply/
+//!     apply/          used by engines; updated only when a plan is applied
+//!     manifest.json   the upload that apply/ contains
+//!     lock            held during a plan
+//! ```
+//!
+//! Paths end up in attributes, so expressions see only the paths of `apply/`.
+
+mod copies;
+mod tree;
+
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+use anneal_planner::configuration::ConfigurationRequest;
+use anneal_planner::submit::SubmitError;
+use anneal_proto::v1;
+
+use self::copies::{Copies, Upload};
+
+/// Maximum length of a name that is used as a directory name without change, in bytes.
+const MAX_PLAIN_NAME_BYTES: usize = 100;
+
+pub(crate) struct WorkingDirectory<'a> {
+    /// The root module during the plan.
+    pub(crate) plan_root: PathBuf,
+    /// The root module during the apply.
+    pub(crate) apply_root: String,
+    /// The value of `path.cwd`.
+    pub(crate) cwd: String,
+    copies: Option<Copies<'a>>,
+}
+
+impl<'a> WorkingDirectory<'a> {
+    pub(crate) fn local(configuration: &v1::Configuration) -> Result<Self, SubmitError> {
+        let mut root = PathBuf::from(&configuration.local_directory);
+        if !root.is_absolute() {
+            let reason = "`local_directory` must be an absolute path";
+            return Err(SubmitError::Argument(reason.to_owned()));
+        }
+        root.extend(root_module(configuration)?);
+        let apply_root = root.display().to_string();
+        Ok(Self {
+            cwd: match configuration.cwd.is_empty() {
+                true => apply_root.clone(),
+                false => configuration.cwd.clone(),
+            },
+            plan_root: root,
+            apply_root,
+            copies: None,
+        })
+    }
+
+    /// Waits for other plans of the stack, and then writes the uploaded files.
+    pub(crate) fn uploaded(
+        host_directory: &Path,
+        request: &ConfigurationRequest<'a>,
+        configuration: &'a v1::Configuration,
+    ) -> Result<Self, SubmitError> {
+        let root = root_module(configuration)?;
+        for path in request.files.keys() {
+            check_relative(path)?;
+            let mut parents = Path::new(path).ancestors().filter_map(Path::to_str).skip(1);
+            if let Some(parent) = parents.find(|it| request.files.contains_key(*it)) {
+                let reason = format!("the uploaded path {parent:?} is both a file and a directory");
+                return Err(SubmitError::Argument(reason));
+            }
+        }
+        let namespace = match request.header.namespace.as_str() {
+            "" => "default",
+            namespace => namespace,
+        };
+        let mut base = std::path::absolute(host_directory).map_err(disk_error)?;
+        base.push("configurations");
+        base.extend([request.cluster_id, namespace, &request.header.name].map(directory_name));
+        let upload = Upload {
+            root,
+            files: request.files,
+            executables: configuration.executables.iter().map(|it| &**it).collect(),
+        };
+        let copies = Copies::prepare(&base, upload, request.stack.is_some()).map_err(disk_error)?;
+        let [plan_root, apply_root] = [&copies.plan, &copies.apply].map(|top| {
+            let mut path = top.clone();
+            path.extend(root);
+            path
+        });
+        let apply_root = apply_root.display().to_string();
+        Ok(Self {
+            plan_root,
+            cwd: apply_root.clone(),
+            apply_root,
+            copies: Some(copies),
+        })
+    }
+
+    /// Returns the top directories of the plan and of the apply, if the files were uploaded.
+    pub(crate) fn copies(&self) -> Option<(&str, &str)> {
+        let copies = self.copies.as_ref()?;
+        copies.plan.to_str().zip(copies.apply.to_str())
+    }
+
+    /// Makes the uploaded files, and the files that the plan generated, available to engines.
+    pub(crate) fn publish(&self) -> Result<(), SubmitError> {
+        let published = self.copies.as_ref().map_or(Ok(()), Copies::publish);
+        published.map_err(disk_error)
+    }
+}
+
+/// Returns the path of the root module, or `None` if the root module is the top directory.
+fn root_module(configuration: &v1::Configuration) -> Result<Option<&str>, SubmitError> {
+    match configuration.root.as_str() {
+        "" | "." => Ok(None),
+        root => check_relative(root).map(|()| Some(root)),
+    }
+}
+
+fn check_relative(path: &str) -> Result<(), SubmitError> {
+    let is_name = |part: &str| {
+        let first = Path::new(part).components().next();
+        matches!(first, Some(Component::Normal(_))) && !part.contains('\0')
+    };
+    match path.split('/').all(is_name) {
+        true => Ok(()),
+        false => Err(SubmitError::Argument(format!(
+            "invalid path {path:?}: a path must be relative, without empty, `.` or `..` parts"
+        ))),
+    }
+}
+
+fn directory_name(name: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
+    match (1..=MAX_PLAIN_NAME_BYTES).contains(&name.len()) && name.chars().all(is_plain) {
+        true => name.to_owned(),
+        false => format!("+{}", &blake3::hash(name.as_bytes()).to_hex()[..32]),
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
+fn disk_error(error: io::Error) -> SubmitError {
+    SubmitError::Internal(format!("cannot write the working directory: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_cannot_leave_the_top_directory() {
+        for path in [
+            "",
+            "/etc/x",
+            "../x",
+            "a/../../x",
+            "a//b",
+            "a/./b",
+            "a/",
+            "a\0",
+        ] {
+            assert!(check_relative(path).is_err(), "{path:?}");
+        }
+        assert!(check_relative("app/.terraform/a..b").is_ok());
+        assert!(directory_name("..").starts_with('+'));
+    }
+}

@@ -1,0 +1,127 @@
+//! Operations on directory trees. Symbolic links are copied or replaced, and never followed.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// The properties by which a changed entry is recognized.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Entry {
+    Directory,
+    Link(PathBuf),
+    File {
+        bytes: u64,
+        modified: SystemTime,
+        mode: u32,
+    },
+}
+
+/// The entries of a tree, by their paths from the top. Parents sort before their children.
+pub(super) type Tree = BTreeMap<PathBuf, Entry>;
+
+/// Lists a tree, except sockets, pipes and devices. Running actions may delete entries meanwhile.
+pub(super) fn scan(top: &Path) -> io::Result<Tree> {
+    let mut tree = Tree::new();
+    let mut pending = vec![PathBuf::new()];
+    while let Some(directory) = pending.pop() {
+        let children = if_exists(fs::read_dir(top.join(&directory)))?;
+        for child in children.into_iter().flatten() {
+            let path = directory.join(child?.file_name());
+            let Some(entry) = if_exists(describe(&top.join(&path)))?.flatten() else {
+                continue;
+            };
+            if entry == Entry::Directory {
+                pending.push(path.clone());
+            }
+            tree.insert(path, entry);
+        }
+    }
+    Ok(tree)
+}
+
+fn describe(path: &Path) -> io::Result<Option<Entry>> {
+    let metadata = fs::symlink_metadata(path)?;
+    Ok(if metadata.is_dir() {
+        Some(Entry::Directory)
+    } else if metadata.is_symlink() {
+        Some(Entry::Link(fs::read_link(path)?))
+    } else if metadata.is_file() {
+        Some(Entry::File {
+            bytes: metadata.len(),
+            modified: metadata.modified()?,
+            mode: metadata.permissions().mode(),
+        })
+    } else {
+        None
+    })
+}
+
+pub(super) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(None)
+        }
+        other => other.map(Some),
+    }
+}
+
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    match if_exists(fs::symlink_metadata(path))? {
+        None => Ok(()),
+        Some(metadata) if metadata.is_dir() => fs::remove_dir_all(path),
+        Some(_) => fs::remove_file(path),
+    }
+}
+
+/// Creates a directory and its parents below `top`, replacing any file or link in their place.
+pub(super) fn create_directory(top: &Path, path: &Path) -> io::Result<()> {
+    let mut current = top.to_owned();
+    for name in path {
+        current.push(name);
+        let metadata = if_exists(fs::symlink_metadata(&current))?;
+        if !metadata.as_ref().is_some_and(Metadata::is_dir) {
+            remove(&current)?;
+            fs::create_dir(&current)?;
+        }
+    }
+    Ok(())
+}
+
+/// Replaces an entry atomically with the result of `create`, because a script may be running.
+fn replace(
+    top: &Path,
+    path: &Path,
+    create: impl FnOnce(&Path) -> io::Result<()>,
+) -> io::Result<()> {
+    create_directory(top, path.parent().unwrap_or(Path::new("")))?;
+    let (temporary, target) = (top.with_extension("new"), top.join(path));
+    remove(&temporary)?;
+    create(&temporary)?;
+    if fs::symlink_metadata(&target).is_ok_and(|it| it.is_dir()) {
+        remove(&target)?;
+    }
+    fs::rename(temporary, target)
+}
+
+pub(super) fn write(top: &Path, path: &Path, content: &[u8], executable: bool) -> io::Result<()> {
+    replace(top, path, |file| {
+        fs::write(file, content)?;
+        let mode = if executable { 0o755 } else { 0o644 };
+        fs::set_permissions(file, Permissions::from_mode(mode))
+    })
+}
+
+/// Copies an entry with its permissions and its modification time.
+pub(super) fn copy(from: &Path, to: &Path, path: &Path, entry: &Entry) -> io::Result<()> {
+    match entry {
+        Entry::Directory => create_directory(to, path),
+        Entry::Link(target) => replace(to, path, |link| symlink(target, link)),
+        Entry::File { modified, .. } => replace(to, path, |file| {
+            fs::copy(from, file)?;
+            File::open(file)?.set_modified(*modified)
+        }),
+    }
+}

@@ -1,0 +1,70 @@
+//! The summary and the document that describe a plan to the user.
+
+use std::io::Write as _;
+
+use anneal_hcl_config::InputValues;
+use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_plan::{Action, Context, DeposedObject, Plan};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_planner::configuration::{PlannedInstance, StoredStack};
+use anneal_proto::v1;
+use anneal_tfplan::{json, render};
+
+use crate::stored::managed_address;
+
+/// Returns the replaced objects that still await their deletion.
+pub(crate) fn deposed(stack: &StoredStack) -> Vec<DeposedObject> {
+    let instances = stack.instances.iter().filter(|it| it.is_deposed);
+    let objects = instances.filter_map(|instance| {
+        Some(DeposedObject {
+            address: managed_address(&instance.name)?,
+            key: format!("{:08x}", instance.id),
+        })
+    });
+    objects.collect()
+}
+
+/// Returns a summary with the counts and the deferred blocks.
+pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewSummary {
+    let count = |wanted: fn(Action) -> bool| {
+        let changes = plan.resources.iter();
+        let managed = changes.filter(|it| it.address.resource.mode == ResourceMode::Managed);
+        managed.filter(|change| wanted(change.action)).count() as u64
+    };
+    v1::PreviewSummary {
+        create: count(|action| action == Action::Create),
+        update: count(|action| action == Action::Update),
+        replace: count(Action::is_replace),
+        delete: count(|action| action == Action::Delete),
+        unchanged: count(|action| action == Action::NoOp),
+        import: instances.iter().filter(|it| it.import.is_some()).count() as u64,
+        drifted: plan.drift.len() as u64,
+        deferred: plan.deferred.keys().map(ToString::to_string).collect(),
+        ..v1::PreviewSummary::default()
+    }
+}
+
+/// Renders the plan. `notes` are part of the text, because pipelines publish only the text.
+pub(crate) fn write(
+    configuration: &v1::Configuration,
+    context: Context<'_>,
+    inputs: &InputValues,
+    plan: &Plan,
+    notes: &[String],
+) -> Result<Vec<u8>, Diagnostic> {
+    let mut out = Vec::new();
+    let style = render::Options {
+        color: configuration.color,
+        destroy: configuration.destroy,
+    };
+    let written = match configuration.terraform_json {
+        true => json::write_plan(&mut out, plan, context, inputs),
+        false => render::write_plan(&mut out, plan, style).and_then(|()| {
+            notes
+                .iter()
+                .try_for_each(|it| writeln!(out, "\nNote: {it}"))
+        }),
+    };
+    written.map_err(|error| Diagnostic::error(format!("cannot write the plan: {error}")))?;
+    Ok(out)
+}

@@ -1,0 +1,97 @@
+//! The declaration that remains after a destroy with targets. No definition is compiled again.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use anneal_definition::{Compiled, CompiledOutput, Evaluator as _, KnownValue, Lookup, Reference};
+use anneal_hcl_compile::HclEvaluator;
+use anneal_hcl_config::Config;
+use anneal_hcl_plan::{Action, Plan};
+
+use crate::stored::{Stored, managed_address};
+
+/// Adds the remaining outputs to `compiled`, and returns the resources that keep their stored
+/// definitions.
+pub(crate) fn keep_remainder(
+    compiled: &mut Compiled,
+    config: &Config,
+    plan: &Plan,
+    stored: &Stored<'_>,
+) -> BTreeSet<String> {
+    let retained = retained(plan, stored);
+    let outputs = stored.stack.outputs.iter().filter_map(|(name, body)| {
+        let references = references(|it| drop(HclEvaluator.evaluate_output(body, it)));
+        let survives = references.iter().all(|it| retained.contains(&it.resource));
+        let declared = config.root().module.outputs.get(name.as_str());
+        survives.then(|| CompiledOutput {
+            name: name.clone(),
+            description: declared.and_then(|output| output.description.clone()),
+            body: body.to_vec(),
+            references: references.into_iter().collect(),
+        })
+    });
+    compiled.outputs = outputs.collect();
+    retained
+}
+
+/// Drops the deleted resources, the resources without an instance, and the data sources and
+/// conditions that reference a dropped resource.
+fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
+    let mut retained = stored.stack.declared.clone();
+    retained.retain(|name| stored.current.contains_key(&**name));
+    // An object that has vanished has no planned change.
+    let vanished = plan
+        .drift
+        .iter()
+        .filter(|it| plan.covers_instance(&it.address));
+    let changes = plan.resources.iter().chain(vanished);
+    for change in changes.filter(|change| change.action == Action::Delete) {
+        let deleted = change.previous_address.as_ref().unwrap_or(&change.address);
+        retained.remove(&deleted.to_resource_name());
+    }
+    let others = stored.current.values();
+    let others = others.filter(|instance| managed_address(&instance.name).is_none());
+    let others = others.map(|instance| {
+        let needed = references(|it| drop(HclEvaluator.evaluate_partial(&instance.body, it)));
+        (&instance.name, needed)
+    });
+    let others: Vec<_> = others.collect();
+    loop {
+        let count = retained.len();
+        for (name, needed) in &others {
+            if needed.iter().any(|it| !retained.contains(&it.resource)) {
+                retained.remove(*name);
+            }
+        }
+        if retained.len() == count {
+            return retained;
+        }
+    }
+}
+
+/// Returns the attributes that `evaluate` looks up.
+fn references(evaluate: impl FnOnce(&dyn Lookup)) -> BTreeSet<Reference> {
+    let collector = Collector(RefCell::default());
+    evaluate(&collector);
+    collector.0.into_inner()
+}
+
+struct Collector(RefCell<BTreeSet<Reference>>);
+
+impl Lookup for Collector {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
+        None
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        self.0.borrow_mut().insert(Reference {
+            resource: resource.to_owned(),
+            attribute: Some(attribute.to_owned()),
+        });
+        None
+    }
+}

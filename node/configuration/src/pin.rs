@@ -1,0 +1,61 @@
+//! Decides whether a stack must run on the host that has its working directory.
+
+use std::path::Path;
+
+use anneal_hcl_config::Config;
+use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
+use anneal_hcl_plan::Plan;
+use anneal_hcl_value::Value;
+use serde_json::Value as Json;
+
+/// The key of the pinned host in the head of a stack.
+const HOST_KEY: &str = "host";
+
+/// Maximum length of an argument that is checked for being a path, in bytes.
+const MAX_PATH_BYTES: usize = 1024;
+
+/// Returns whether the provider's purpose is to read, write or run local files.
+pub(crate) fn uses_disk(provider: &ProviderAddress) -> bool {
+    matches!(&*provider.type_name, "local" | "archive" | "external")
+}
+
+/// Returns whether the apply may use the working directory. `root` is the root module during the
+/// plan, and `apply_top` is the top directory during the apply.
+pub(crate) fn is_needed(config: &Config, plan: &Plan, root: &Path, apply_top: &str) -> bool {
+    let mut blocks = config.modules().flat_map(|it| it.module.resources.values());
+    let instances = plan.configs.iter();
+    let instances = instances.filter(|it| it.0.resource.mode != ResourceMode::Ephemeral);
+    let mut arguments = instances
+        .map(|it| it.1)
+        .chain(plan.provider_configs.values());
+    blocks.any(|block| !block.provisioners.is_empty())
+        || config.provider_requirements().keys().any(uses_disk)
+        || arguments.any(|value| names_file(value, root, apply_top))
+}
+
+/// A plain word that matches a directory, such as `app`, is more likely a name than a path.
+fn names_file(value: &Value, root: &Path, apply_top: &str) -> bool {
+    let Some(text) = value.as_str() else {
+        return value.children().any(|it| names_file(it, root, apply_top));
+    };
+    let is_relative_path = text.len() <= MAX_PATH_BYTES && !text.starts_with('/');
+    let exists = || {
+        let metadata = root.join(text).metadata();
+        metadata.is_ok_and(|it| it.is_file() || text.contains('/'))
+    };
+    text.contains(apply_top) || (is_relative_path && exists())
+}
+
+/// Returns the pinned host from the text of a stack's head.
+pub(crate) fn stored(head: &str) -> Option<String> {
+    let head: Json = serde_json::from_str(head).ok()?;
+    head.get(HOST_KEY)?.as_str().map(str::to_owned)
+}
+
+/// Adds the pinned host to the text of a stack's head.
+pub(crate) fn store(head: &mut String, host: &str) {
+    if let Ok(Json::Object(mut fields)) = serde_json::from_str(head) {
+        fields.insert(HOST_KEY.to_owned(), host.into());
+        *head = Json::Object(fields).to_string();
+    }
+}

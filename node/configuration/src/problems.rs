@@ -1,0 +1,78 @@
+//! Converts diagnostics to the problems of the API.
+
+use anneal_definition::budget::{self, Exhausted};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_planner::submit::{InvalidTemplate, SubmitError};
+use anneal_proto::v1;
+
+/// Maximum number of problems in a response. A mistake in a block with `count` repeats for every
+/// instance.
+const MAX_PROBLEMS: usize = 50;
+
+/// The reason why no plan is returned.
+pub(crate) enum Failure {
+    Invalid(Diagnostics),
+    Other(SubmitError),
+}
+
+impl Failure {
+    /// Returns the error for the caller, with the diagnostics that were collected `earlier`.
+    pub(crate) fn into_error(self, mut earlier: Diagnostics) -> SubmitError {
+        match self {
+            Self::Other(error) => error,
+            Self::Invalid(diagnostics) => {
+                earlier.extend(diagnostics);
+                if let Some(Exhausted::Steps(limit)) = budget::exhausted() {
+                    let summary = format!("the limit is {limit} steps");
+                    let advice = "Raise the limit with --max-template-steps.";
+                    earlier.push(Diagnostic::warning(summary).with_detail(advice));
+                }
+                earlier.sort_by_key(|diagnostic| diagnostic.severity);
+                SubmitError::Invalid(InvalidTemplate {
+                    problems: to_problems(&earlier),
+                    total: earlier.len(),
+                })
+            }
+        }
+    }
+}
+
+impl From<Diagnostic> for Failure {
+    fn from(error: Diagnostic) -> Self {
+        Self::Invalid(vec![error])
+    }
+}
+
+impl From<Diagnostics> for Failure {
+    fn from(errors: Diagnostics) -> Self {
+        Self::Invalid(errors)
+    }
+}
+
+impl From<SubmitError> for Failure {
+    fn from(error: SubmitError) -> Self {
+        Self::Other(error)
+    }
+}
+
+pub(crate) fn to_problems(diagnostics: &[Diagnostic]) -> Vec<v1::Problem> {
+    let listed = diagnostics.iter().take(MAX_PROBLEMS);
+    listed.map(to_problem).collect()
+}
+
+fn to_problem(diagnostic: &Diagnostic) -> v1::Problem {
+    let mut problem = v1::Problem {
+        severity: diagnostic.severity.as_str().to_owned(),
+        field: diagnostic.context().unwrap_or_default(),
+        message: diagnostic.summary.to_string(),
+        rendered: diagnostic.to_string(),
+        ..v1::Problem::default()
+    };
+    if let Some(span) = &diagnostic.span {
+        let start = span.start();
+        problem.source = span.source().name().to_owned();
+        problem.line = u32::try_from(start.line).unwrap_or_default();
+        problem.column = u32::try_from(start.column).unwrap_or_default();
+    }
+    problem
+}

@@ -1,0 +1,272 @@
+//! The record of a reviewed plan, and the rules by which the plan becomes stale.
+//!
+//! The client holds the record between the preview and the apply. The plan id is the record's
+//! digest. Engines keep working meanwhile, so the instances that were unfinished during the review
+//! may differ at the apply, as long as no further object is destroyed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anneal_hcl_config::Config;
+use anneal_hcl_config::address::InstanceAddress;
+use anneal_hcl_plan::{Plan, ResourceChange};
+use anneal_hcl_value::json;
+use anneal_planner::configuration::{
+    ConfigurationRequest, InstanceAction, PlannedInstance, Purpose,
+};
+use anneal_planner::submit::SubmitError;
+use anneal_proto::v1;
+use prost::Message;
+
+use crate::stored::Stored;
+
+/// The version of the record's format and meaning. Records of other versions are stale.
+const VERSION: u32 = 1;
+
+/// Length of a plan id, in hexadecimal digits.
+const PLAN_ID_DIGITS: usize = 32;
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Record {
+    #[prost(uint32, tag = "1")]
+    version: u32,
+    #[prost(uint64, tag = "2")]
+    stack_id: u64,
+    #[prost(uint64, tag = "3")]
+    revision: u64,
+    /// The time of the preview, in seconds since the Unix epoch.
+    #[prost(int64, tag = "4")]
+    pub(crate) time: i64,
+    /// The source of `uuid` and `bcrypt`. Also keeps the plan id from revealing a secret.
+    #[prost(bytes = "vec", tag = "5")]
+    seed: Vec<u8>,
+    /// Whether the plan relies on drift detection instead of reading unchanged objects.
+    #[prost(bool, tag = "6")]
+    pub(crate) trusts_observations: bool,
+    /// The digest of the sources, the variables and the options.
+    #[prost(bytes = "vec", tag = "7")]
+    pub(crate) inputs: Vec<u8>,
+    /// The digest of each file that a function has read.
+    #[prost(btree_map = "string, bytes", tag = "8")]
+    pub(crate) files: BTreeMap<String, Vec<u8>>,
+    #[prost(btree_map = "string, string", tag = "9")]
+    pub(crate) data_sources: BTreeMap<String, String>,
+    #[prost(btree_map = "string, message", tag = "10")]
+    changes: BTreeMap<String, Change>,
+    /// The resources that had work pending or in progress.
+    #[prost(string, repeated, tag = "11")]
+    unfinished: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Change {
+    #[prost(string, tag = "1")]
+    action: String,
+    #[prost(uint64, optional, tag = "2")]
+    instance: Option<u64>,
+    /// The attributes whose planned values were not wholly known.
+    #[prost(string, repeated, tag = "3")]
+    unknown: Vec<String>,
+    /// The digest of the other attributes that change.
+    #[prost(bytes = "vec", tag = "4")]
+    digest: Vec<u8>,
+}
+
+impl Record {
+    /// Returns the record of the reviewed plan, or `None` for a preview.
+    pub(crate) fn reviewed(
+        request: &ConfigurationRequest<'_>,
+    ) -> Result<Option<Self>, SubmitError> {
+        let Purpose::Apply { record } = request.purpose else {
+            return Ok(None);
+        };
+        let decoded = Self::decode(record).ok();
+        let decoded = decoded.filter(|_| request.header.plan_id == Some(plan_id(record)));
+        let decoded = decoded.ok_or_else(|| stale("the record belongs to another plan"))?;
+        if decoded.version != VERSION {
+            return Err(stale("another version of Anneal created the plan"));
+        }
+        if (decoded.stack_id, decoded.revision) != base(request) {
+            return Err(stale("the stack has changed since the plan was created"));
+        }
+        Ok(Some(decoded))
+    }
+
+    /// Starts the record of a plan. An apply repeats the choices of the `reviewed` plan.
+    pub(crate) fn begin(request: &ConfigurationRequest<'_>, reviewed: Option<&Self>) -> Self {
+        let (stack_id, revision) = base(request);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let now = now.map_or(0, |elapsed| elapsed.as_secs().cast_signed());
+        let is_observed = request.stack.is_some_and(|it| it.observed_ms.is_some());
+        let trusts = is_observed && !request.header.refresh;
+        Self {
+            version: VERSION,
+            stack_id,
+            revision,
+            time: reviewed.map_or(now, |it| it.time),
+            seed: reviewed.map_or_else(rand::random, Self::seed).to_vec(),
+            trusts_observations: reviewed.map_or(trusts, |it| it.trusts_observations),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn seed(&self) -> [u8; 32] {
+        self.seed[..].try_into().unwrap_or_default()
+    }
+
+    /// Records the actions. Attributes that were unknown in the `reviewed` plan are not digested.
+    pub(crate) fn set_changes(
+        &mut self,
+        plan: &Plan,
+        instances: &[PlannedInstance],
+        stored: &Stored<'_>,
+        reviewed: Option<&Self>,
+    ) {
+        let planned: BTreeMap<_, _> = plan.resources.iter().map(|it| (&it.address, it)).collect();
+        for instance in instances {
+            let Some(action) = action_name(instance) else {
+                continue;
+            };
+            let mut change = Change {
+                action: action.to_owned(),
+                instance: instance.instance,
+                ..Change::default()
+            };
+            let address = InstanceAddress::from_resource_name(&instance.name);
+            if let Some(planned) = address.and_then(|address| planned.get(&address).copied()) {
+                let earlier = reviewed.and_then(|it| it.changes.get(&instance.name));
+                change.describe(planned, earlier.map_or(&[], |it| &it.unknown));
+            }
+            self.changes.insert(instance.name.clone(), change);
+        }
+        let names = stored.stack.declared.iter().map(String::as_str);
+        let names: BTreeSet<_> = names.chain(stored.current.keys().copied()).collect();
+        let is_unfinished = |name: &&str| stored.current.get(name).is_none_or(|it| !it.is_settled);
+        let unfinished = names.into_iter().filter(is_unfinished);
+        self.unfinished = unfinished.map(str::to_owned).collect();
+    }
+
+    /// Returns why this plan differs from the `reviewed` plan, if the plans differ.
+    pub(crate) fn difference(&self, reviewed: &Self) -> Option<String> {
+        let is_modified = |(path, digest): &(&String, &Vec<u8>)| {
+            reviewed.files.get(*path).is_some_and(|it| it != *digest)
+        };
+        if let Some((path, _)) = self.files.iter().find(is_modified) {
+            return Some(format!("the file {path} has changed"));
+        }
+        let mut names = self.changes.keys().chain(reviewed.changes.keys());
+        let name = names.find(|name| !reviewed.allows(name, self.changes.get(*name)))?;
+        let address = InstanceAddress::from_resource_name(name);
+        let address = address.map_or_else(|| name.clone(), |it| it.to_string());
+        Some(format!("the planned change of {address} is now different"))
+    }
+
+    fn allows(&self, name: &String, now: Option<&Change>) -> bool {
+        let reviewed = self.changes.get(name);
+        let is_same_action = now.zip(reviewed).is_some_and(|(now, reviewed)| {
+            now.action == reviewed.action && now.instance == reviewed.instance
+        });
+        if now.is_some_and(Change::is_destructive) && !is_same_action {
+            return false;
+        }
+        if self.unfinished.binary_search(name).is_ok() {
+            return true;
+        }
+        let Some(reviewed) = reviewed else {
+            return false;
+        };
+        // Finished work may have supplied an unknown value, which then needs a smaller change.
+        let may_shrink = !self.unfinished.is_empty() && !reviewed.unknown.is_empty();
+        match now {
+            Some(now) if is_same_action => now.digest == reviewed.digest,
+            Some(now) => may_shrink && now.action == "update" && reviewed.action == "replace",
+            None => may_shrink,
+        }
+    }
+}
+
+impl Change {
+    fn is_destructive(&self) -> bool {
+        matches!(&*self.action, "replace" | "delete" | "forget")
+    }
+
+    /// Unchanged attributes are left out, because some differ at every refresh.
+    fn describe(&mut self, planned: &ResourceChange, skipped: &[String]) {
+        let mut hasher = blake3::Hasher::new();
+        for (name, after) in planned.after.entries() {
+            let before = planned.before.get(name);
+            let is_unchanged = before.is_some_and(|it| it.known_equals(after) == Some(true));
+            if !after.is_wholly_known() {
+                self.unknown.push(name.to_string());
+            } else if !is_unchanged && !skipped.iter().any(|it| **it == **name) {
+                let text = json::encode(&after.unmark_deep().0).unwrap_or_default();
+                add(&mut hasher, name.as_bytes());
+                add(&mut hasher, text.as_bytes());
+            }
+        }
+        self.digest = hasher.finalize().as_bytes().to_vec();
+    }
+}
+
+/// Returns `None` if the apply leaves the object alone.
+fn action_name(instance: &PlannedInstance) -> Option<&'static str> {
+    Some(match instance.action {
+        InstanceAction::Unchanged => instance.import.as_ref().map(|_| "import")?,
+        InstanceAction::Create => "create",
+        InstanceAction::Update => "update",
+        InstanceAction::Replace { .. } => "replace",
+        InstanceAction::Delete => "delete",
+        InstanceAction::Forget => "forget",
+    })
+}
+
+fn base(request: &ConfigurationRequest<'_>) -> (u64, u64) {
+    request.stack.map_or((0, 0), |it| (it.id, it.revision))
+}
+
+pub(crate) fn plan_id(record: &[u8]) -> String {
+    blake3::hash(record).to_hex()[..PLAN_ID_DIGITS].to_owned()
+}
+
+pub(crate) fn stale(reason: &str) -> SubmitError {
+    SubmitError::PlanOutdated(reason.to_owned())
+}
+
+/// Returns the digest of everything that the user supplies, except files that functions read.
+pub(crate) fn digest_inputs(
+    request: &ConfigurationRequest<'_>,
+    config: &Config,
+    lock_file: Option<&str>,
+) -> Vec<u8> {
+    let header = request.header;
+    let configuration = header.configuration.clone().map(|it| v1::Configuration {
+        color: false,
+        terraform_json: false,
+        accept_changes: false,
+        executables: Vec::new(),
+        ..it
+    });
+    let relevant = v1::SubmitHeader {
+        name: header.name.clone(),
+        options: header.options,
+        tags: header.tags.clone(),
+        replace: header.replace.clone(),
+        configuration,
+        ..v1::SubmitHeader::default()
+    };
+    let mut hasher = blake3::Hasher::new();
+    add(&mut hasher, &relevant.encode_to_vec());
+    add(&mut hasher, request.cluster_id.as_bytes());
+    add(&mut hasher, request.terraform_state.unwrap_or_default());
+    add(&mut hasher, lock_file.unwrap_or_default().as_bytes());
+    for source in config.modules().flat_map(|node| &node.module.sources) {
+        add(&mut hasher, source.name().as_bytes());
+        add(&mut hasher, source.text().as_bytes());
+    }
+    hasher.finalize().as_bytes().to_vec()
+}
+
+fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
+    hasher.update(&(bytes.len() as u64).to_le_bytes());
+    hasher.update(bytes);
+}

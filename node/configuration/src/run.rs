@@ -1,0 +1,450 @@
+//! The steps of a preview or an apply.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::fs;
+use std::path::Path;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use anneal_definition::{Compiled, budget};
+use anneal_hcl_compile::{Compilation, CompileOptions};
+use anneal_hcl_config::Config;
+use anneal_hcl_config::address::ProviderAddress;
+use anneal_hcl_host::files::{LocalHost, Phase};
+use anneal_hcl_host::providers::{LOCK_FILE, PluginOptions, PluginPool, Plugins};
+use anneal_hcl_plan::{AppliedConfigs, Context, DeferralReason, Options, Plan, Providers, State};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity, has_errors};
+use anneal_planner::configuration::{
+    ConfigurationPlan, ConfigurationRequest, PlannedInstance, Purpose, StoredStack,
+};
+use anneal_planner::submit::SubmitError;
+use anneal_proto::v1;
+use prost::Message as _;
+use serde_json::Value as Json;
+
+use crate::applied::Applied;
+use crate::data_sources::{Recorder, Results};
+use crate::directory::WorkingDirectory;
+use crate::files::TrackingHost;
+use crate::problems::{Failure, to_problems};
+use crate::record::{self, Record};
+use crate::stored::{self, Stored};
+use crate::{actions, document, load, partial_destroy, pin, remote_state, state_import};
+
+/// The `$program` of each provider.
+type Programs = BTreeMap<ProviderAddress, Json>;
+
+pub(crate) struct Run<'a> {
+    pub(crate) request: &'a ConfigurationRequest<'a>,
+    pub(crate) configuration: &'a v1::Configuration,
+    pub(crate) directory: &'a WorkingDirectory<'a>,
+    pub(crate) host_directory: &'a Path,
+    pub(crate) pool: &'a PluginPool,
+    /// Whether to stop after planning, without compiling.
+    pub(crate) is_display_only: bool,
+}
+
+/// A loaded configuration with running plugins.
+struct Session<'a> {
+    context: Context<'a>,
+    stored: &'a Stored<'a>,
+    programs: Programs,
+    lock_file: Option<String>,
+}
+
+/// The declaration and the actions that carry out a plan.
+#[derive(Default)]
+struct Changes {
+    compiled: Option<Compiled>,
+    retained: BTreeSet<String>,
+    instances: Vec<PlannedInstance>,
+    deferred_outputs: BTreeSet<String>,
+}
+
+impl Run<'_> {
+    pub(crate) fn execute(&self) -> Result<ConfigurationPlan, SubmitError> {
+        let reviewed = Record::reviewed(self.request)?;
+        let no_stack = StoredStack::default();
+        let stored = Stored::new(self.request.stack.unwrap_or(&no_stack));
+        let mut diagnostics = Diagnostics::new();
+        match self.plan(&stored, reviewed.as_ref(), &mut diagnostics) {
+            Ok(mut plan) => {
+                plan.summary.warnings = to_problems(&diagnostics);
+                Ok(plan)
+            }
+            Err(failure) => Err(failure.into_error(diagnostics)),
+        }
+    }
+
+    fn plan(
+        &self,
+        stored: &Stored<'_>,
+        reviewed: Option<&Record>,
+        diagnostics: &mut Diagnostics,
+    ) -> Result<ConfigurationPlan, Failure> {
+        let mut record = Record::begin(self.request, reviewed);
+        let root = &self.directory.plan_root;
+        let host = self.host(record.time);
+        let loaded = load::load(root, self.configuration, &host, diagnostics);
+        let loaded = loaded.ok_or_else(Diagnostics::new)?;
+        let lock_file = fs::read_to_string(root.join(LOCK_FILE)).ok();
+        record.inputs = record::digest_inputs(self.request, &loaded.config, lock_file.as_deref());
+        if reviewed.is_some_and(|reviewed| reviewed.inputs != record.inputs) {
+            let reason = "the configuration, its variables or its options have changed";
+            return Err(record::stale(reason).into());
+        }
+
+        let (state, plugins, programs) = self.start(&loaded.config, &host, stored)?;
+        diagnostics.extend_from_slice(plugins.warnings());
+        let no_results = Results::new();
+        let recorder = Recorder {
+            plugins: &plugins,
+            host: &host,
+            copies: self.directory.copies(),
+            reviewed: reviewed.map_or(&no_results, |it| &it.data_sources),
+            results: RefCell::default(),
+        };
+        let context = self.context(&loaded.config, &recorder, &host);
+        let session = Session {
+            context,
+            stored,
+            programs,
+            lock_file,
+        };
+
+        let mut options = self.options(&session, &record)?;
+        options.variables = loaded.inputs;
+        let (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
+        diagnostics.extend(found);
+        let plan = plan.filter(|_| !has_errors(diagnostics));
+        let mut plan = plan.ok_or_else(Diagnostics::new)?;
+        let changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
+        record.files = host.digests();
+        record.data_sources = recorder.results.take();
+        if let Some(changes) = &changes {
+            record.set_changes(&plan, &changes.instances, stored, reviewed);
+        }
+
+        let mut document = Vec::new();
+        if let Some(reviewed) = reviewed {
+            self.approve(&plan, &record, reviewed)?;
+        } else {
+            let (inputs, notes) = (&options.variables, self.notes(&plan));
+            document = document::write(self.configuration, context, inputs, &plan, &notes)?;
+        }
+        budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
+        Ok(self.finish(&plan, changes, &record, document))
+    }
+
+    fn context<'b>(
+        &'b self,
+        config: &'b Config,
+        providers: &'b dyn Providers,
+        host: &'b TrackingHost,
+    ) -> Context<'b> {
+        Context {
+            config,
+            providers,
+            host,
+            workspace: load::workspace(self.configuration),
+            cwd: &self.directory.cwd,
+        }
+    }
+
+    fn host(&self, time: i64) -> TrackingHost {
+        let host = LocalHost::new(&self.directory.plan_root, Phase::Plan).with_plan_time(time);
+        TrackingHost::new(host.with_reported_directory(self.directory.apply_root.clone()))
+    }
+
+    /// Reads the prior state, and starts the plugins that the state and the configuration need.
+    fn start(
+        &self,
+        config: &Config,
+        host: &TrackingHost,
+        stored: &Stored<'_>,
+    ) -> Result<(State, Plugins, Programs), Diagnostics> {
+        let mut options = PluginOptions {
+            host_dir: self.host_directory.to_owned(),
+            ..PluginOptions::for_directory(&self.directory.plan_root)
+        };
+        let parallelism = self.request.header.options.and_then(|it| it.parallelism);
+        if let Some(parallelism @ 1..) = parallelism {
+            options.parallelism = parallelism as usize;
+        }
+        let requirements = config.provider_requirements();
+        let mut state = match self.request.terraform_state {
+            Some(bytes) => {
+                let plugins = self
+                    .pool
+                    .plugins(&requirements, &BTreeMap::new(), &options)?;
+                let context = self.context(config, &plugins, host);
+                state_import::read(bytes, stored, self.configuration, context)?
+            }
+            None => stored.state()?,
+        };
+        let earlier = stored.programs(&state);
+        let plugins = self.pool.plugins(&requirements, &earlier, &options)?;
+        plugins.start_all();
+        if self.request.terraform_state.is_none() {
+            stored::assign_types(&mut state, stored, &plugins);
+        }
+        // The plan reports an unavailable provider at the block that needs the provider.
+        let providers = requirements.keys().chain(earlier.keys());
+        let programs = providers.filter_map(|it| Some((it.clone(), plugins.program(it).ok()?)));
+        let programs = programs.collect();
+        Ok((state, plugins, programs))
+    }
+
+    fn options(&self, session: &Session<'_>, record: &Record) -> Result<Options, Diagnostic> {
+        let applied = || -> Arc<dyn AppliedConfigs> {
+            Arc::new(Applied::new(session.stored, &session.programs))
+        };
+        Ok(Options {
+            targets: parse_addresses("--target", &self.configuration.targets)?,
+            replace: parse_addresses("--replace", &self.request.header.replace)?,
+            destroy: self.configuration.destroy,
+            skip_refresh: self.configuration.skip_refresh,
+            allow_deferral: !self.configuration.destroy,
+            applied: record.trusts_observations.then(applied),
+            ..Options::default()
+        })
+    }
+
+    /// Returns `None` for a plan that is only displayed. A preview also displays a plan that uses an
+    /// unsupported feature, and warns that the plan cannot be applied.
+    fn compile_if_possible(
+        &self,
+        session: &Session<'_>,
+        plan: &mut Plan,
+        record: &Record,
+        diagnostics: &mut Diagnostics,
+    ) -> Result<Option<Changes>, Diagnostics> {
+        let compiled = (!self.is_display_only).then(|| self.compile(session, plan, record));
+        if self.request.terraform_state.is_some() {
+            state_import::check_complete(plan)?;
+        }
+        match compiled.transpose() {
+            Err(error) if matches!(self.request.purpose, Purpose::Preview) => {
+                diagnostics.push(Diagnostic {
+                    severity: Severity::Warning,
+                    summary: format!("the plan cannot be applied: {}", error.summary).into(),
+                    ..error
+                });
+                Ok(None)
+            }
+            result => Ok(result?),
+        }
+    }
+
+    /// Derives the new declaration and the actions from a plan.
+    fn compile(
+        &self,
+        session: &Session<'_>,
+        plan: &mut Plan,
+        record: &Record,
+    ) -> Result<Changes, Diagnostic> {
+        let Session {
+            context, stored, ..
+        } = *session;
+        let Compilation {
+            mut compiled,
+            retained,
+            deferred_outputs,
+            ..
+        } = self.declare(session, plan, record)?;
+        let imports_all = self.request.terraform_state.is_some();
+        let resources = compiled.resources.iter();
+        let declared: BTreeSet<_> = resources.map(|resource| &*resource.name).collect();
+        let survives = |name: &str| declared.contains(name) || retained.contains(name);
+        actions::add_unfinished_deletions(plan, stored, context.providers, survives);
+        plan.deposed = document::deposed(stored.stack);
+        let mut instances = actions::managed(plan, stored, imports_all)?;
+        actions::retain_renames(&mut compiled, &instances);
+        instances.extend(actions::outdated_data_sources(plan, stored, &compiled));
+        Ok(Changes {
+            compiled: Some(compiled),
+            retained,
+            instances,
+            deferred_outputs,
+        })
+    }
+
+    /// Compiles the configuration, and defers the blocks that cannot be compiled yet.
+    fn declare(
+        &self,
+        session: &Session<'_>,
+        plan: &mut Plan,
+        record: &Record,
+    ) -> Result<Compilation, Diagnostic> {
+        let (context, options) = (session.context, self.compile_options(session, plan, record));
+        let mut compilation = match self.configuration.destroy {
+            true => self.declare_destroy(session, plan, &options)?,
+            false => anneal_hcl_compile::compile(context, plan, &options)?,
+        };
+        // Deferring a block also postpones the deletions that must wait for the block.
+        if !compilation.deferred.is_empty() {
+            for block in compilation.deferred.into_keys() {
+                plan.defer(block, DeferralReason::UnknownValue);
+            }
+            compilation = anneal_hcl_compile::compile(context, plan, &options)?;
+        }
+        remote_state::reject_pending(&compilation.compiled)?;
+        if let Some(host) = &options.host {
+            pin::store(&mut compilation.compiled.head.text, host);
+        }
+        Ok(compilation)
+    }
+
+    fn declare_destroy(
+        &self,
+        session: &Session<'_>,
+        plan: &Plan,
+        options: &CompileOptions,
+    ) -> Result<Compilation, Diagnostic> {
+        let Session {
+            context, stored, ..
+        } = *session;
+        let mut compiled = anneal_hcl_compile::compile_destroy(context, plan, options)?;
+        let retained = match self.configuration.targets.is_empty() {
+            true => BTreeSet::new(),
+            false => partial_destroy::keep_remainder(&mut compiled, context.config, plan, stored),
+        };
+        Ok(Compilation {
+            compiled,
+            retained,
+            deferred: BTreeMap::new(),
+            deferred_outputs: BTreeSet::new(),
+        })
+    }
+
+    fn compile_options(
+        &self,
+        session: &Session<'_>,
+        plan: &Plan,
+        record: &Record,
+    ) -> CompileOptions {
+        let (stack, config) = (session.stored.stack, session.context.config);
+        let WorkingDirectory {
+            plan_root,
+            apply_root,
+            ..
+        } = self.directory;
+        let pinned = pin::stored(&stack.head);
+        let (host, directory) = match self.directory.copies() {
+            None => (None, Some(apply_root.clone())),
+            // A destroy runs the stored definitions, in the directory that they were applied in.
+            Some(_) if self.configuration.destroy => (pinned, session.stored.directory()),
+            // A pin stays, because deleting an object may need the directory too.
+            Some((_, top)) if pinned.is_some() || pin::is_needed(config, plan, plan_root, top) => {
+                (Some(self.request.host.to_owned()), Some(apply_root.clone()))
+            }
+            Some(_) => (None, None),
+        };
+        let outputs = stack.outputs.iter();
+        CompileOptions {
+            plugins: session.programs.clone(),
+            directory: directory.unwrap_or_else(|| "/".to_owned()),
+            host,
+            lock_file: session.lock_file.clone(),
+            time: record.time,
+            seed: record.seed(),
+            declared: stack.declared.clone(),
+            outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
+        }
+    }
+
+    /// Checks a plan against the reviewed plan, and publishes the files that its actions need.
+    fn approve(&self, plan: &Plan, record: &Record, reviewed: &Record) -> Result<(), Failure> {
+        if let Some(reason) = record.difference(reviewed) {
+            return Err(record::stale(&reason).into());
+        }
+        if self.request.terraform_state.is_some() && !self.configuration.accept_changes {
+            state_import::check_unchanged(plan)?;
+        }
+        if !self.configuration.destroy {
+            self.directory.publish()?;
+        }
+        Ok(())
+    }
+
+    /// Describes the effects of an apply that are not changes of objects.
+    fn notes(&self, plan: &Plan) -> Vec<String> {
+        let mut notes = Vec::new();
+        if self.request.terraform_state.is_some() {
+            let changes = plan.resources.iter();
+            let kept = changes.filter(|it| !it.before.is_null() && !it.after.is_null());
+            let count = kept.count();
+            let noun = if count == 1 { "object" } else { "objects" };
+            notes.push(format!(
+                "applying imports {count} {noun} from the state file."
+            ));
+        }
+        let Some(stack) = self.request.stack else {
+            return notes;
+        };
+        if !stack.is_converged {
+            let note = "an earlier apply is unfinished or has failed. Applying continues its work.";
+            notes.push(note.to_owned());
+        }
+        let host = self.request.host;
+        if let Some(old) = pin::stored(&stack.head).filter(|old| old != host)
+            && !self.configuration.destroy
+        {
+            notes.push(format!(
+                "the working directory moves from host {old} to host {host}, where the leader \
+                 runs.\nFiles that earlier applies generated are not carried along."
+            ));
+        }
+        notes
+    }
+
+    fn finish(
+        &self,
+        plan: &Plan,
+        changes: Option<Changes>,
+        record: &Record,
+        document: Vec<u8>,
+    ) -> ConfigurationPlan {
+        let encoded = changes.as_ref().map(|_| record.encode_to_vec());
+        let plan_id = match self.request.purpose {
+            Purpose::Preview => encoded.as_deref().map(record::plan_id),
+            Purpose::Apply { record } => Some(record::plan_id(record)),
+        };
+        let (stack, destroy) = (self.request.stack, self.configuration.destroy);
+        let deletes_stack = destroy && self.configuration.targets.is_empty();
+        let changes_stack = stack.map_or(!destroy, |it| !it.is_converged || deletes_stack);
+        let refreshed = !self.configuration.skip_refresh && !record.trusts_observations;
+        let observed_ms = stack.and_then(|it| it.observed_ms).filter(|_| !refreshed);
+        let changes = changes.unwrap_or_default();
+        let mut summary = v1::PreviewSummary {
+            plan_id: plan_id.unwrap_or_default(),
+            base_revision: stack.map_or(0, |it| it.revision),
+            has_changes: changes_stack || plan.has_changes(),
+            refreshed,
+            observed_ms: observed_ms.unwrap_or_default(),
+            ..document::counts(plan, &changes.instances)
+        };
+        let outputs = changes.deferred_outputs.iter();
+        (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
+        summary.has_changes |= !summary.deferred.is_empty();
+        ConfigurationPlan {
+            compiled: changes.compiled,
+            retained: changes.retained,
+            instances: changes.instances,
+            summary,
+            document,
+            record: encoded.unwrap_or_default(),
+        }
+    }
+}
+
+fn parse_addresses<T: FromStr<Err: Display>>(
+    flag: &str,
+    arguments: &[String],
+) -> Result<Vec<T>, Diagnostic> {
+    let invalid = |error| Diagnostic::error(format!("invalid value for {flag}: {error}"));
+    let addresses = arguments.iter().map(|text| text.parse().map_err(invalid));
+    addresses.collect()
+}

@@ -1,0 +1,179 @@
+//! Presents a stored stack as the prior state of a plan.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anneal_definition::body::TERRAFORM_PROPERTY;
+use anneal_definition::provider::{DIRECTORY_KEY, PLUGIN_KEY, PREFIX, ProviderConfig};
+use anneal_definition::{KnownValue, Lookup};
+use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
+use anneal_hcl_config::address::{InstanceAddress, ProviderConfigAddress, ResourceMode};
+use anneal_hcl_host::providers::StoredPrograms;
+use anneal_hcl_plan::{ProviderInstance, Providers, State, StateObject, resource_schema};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::{Marks, Path, Step, Value, json};
+use anneal_planner::configuration::{StoredInstance, StoredStack};
+use anneal_terraform::PortableState;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value as Json;
+
+/// A stored stack, indexed by resource name.
+pub(crate) struct Stored<'a> {
+    pub(crate) stack: &'a StoredStack,
+    /// The newest instance of each resource, unless that instance is deposed.
+    pub(crate) current: BTreeMap<&'a str, &'a StoredInstance>,
+}
+
+impl<'a> Stored<'a> {
+    pub(crate) fn new(stack: &'a StoredStack) -> Self {
+        let mut instances: Vec<_> = stack.instances.iter().filter(|it| !it.is_deposed).collect();
+        instances.sort_by_key(|instance| instance.id);
+        let current = instances.into_iter().map(|it| (&*it.name, it)).collect();
+        Self { stack, current }
+    }
+
+    pub(crate) fn instance(&self, address: &InstanceAddress) -> Option<&'a StoredInstance> {
+        self.current.get(&*address.to_resource_name()).copied()
+    }
+
+    /// Returns the current instances of managed resources.
+    pub(crate) fn managed(&self) -> impl Iterator<Item = (InstanceAddress, &'a StoredInstance)> {
+        let instances = self.current.values();
+        instances.filter_map(|instance| Some((managed_address(&instance.name)?, *instance)))
+    }
+
+    /// Returns the objects, without their types, and the outputs. A create that has not returned
+    /// an object is left out, so that the plan shows the create again.
+    pub(crate) fn state(&self) -> Result<State, Diagnostic> {
+        let mut state = State::default();
+        for (address, instance) in self.managed().filter(|it| !it.1.private.is_empty()) {
+            let object = state_object(instance).map_err(|reason| {
+                Diagnostic::error(format!("cannot read the stored state: {reason}"))
+                    .for_address(&address)
+            })?;
+            state.resources.insert(address, object);
+        }
+        for (name, body) in &self.stack.outputs {
+            let value = output_value(body, self).ok();
+            if let Some(value) = value.filter(|it| it.is_wholly_known() && !it.is_null()) {
+                let (value, marks) = value.unmark_deep();
+                (state.outputs).insert(name.as_str().into(), value.with_marks(marks));
+            }
+        }
+        Ok(state)
+    }
+
+    /// Returns the providers of `state`, with the plugins that the stack last used.
+    pub(crate) fn programs(&self, state: &State) -> StoredPrograms {
+        let mut programs = StoredPrograms::new();
+        for (address, object) in &state.resources {
+            let program = programs.entry(object.provider.config.provider.clone());
+            program.or_insert_with(|| {
+                let mut config = self.provider_config(self.instance(address)?)?;
+                config.as_object_mut()?.remove(PLUGIN_KEY)
+            });
+        }
+        programs
+    }
+
+    /// Returns the directory in which the current revision runs its plugins.
+    pub(crate) fn directory(&self) -> Option<String> {
+        let parameters = self.stack.parameters.iter();
+        let providers = parameters.filter(|(name, _)| name.starts_with(PREFIX));
+        let (_, newest) = providers.min_by_key(|(_, parameter)| parameter.given)?;
+        Some(newest.value.get(DIRECTORY_KEY)?.as_str()?.to_owned())
+    }
+
+    /// Returns the provider configuration of the applied definition, with the reserved keys.
+    fn provider_config(&self, instance: &StoredInstance) -> Option<Json> {
+        let config = ProviderConfig::of(&instance.body).ok()??;
+        let secrets = config.secrets(&self.stack.parameters)?;
+        Some(config.with_secrets(secrets))
+    }
+}
+
+/// The bodies of outputs carry their own sensitivity, so attributes are never marked here.
+impl Lookup for Stored<'_> {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
+        None
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        let attributes = &self.current.get(resource)?.attributes;
+        (!attributes.is_empty()).then(|| KnownValue {
+            value: attributes.get(attribute).cloned().unwrap_or_default(),
+            sensitive: false,
+        })
+    }
+}
+
+/// Returns `None` for the name of a data source or of an auxiliary resource.
+pub(crate) fn managed_address(name: &str) -> Option<InstanceAddress> {
+    let address = InstanceAddress::from_resource_name(name).filter(|_| !is_auxiliary(name))?;
+    (address.resource.mode == ResourceMode::Managed).then_some(address)
+}
+
+/// Returns the provider that created or last updated the object.
+pub(crate) fn applied_provider(instance: &StoredInstance) -> Option<ProviderInstance> {
+    let settings = instance.properties.as_ref()?.get(TERRAFORM_PROPERTY)?;
+    let address = settings.get("provider")?.as_str()?;
+    let (config, key) = ProviderConfigAddress::parse_instance(address).ok()?;
+    Some(ProviderInstance { config, key })
+}
+
+fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
+    let portable = PortableState::from_private(&instance.private);
+    let portable = portable.ok_or("the record is invalid")?;
+    let value = json::decode(&portable.attributes).map_err(|it| it.to_string())?;
+    let record = InstanceRecord::parse(&instance.fragment);
+    let declared = record.as_ref().and_then(InstanceRecord::provider_instance);
+    let provider = declared.or_else(|| applied_provider(instance));
+    let private = STANDARD.decode(&portable.private);
+    Ok(StateObject {
+        provider: Arc::new(provider.ok_or("the object has no provider")?),
+        value,
+        schema_version: portable.schema_version,
+        private: private.map_err(|it| it.to_string())?,
+        tainted: instance.is_tainted || portable.half_made,
+        create_before_destroy: record.as_ref().is_some_and(|it| it.create_before_destroy),
+        dependencies: Arc::new(record.map(|it| it.dependency_blocks()).unwrap_or_default()),
+    })
+}
+
+/// Gives each object the type of its schema, and marks the parts that `stored` records as
+/// sensitive. An object of another schema version stays as it is, for its provider to upgrade.
+pub(crate) fn assign_types(state: &mut State, stored: &Stored<'_>, providers: &dyn Providers) {
+    let mut types = BTreeMap::new();
+    for (address, object) in &mut state.resources {
+        let (provider, resource) = (&object.provider.config.provider, &address.resource);
+        let key = (provider.clone(), resource.mode, resource.type_name.clone());
+        let known = types.entry(key).or_insert_with(|| {
+            let schema = resource_schema(providers, provider, resource.mode, &resource.type_name);
+            let schema = schema.ok()??;
+            Some((schema.version, schema.block.implied_type()))
+        });
+        if let Some((_, ty)) = known.as_ref().filter(|it| it.0 == object.schema_version)
+            && let Ok(typed) =
+                json::encode(&object.value).and_then(|it| json::decode_typed(&it, ty))
+        {
+            object.value = typed;
+        }
+        if let Some(instance) = stored.instance(address) {
+            object.value = mark(&object.value, instance);
+        }
+    }
+}
+
+fn mark(value: &Value, instance: &StoredInstance) -> Value {
+    if let Some(record) = InstanceRecord::parse(&instance.fragment) {
+        return record.mark(value);
+    }
+    let secrets = instance.secret_attributes.iter();
+    let paths = secrets.map(|name| Path(vec![Step::Attribute(name.as_str().into())]));
+    value.mark_paths(&paths.map(|it| (it, Marks::SENSITIVE)).collect::<Vec<_>>())
+}
