@@ -44,6 +44,7 @@ mod approvals;
 mod call;
 mod client;
 mod cluster;
+mod configuration;
 mod crash;
 mod endpoint;
 mod error;
@@ -63,6 +64,7 @@ pub mod worker;
 pub use anneal_proto::{codes, v1};
 
 pub use client::{Client, ClientBuilder};
+pub use configuration::{ConfigurationPlan, ConfigurationRequest};
 pub use endpoint::{EndpointError, parse_endpoints};
 pub use error::{Attempt, Error, Refusal};
 pub use follow::{Ended, Follow, Goal, Step};

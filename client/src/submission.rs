@@ -215,23 +215,25 @@ impl Submission {
         options: &PlanOptions,
         by: &str,
     ) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
-        let header = self.header(options, by);
+        self::chunks(self.header(options, by), self.documents(options))
+    }
+
+    pub(crate) fn documents(&self, options: &PlanOptions) -> Vec<(Kind, Text)> {
         if matches!(self.verb, v1::Verb::Delete | v1::Verb::Rollback) {
-            return self::chunks(header, Vec::new());
+            return Vec::new();
         }
         let document = match options.submit.is_export {
             true => Kind::Export,
             false => Kind::Template,
         };
-        let texts: Vec<(Kind, Text)> = std::iter::once((document, self.document.clone()))
+        std::iter::once((document, self.document.clone()))
             .chain(
                 self.environments
                     .iter()
                     .map(|t| (Kind::Environment, t.clone())),
             )
             .chain(self.files.iter().map(|t| (Kind::File, t.clone())))
-            .collect();
-        self::chunks(header, texts)
+            .collect()
     }
 }
 

@@ -1,14 +1,14 @@
 //! Client methods that send a template to the cluster for compilation: submit, preview and
 //! validate.
 
-use anneal_proto::v1;
+use anneal_proto::v1::{self, text_part::Kind};
 
 use crate::{
-    Client, Error, Preview, Submission, SubmitOptions,
+    Client, Error, Preview, RequestId, Submission, SubmitOptions, Text,
     call::{ResponseTimeout, SideEffect},
     crash::{self, CompiledBy, CrashGuard},
     stacks::stacks_stub,
-    submission::PlanOptions,
+    submission::{PlanOptions, chunks},
 };
 
 impl Client {
@@ -51,12 +51,26 @@ impl Client {
         submission: &Submission,
         options: &PlanOptions,
     ) -> Result<v1::SubmitReply, Error> {
-        let effect = SideEffect::Mutation(&submission.request_id);
+        let (header, documents) = (
+            submission.header(options, &self.by),
+            submission.documents(options),
+        );
+        self.send_submission(&submission.request_id, &header, &documents)
+            .await
+    }
+
+    pub(crate) async fn send_submission(
+        &self,
+        request_id: &RequestId,
+        header: &v1::SubmitHeader,
+        documents: &[(Kind, Text)],
+    ) -> Result<v1::SubmitReply, Error> {
+        let effect = SideEffect::Mutation(request_id);
         let mut may_resend = true;
         loop {
             let guard = &CrashGuard::new(CompiledBy::Leader);
             let send = |channel| async move {
-                let chunks = guard.watch(submission.chunks(options, &self.by));
+                let chunks = guard.watch(chunks(header.clone(), documents.to_vec()));
                 stacks_stub(channel).submit(chunks).await
             };
             let original_error = match self
@@ -67,7 +81,6 @@ impl Client {
                 Err(original_error) if guard.has_tripped() => original_error,
                 response => return Ok(response?.into_inner()),
             };
-            let header = &submission.header(options, &self.by);
             let send =
                 |channel| async move { stacks_stub(channel).submit(crash::inquiry(header)).await };
             match self
@@ -120,10 +133,20 @@ impl Client {
         submission: &Submission,
         options: &PlanOptions,
     ) -> Result<Preview, Error> {
+        let header = submission.header(options, &self.by);
+        self.send_preview(&header, &submission.documents(options))
+            .await
+    }
+
+    pub(crate) async fn send_preview(
+        &self,
+        header: &v1::SubmitHeader,
+        documents: &[(Kind, Text)],
+    ) -> Result<Preview, Error> {
         let guard = &CrashGuard::new(CompiledBy::Leader);
         let send = |channel| async move {
             let mut items = stacks_stub(channel)
-                .preview(guard.watch(submission.chunks(options, &self.by)))
+                .preview(guard.watch(chunks(header.clone(), documents.to_vec())))
                 .await?
                 .into_inner();
             match items.message().await?.and_then(|first| first.item) {

@@ -4,11 +4,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser};
 
 use crate::cli::OutputChoice;
-use crate::command::{Cli, Command, configuration, settings};
+use crate::command::{Cli, Command, settings};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::{exit, log, suggestions};
@@ -41,6 +40,7 @@ const TERRAFORM_FLAGS: &[&str] = &[
     "-out",
     "-parallelism",
     "-plugin-dir",
+    "-raw",
     "-reconfigure",
     "-refresh",
     "-refresh-only",
@@ -54,8 +54,9 @@ const TERRAFORM_FLAGS: &[&str] = &[
     "-var-file",
 ];
 
-/// Flags of `plan` and `init` that Terraform also accepts with `=true` or `=false`.
-const TERRAFORM_SWITCHES: [&str; 5] = [
+/// Flags that Terraform also accepts with `=true` or `=false`.
+const TERRAFORM_SWITCHES: [&str; 6] = [
+    "-auto-approve",
     "-destroy",
     "-detailed-exitcode",
     "-no-color",
@@ -64,7 +65,9 @@ const TERRAFORM_SWITCHES: [&str; 5] = [
 ];
 
 /// The commands that share their name with a command of Terraform.
-const TERRAFORM_COMMANDS: [&str; 6] = ["plan", "apply", "destroy", "validate", "init", "console"];
+const TERRAFORM_COMMANDS: [&str; 7] = [
+    "plan", "apply", "destroy", "output", "validate", "init", "console",
+];
 
 /// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
@@ -81,10 +84,6 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let cli = match Cli::try_parse_from(&arguments) {
         Ok(cli) => cli,
         Err(error) => {
-            if is_terraform_apply(&error, &arguments) {
-                crate::output::print_failure(&configuration::cannot_apply());
-                return exit::FAILURE;
-            }
             let error = suggestions::with_tip(error);
             // Ignore a closed pipe, as in `anneal --help | head -1`.
             let _ = error.print();
@@ -108,17 +107,6 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     }
 }
 
-/// Returns `true` if `error` is about a flag of Terraform's `apply`, in a directory of `.tf` files.
-fn is_terraform_apply(error: &clap::Error, arguments: &[OsString]) -> bool {
-    let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) else {
-        return false;
-    };
-    flag.get(1..)
-        .is_some_and(|flag| TERRAFORM_FLAGS.contains(&flag))
-        && subcommand_name(arguments).as_deref() == Some("apply")
-        && configuration::implicit_directory().is_some()
-}
-
 /// Adds the second dash to [`TERRAFORM_FLAGS`], because `-out` would otherwise mean `-o ut`.
 fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if let Some(first) = arguments.get_mut(1)
@@ -127,7 +115,10 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
         *first = ["-".as_ref(), first.as_os_str()].into_iter().collect();
     }
     let command = subcommand_name(&arguments);
-    if matches!(command.as_deref(), Some("plan" | "init")) {
+    if matches!(
+        command.as_deref(),
+        Some("plan" | "apply" | "destroy" | "init")
+    ) {
         arguments.retain_mut(rewrite_switch);
     }
     if command.is_some_and(|command| TERRAFORM_COMMANDS.contains(&command.as_str())) {

@@ -25,10 +25,6 @@ const TIPS: &[(&[&str], &str)] = &[
         "to delete a stack and its resources, run: anneal destroy --stack STACK",
     ),
     (
-        &["output"],
-        "to show a stack's outputs, run: anneal stack outputs STACK",
-    ),
-    (
         &["refresh", "drift", "--refresh-only"],
         "to detect drift, run: anneal stack check STACK --report-only",
     ),
@@ -265,7 +261,6 @@ mod tests {
     #[test]
     fn suggestions_name_the_command_with_the_same_meaning() {
         for (arguments, command) in [
-            ("output", "anneal stack outputs"),
             ("outputs", "anneal stack outputs"),
             ("explain", "anneal stack explain"),
             ("refresh", "anneal stack check"),

@@ -1,8 +1,14 @@
-//! Loads directories of Terraform configuration files, and runs the commands that need no stack.
+//! Loads directories of Terraform configuration files, builds the requests that plan them, and runs
+//! the commands that need no stack.
 //!
-//! The crate knows nothing about clusters or command-line flags.
+//! The crate sends no request to a cluster, and knows nothing about command-line flags.
 
 mod console;
+pub mod identity;
 pub mod install;
 pub mod load;
+pub mod outputs;
 pub mod run;
+mod upload;
+
+pub use upload::SAVED_PLAN_MAGIC;

@@ -5,9 +5,10 @@ mod variables;
 use std::ffi::OsString;
 use std::path::Path;
 
-use anneal_hcl_config::{Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
+use anneal_hcl_config::{InputSource, Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
 use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
+use anneal_proto::v1::InstalledModule;
 
 pub use self::variables::VariableOption;
 use crate::install::Installer;
@@ -26,6 +27,13 @@ pub struct Request<'a> {
     pub host: &'a dyn Host,
 }
 
+/// The inputs with which a member can load a configuration again.
+pub(crate) struct Inputs {
+    /// The sources of variables, in ascending precedence.
+    pub(crate) variables: Vec<InputSource>,
+    pub(crate) modules: Vec<InstalledModule>,
+}
+
 /// Loads a configuration, and installs missing modules. Returns `None` if there are errors.
 /// A directory without configuration files is an empty module.
 pub fn load(
@@ -33,17 +41,35 @@ pub fn load(
     installer: &mut Installer,
     diagnostics: &mut Diagnostics,
 ) -> Option<Loaded> {
+    load_with_inputs(request, installer, diagnostics).map(|(loaded, _)| loaded)
+}
+
+pub(crate) fn load_with_inputs(
+    request: &Request<'_>,
+    installer: &mut Installer,
+    diagnostics: &mut Diagnostics,
+) -> Option<(Loaded, Inputs)> {
     let mut reader = Reader::new(request.root);
     let sources = variables::sources(&mut reader, request.variables, request.environment);
     let sources = sources.map_err(|errors| diagnostics.extend(errors)).ok()?;
-    let mut loader = Loader { reader, installer };
+    let mut loader = Loader {
+        reader,
+        installer,
+        modules: Vec::new(),
+    };
     let (host, workspace) = (request.host, request.workspace);
-    anneal_hcl_config::load(&mut loader, &sources, host, workspace, diagnostics)
+    let loaded = anneal_hcl_config::load(&mut loader, &sources, host, workspace, diagnostics)?;
+    let inputs = Inputs {
+        variables: sources,
+        modules: loader.modules,
+    };
+    Some((loaded, inputs))
 }
 
 struct Loader<'a> {
     reader: Reader<'a>,
     installer: &'a mut Installer,
+    modules: Vec<InstalledModule>,
 }
 
 impl ModuleLoader for Loader<'_> {
@@ -58,10 +84,16 @@ impl ModuleLoader for Loader<'_> {
         let suffix = Path::new("modules").join(&key);
         let ancestors = directory.ancestors();
         let package = ancestors.filter(|it| it.ends_with(&suffix)).last();
-        Ok(ModuleLocation {
+        let location = ModuleLocation {
             package: package.unwrap_or(&directory).display().to_string(),
             directory: directory.display().to_string(),
-        })
+        };
+        self.modules.push(InstalledModule {
+            key,
+            directory: location.directory.clone(),
+            package: location.package.clone(),
+        });
+        Ok(location)
     }
 
     fn record_local(&mut self, request: &ModuleRequest<'_>, directory: &str) {

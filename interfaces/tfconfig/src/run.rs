@@ -1,11 +1,12 @@
-//! Runs `init`, `validate`, `plan` and `console` on a directory, and prints their results.
+//! Runs `init`, `validate` and `console` on a directory, and prepares the request for a plan.
 
 mod report;
+mod request;
 mod session;
 mod tasks;
 
 use std::path::{Path, PathBuf};
-use std::{fs, panic, thread};
+use std::{env, fs, panic, thread};
 
 use anneal_definition::budget::{self, Exhausted};
 use anneal_definition::{Budget, Limits};
@@ -15,6 +16,7 @@ use anneal_hcl_syntax::{
 };
 use tokio::runtime::Handle;
 
+pub use self::request::{Prepared, RequestOptions};
 use self::session::Session;
 pub use crate::load::VariableOption;
 
@@ -46,33 +48,13 @@ pub enum Task {
     Validate {
         json: bool,
     },
-    Plan(PlanTask),
     Console,
-}
-
-/// The options of `plan`.
-#[derive(Debug)]
-pub struct PlanTask {
-    /// The arguments of `-target`.
-    pub targets: Vec<String>,
-    /// The arguments of `-replace`.
-    pub replace: Vec<String>,
-    pub destroy: bool,
-    pub skip_refresh: bool,
-    /// The maximum number of concurrent provider calls.
-    pub parallelism: Option<u32>,
-    /// Selects Terraform's JSON plan format instead of text.
-    pub json: bool,
-    /// Whether the text uses terminal colors.
-    pub color: bool,
 }
 
 /// The result of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Succeeded,
-    /// The plan succeeded and has changes.
-    HasChanges,
     /// The errors have been printed.
     Failed,
 }
@@ -102,7 +84,36 @@ pub fn is_module_file(path: &Path) -> bool {
 /// Blocks, and changes the working directory of the process to the root module, because relative
 /// paths in a configuration start there.
 pub fn execute(invocation: &Invocation, task: &Task) -> Status {
-    let evaluate = || Budget::new(&invocation.limits).run(|| run_and_report(invocation, task));
+    evaluate(invocation, || Some(run_and_report(invocation, task))).unwrap_or(Status::Failed)
+}
+
+/// Loads the configuration, installs missing modules, and returns the inputs of a plan. Returns
+/// `None` after printing errors.
+///
+/// Blocks, and changes the working directory of the process until the function returns.
+pub fn prepare(invocation: &Invocation, options: &RequestOptions<'_>) -> Option<Prepared> {
+    evaluate(invocation, || {
+        let (original, mut diagnostics) = (env::current_dir(), Diagnostics::new());
+        let prepared = enter(invocation).and_then(|session| {
+            let prepared = request::prepare(&session, options, &mut diagnostics)?;
+            original.and_then(env::set_current_dir).map_err(|error| {
+                Diagnostic::error(format!("cannot return to the working directory: {error}"))
+            })?;
+            Ok(prepared)
+        });
+        let prepared = prepared.map_err(|errors| diagnostics.extend(errors));
+        report::print(&diagnostics);
+        note_step_limit();
+        prepared.ok()
+    })
+}
+
+/// Runs `work` within the budget, on a thread with a large stack.
+fn evaluate<T: Send>(
+    invocation: &Invocation,
+    work: impl FnOnce() -> Option<T> + Send,
+) -> Option<T> {
+    let evaluate = || Budget::new(&invocation.limits).run(work);
     thread::scope(|scope| {
         let builder = thread::Builder::new().name("evaluation".into());
         match builder
@@ -112,7 +123,7 @@ pub fn execute(invocation: &Invocation, task: &Task) -> Status {
             Ok(thread) => thread.join().unwrap_or_else(|it| panic::resume_unwind(it)),
             Err(error) => {
                 report::note(&format!("error: cannot start a thread: {error}"));
-                Status::Failed
+                None
             }
         }
     })
@@ -134,12 +145,23 @@ fn run_and_report(invocation: &Invocation, task: &Task) -> Status {
         return Status::Failed;
     }
     report::print(&diagnostics);
+    note_step_limit();
+    status
+}
+
+fn note_step_limit() {
     if let Some(Exhausted::Steps(limit)) = budget::exhausted() {
         report::note(&format!(
             "note: the limit is {limit} steps; --max-template-steps raises it"
         ));
     }
-    status
+}
+
+fn enter(invocation: &Invocation) -> Result<Session<'_>, Diagnostics> {
+    Session::enter(invocation).map_err(|error| {
+        let directory = invocation.directory.display();
+        Diagnostic::error(format!("cannot use the directory {directory}: {error}")).into()
+    })
 }
 
 /// Diagnostics that have not been printed are either added to `diagnostics` or returned.
@@ -148,17 +170,13 @@ fn run_task(
     task: &Task,
     diagnostics: &mut Diagnostics,
 ) -> Result<Status, Diagnostics> {
-    let session = Session::enter(invocation).map_err(|error| {
-        let directory = invocation.directory.display();
-        Diagnostic::error(format!("cannot use the directory {directory}: {error}"))
-    })?;
+    let session = enter(invocation)?;
     match task {
         Task::Init {
             upgrade,
             read_only_lock_file,
         } => tasks::init(&session, *upgrade, *read_only_lock_file, diagnostics),
         Task::Validate { json } => tasks::validate(&session, *json, diagnostics),
-        Task::Plan(plan) => tasks::plan(&session, plan, diagnostics),
         Task::Console => tasks::console(&session, diagnostics),
     }
 }

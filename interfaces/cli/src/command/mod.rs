@@ -48,6 +48,8 @@ pub(crate) enum Command {
     Apply(plan::apply::Apply),
     /// Show the plan to delete a stack, ask for confirmation, and delete the stack
     Destroy(plan::apply::Destroy),
+    /// Print the outputs of a directory's stack, as Terraform does
+    Output(configuration::Output),
     /// Create or update a stack and wait for it to converge
     Up(up::Up),
     /// Delete a stack and wait for the deletion to complete
@@ -118,6 +120,7 @@ impl Command {
             Self::Completion(_) => Some(completion::LOOKUP_TIMEOUT),
             Self::Plan(_) | Self::Apply(_) | Self::Init(_) | Self::Console(_) => None,
             Self::Destroy(destroy) => destroy.limit.timeout,
+            Self::Output(output) => output.limit.timeout,
             Self::Down(down) => down.limit.timeout,
             Self::Stack(stack) => stack.call_timeout(),
             Self::Resource(resource) => resource.call_timeout(),
@@ -150,6 +153,7 @@ impl Command {
             Self::Plan(plan) => plan.change.selection.json,
             Self::Apply(apply) => apply.change.selection.json,
             Self::Destroy(destroy) => destroy.selection.json,
+            Self::Output(output) => output.json,
             Self::Validate(validate) => validate.json,
             _ => false,
         }
@@ -160,6 +164,7 @@ impl Command {
             Self::Plan(plan) => plan.run(ctx).await,
             Self::Apply(apply) => apply.run(ctx).await,
             Self::Destroy(destroy) => destroy.run(ctx).await,
+            Self::Output(output) => output.run(ctx).await,
             Self::Up(up) => up.run(ctx).await,
             Self::Down(down) => down.run(ctx).await,
             Self::Serve(serve) => serve.run(ctx).await,

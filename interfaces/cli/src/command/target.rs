@@ -158,7 +158,7 @@ async fn is_legacy_stack_name(ctx: &CliContext, name: &str) -> Outcome<bool> {
 }
 
 /// Returns `true` if the selected cluster or the local state has a stack called `name`.
-pub(super) async fn is_existing_stack(ctx: &CliContext, name: &str) -> Outcome<bool> {
+async fn is_existing_stack(ctx: &CliContext, name: &str) -> Outcome<bool> {
     if !ctx.has_endpoints() && !Embedded::exists() {
         return Ok(false);
     }

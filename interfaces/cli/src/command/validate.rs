@@ -83,7 +83,7 @@ impl Validate {
                 json: ctx.format() == OutputFormat::Json,
             };
             let limits = self.inputs.limits;
-            return configuration::execute(ctx, &path, self.variables, limits, task).map(drop);
+            return configuration::execute(ctx, &path, self.variables, limits, task);
         }
         if let Some(problem) = configuration::wrong_path(&path) {
             return Err(Failure::new(problem));

@@ -1,6 +1,5 @@
 //! The environment of a task: directories, workspace and variables.
 
-use std::ffi::OsString;
 use std::path::{self, Path, PathBuf};
 use std::{env, fs, io};
 
@@ -9,23 +8,22 @@ use anneal_hcl_plan::Context;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
 
 use super::{Invocation, report};
+use crate::identity::{self, DEFAULT_WORKSPACE, Identity, setting};
 use crate::install::{self, Installer};
-use crate::load::{self, VariableOption};
+use crate::load::{self, Inputs, VariableOption};
 use anneal_hcl_host::files::LocalHost;
 use anneal_hcl_host::providers::Plugins;
 
 /// The root module, once [`Session::enter`] has changed the working directory.
 pub(super) const ROOT: &str = ".";
 
-const DEFAULT_WORKSPACE: &str = "default";
-
 pub(super) struct Session<'a> {
-    invocation: &'a Invocation,
+    pub(super) invocation: &'a Invocation,
     variables: Vec<VariableOption>,
     /// The value of `path.cwd`.
-    cwd: String,
+    pub(super) cwd: String,
     data_dir: PathBuf,
-    workspace: String,
+    pub(super) identity: Identity,
 }
 
 impl<'a> Session<'a> {
@@ -43,14 +41,12 @@ impl<'a> Session<'a> {
         env::set_current_dir(&invocation.directory)?;
         let original = invocation.original_directory.clone();
         let cwd = original.map_or_else(env::current_dir, Ok)?;
-        let data_dir = setting("TF_DATA_DIR").map(PathBuf::from);
-        let data_dir = data_dir.unwrap_or(install::Options::default().data_dir);
         Ok(Self {
             invocation,
             variables,
             cwd: cwd.display().to_string(),
-            workspace: selected_workspace(&data_dir),
-            data_dir,
+            identity: Identity::of(Path::new(ROOT))?,
+            data_dir: identity::data_dir(),
         })
     }
 
@@ -60,7 +56,7 @@ impl<'a> Session<'a> {
         host: &LocalHost,
         upgrade: bool,
         diagnostics: &mut Diagnostics,
-    ) -> Result<(Loaded, Installer), Diagnostics> {
+    ) -> Result<(Loaded, Inputs, Installer), Diagnostics> {
         let options = install::Options {
             upgrade,
             data_dir: self.data_dir.clone(),
@@ -72,14 +68,24 @@ impl<'a> Session<'a> {
             root: Path::new(ROOT),
             variables: &self.variables,
             environment: &environment,
-            workspace: &self.workspace,
+            workspace: &self.identity.workspace,
             host,
         };
-        let loaded = load::load(&request, &mut installer, diagnostics);
+        let loaded = load::load_with_inputs(&request, &mut installer, diagnostics);
         for module in installer.installed() {
             report::note(&module.to_string());
         }
-        Ok((loaded.ok_or_else(Diagnostics::new)?, installer))
+        let (loaded, inputs) = loaded.ok_or_else(Diagnostics::new)?;
+        Ok((loaded, inputs, installer))
+    }
+
+    /// Returns the arguments of `-var-file`.
+    pub(super) fn variable_files(&self) -> Vec<PathBuf> {
+        let file = |option: &VariableOption| match option {
+            VariableOption::File(path) => Some(path.clone()),
+            VariableOption::Assignment(_) => None,
+        };
+        self.variables.iter().filter_map(file).collect()
     }
 
     pub(super) fn context<'b>(
@@ -92,46 +98,50 @@ impl<'a> Session<'a> {
             config,
             providers,
             host,
-            workspace: &self.workspace,
+            workspace: &self.identity.workspace,
             cwd: &self.cwd,
         }
     }
 
-    /// Describes the state that Terraform would use and Anneal does not, if any.
+    /// Describes the state in which Terraform may have recorded objects, if any.
     pub(super) fn unused_state(&self, config: &Config) -> Option<String> {
         // `terraform init` records the backend here, also if a wrapper generates the block.
         let has_backend = self.data_dir.join("terraform.tfstate").exists();
         if has_backend || config.root().module.backend.is_some() {
             return Some("the state in the backend".into());
         }
-        let file = match self.workspace.as_str() {
+        let file = match self.identity.workspace.as_str() {
             DEFAULT_WORKSPACE => "terraform.tfstate".to_owned(),
             workspace => format!("terraform.tfstate.d/{workspace}/terraform.tfstate"),
         };
-        let exists = Path::new(&file).exists();
-        exists.then(|| format!("the state in {}", printable(&file)))
+        may_have_objects(Path::new(&file)).then(|| format!("the state in {}", printable(&file)))
     }
 }
 
-/// Returns a warning for each environment variable that adds flags to Terraform's `plan`.
+/// Returns `false` only if the state file is known to record no managed object.
+fn may_have_objects(path: &Path) -> bool {
+    let data = match fs::read(path) {
+        Ok(data) if !data.is_empty() => data,
+        Ok(_) => return false,
+        Err(error) => return error.kind() != io::ErrorKind::NotFound,
+    };
+    let state: serde_json::Value = serde_json::from_slice(&data).unwrap_or_default();
+    let is_managed = |it: &serde_json::Value| it["mode"] != "data" && !it["instances"][0].is_null();
+    let resources = state["resources"].as_array();
+    resources.is_none_or(|resources| resources.iter().any(is_managed))
+}
+
+/// Returns a warning for each environment variable that adds flags to Terraform's commands.
 pub(super) fn ignored_arguments() -> impl Iterator<Item = Diagnostic> {
-    let names = ["TF_CLI_ARGS", "TF_CLI_ARGS_plan"].into_iter();
+    let names = [
+        "TF_CLI_ARGS",
+        "TF_CLI_ARGS_plan",
+        "TF_CLI_ARGS_apply",
+        "TF_CLI_ARGS_destroy",
+    ]
+    .into_iter();
     names.filter(|name| setting(name).is_some()).map(|name| {
         Diagnostic::warning(format!("the environment variable {name} is ignored"))
             .with_detail("Pass its flags on the command line.")
     })
-}
-
-fn setting(name: &str) -> Option<OsString> {
-    env::var_os(name).filter(|value| !value.is_empty())
-}
-
-/// Returns the workspace from `TF_WORKSPACE`, or else from `terraform workspace select`.
-fn selected_workspace(data_dir: &Path) -> String {
-    let from_environment = setting("TF_WORKSPACE").map(|name| name.display().to_string());
-    from_environment
-        .or_else(|| fs::read_to_string(data_dir.join("environment")).ok())
-        .map(|name| name.trim().to_owned())
-        .filter(|name| !name.is_empty())
-        .unwrap_or_else(|| DEFAULT_WORKSPACE.into())
 }

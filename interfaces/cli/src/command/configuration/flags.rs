@@ -81,7 +81,34 @@ impl Args for Variables {
     }
 }
 
-/// The flags of `anneal plan` that apply only to a Terraform configuration.
+/// The flags for a configuration whose objects Terraform has managed so far.
+#[derive(Debug, Default, Args)]
+pub(crate) struct StateFlags {
+    /// Import the objects of a Terraform state file into a new stack, or `-` for standard input
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
+    pub(crate) import_state: Option<PathBuf>,
+
+    /// With --import-state, allow a plan that changes the imported objects
+    #[arg(long, requires = "import_state", help_heading = HEADING)]
+    pub(crate) accept_changes: bool,
+
+    /// Create a new stack although the directory has a Terraform state or a backend
+    #[arg(long, conflicts_with = "import_state", help_heading = HEADING)]
+    pub(crate) start_empty: bool,
+}
+
+impl StateFlags {
+    /// Fails if any of the flags was given, for the plan of a template.
+    pub(crate) fn reject_for_template(&self) -> Outcome {
+        match (&self.import_state, self.start_empty) {
+            (Some(_), _) => Err(needs_configuration("--import-state")),
+            (None, true) => Err(needs_configuration("--start-empty")),
+            (None, false) => Ok(()),
+        }
+    }
+}
+
+/// The flags of `plan`, `apply` and `destroy` that apply only to a Terraform configuration.
 #[derive(Debug, Args)]
 pub(crate) struct PlanFlags {
     #[command(flatten)]
@@ -102,6 +129,11 @@ impl PlanFlags {
         is_interactive() && !is_disabled && !self.pipeline.no_color
     }
 
+    /// Returns `true` if any flag specifies an input that a saved plan already contains.
+    pub(crate) fn has_inputs(&self) -> bool {
+        !self.targets.is_empty() || !self.variables.0.is_empty()
+    }
+
     /// Fails if any of the flags was given, for the plan of a template.
     pub(crate) fn reject_for_template(&self) -> Outcome {
         match self.targets.is_empty() {
@@ -115,10 +147,11 @@ fn needs_configuration(flag: &str) -> Failure {
     let tip = match flag {
         "--var" => "to set a template parameter, pass -p NAME=VALUE",
         "--var-file" => "to read template parameters from an environment file, pass -e FILE",
-        _ => "the plan of a template always covers the whole stack",
+        "--target" => "the plan of a template always covers the whole stack",
+        _ => "to convert a Terraform state to a template, run: anneal stack import --tfstate FILE",
     };
     Failure::Usage(format!(
-        "{flag} needs a directory of .tf files, such as `.`, instead of a template or --stack\n  \
+        "{flag} needs a directory of .tf files, such as `.`, instead of a template\n  \
          {tip}"
     ))
 }

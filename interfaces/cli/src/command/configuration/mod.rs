@@ -1,21 +1,24 @@
-//! Commands for directories of Terraform configuration files: `init` and `console`, and the parts
-//! of `plan` and `validate` that handle such a directory.
+//! Commands for directories of Terraform configuration files: `init`, `console` and `output`, and
+//! the helpers with which other commands select such a directory and its stack.
 //!
-//! This module only converts flags. `anneal_tfconfig` does the work and prints the results.
+//! `anneal_tfconfig` reads the directory.
 
 mod flags;
+mod output;
 mod selection;
+mod stack;
 
 use std::path::{Path, PathBuf};
 
-use anneal_tfconfig::run::{self, Invocation, Status, Task};
+use anneal_tfconfig::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
 use clap::Args;
 
-pub(crate) use self::flags::{PipelineFlags, PlanFlags, Variables};
+pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
+pub(crate) use self::output::Output;
 pub(crate) use self::selection::{
-    cannot_apply, could_be_stack_name, implicit_directory, no_configuration, reject, select,
-    wrong_path,
+    could_be_stack_name, implicit_directory, no_configuration, reject, select, wrong_path,
 };
+pub(crate) use self::stack::{enter, find_stack, selects_template, source_tag, stack_of_directory};
 use crate::cli::OutputFormat;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
@@ -74,7 +77,7 @@ impl Init {
             read_only_lock_file: self.lockfile.is_some(),
         };
         let limits = TemplateLimits::default();
-        execute(ctx, &self.directory, self.variables, limits, task).map(drop)
+        execute(ctx, &self.directory, self.variables, limits, task)
     }
 }
 
@@ -104,7 +107,7 @@ impl Console {
     pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
         reject_json(ctx)?;
         let task = Task::Console;
-        execute(ctx, &self.directory, self.variables, self.limits, task).map(drop)
+        execute(ctx, &self.directory, self.variables, self.limits, task)
     }
 }
 
@@ -115,24 +118,44 @@ fn reject_json(ctx: &CliContext) -> Outcome {
     }
 }
 
-/// Runs `task` on the configuration in `directory`. Returns whether a plan has changes.
+/// Runs `task` on the configuration in `directory`.
 pub(super) fn execute(
     ctx: &CliContext,
     directory: &Path,
     variables: Variables,
     limits: TemplateLimits,
     task: Task,
-) -> Outcome<bool> {
-    let invocation = Invocation {
+) -> Outcome {
+    let invocation = invocation(ctx, directory, &variables, limits.limits());
+    match tokio::task::block_in_place(|| run::execute(&invocation, &task)) {
+        Status::Succeeded => Ok(()),
+        Status::Failed => Err(Failure::Silent(FAILURE)),
+    }
+}
+
+/// Loads the configuration in `directory`, and returns the inputs of a plan.
+pub(super) fn prepare(
+    ctx: &CliContext,
+    directory: &Path,
+    variables: &Variables,
+    options: &RequestOptions<'_>,
+) -> Outcome<Prepared> {
+    let invocation = invocation(ctx, directory, variables, ctx.template_limits());
+    let prepared = tokio::task::block_in_place(|| run::prepare(&invocation, options));
+    prepared.ok_or(Failure::Silent(FAILURE))
+}
+
+fn invocation(
+    ctx: &CliContext,
+    directory: &Path,
+    variables: &Variables,
+    limits: anneal_template::Limits,
+) -> Invocation {
+    Invocation {
         directory: directory.into(),
         original_directory: ctx.original_directory.clone(),
-        variables: variables.0,
-        limits: limits.limits(),
+        variables: variables.0.clone(),
+        limits,
         runtime: tokio::runtime::Handle::current(),
-    };
-    match tokio::task::block_in_place(|| run::execute(&invocation, &task)) {
-        Status::Succeeded => Ok(false),
-        Status::HasChanges => Ok(true),
-        Status::Failed => Err(Failure::Silent(FAILURE)),
     }
 }

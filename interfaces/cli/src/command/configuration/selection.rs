@@ -1,6 +1,6 @@
 //! Decides whether the arguments of a command refer to a Terraform configuration.
 //!
-//! Arguments that refer to a template or to an existing stack keep that meaning, even if a
+//! Arguments that refer to a template or to the stack of a template keep that meaning, even if a
 //! directory of `.tf` files also matches.
 
 use std::path::{Path, PathBuf};
@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use anneal_node::submit::check_name;
 use anneal_tfconfig::run::{is_configuration, is_module_file};
 
-use crate::command::target::{DEFAULT_TEMPLATE, is_existing_stack};
+use super::selects_template;
+use crate::command::target::DEFAULT_TEMPLATE;
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 
@@ -35,11 +36,11 @@ pub(crate) async fn select(
     let is_stack = match argument {
         Some(name) if file.is_some() => {
             return Err(Failure::Usage(format!(
-                "unexpected argument {name}: a Terraform configuration has no stack name"
+                "unexpected argument {name}: to name the stack, pass --stack NAME"
             )));
         }
         Some(name) if could_be_stack_name(name) => {
-            Path::new(DEFAULT_TEMPLATE).exists() || is_existing_stack(ctx, name).await?
+            Path::new(DEFAULT_TEMPLATE).exists() || selects_template(ctx, Some(name)).await?
         }
         _ => false,
     };
@@ -73,15 +74,13 @@ pub(crate) fn could_be_stack_name(argument: &str) -> bool {
     check_name("stack name", argument).is_ok()
 }
 
-/// Fails if a command that applies changes has selected a directory of `.tf` files.
+/// Fails if `anneal up` has selected a directory of `.tf` files.
 pub(crate) fn reject(directory: Option<PathBuf>) -> Outcome {
-    directory.map_or(Ok(()), |_| Err(cannot_apply()))
-}
-
-pub(crate) fn cannot_apply() -> Failure {
-    Failure::Usage(
-        "Anneal cannot apply a Terraform configuration (.tf files) yet\n  nothing was changed; to \
-         preview the changes, run `anneal plan`; to apply a template, pass -f FILE"
-            .into(),
-    )
+    directory.map_or(Ok(()), |directory| {
+        Err(Failure::Usage(format!(
+            "`anneal up` takes a template, not a Terraform configuration\n  to review and apply \
+             the configuration, run: anneal apply {}",
+            directory.display()
+        )))
+    })
 }

@@ -3,17 +3,19 @@
 
 use std::path::Path;
 
-use anneal_client::{Error, Read};
+use anneal_client::{Error, Read, StackName};
 use clap::Args;
 
 use super::args::{ChangeArgs, Selection};
-use super::cluster_id;
 use super::file::{self, SavedPlan};
 use super::request::{ComputedPlan, PlanRequest, stale_plan};
+use super::{cluster_id, directory};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::{failure, with_sources};
+use crate::command::change::StackOptions;
+use crate::command::configuration::{self, PlanFlags};
 use crate::command::guess::warn_about_template;
-use crate::command::{configuration, target};
+use crate::command::target;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
@@ -23,12 +25,12 @@ use crate::output::Out;
 
 /// Flags that control how a plan is confirmed and awaited.
 #[derive(Debug, Args)]
-struct Execution {
+pub(super) struct Execution {
     #[command(flatten)]
-    confirmation: Confirmation,
+    pub(super) confirmation: Confirmation,
 
     #[command(flatten)]
-    wait: WaitLimitArgs,
+    pub(super) wait: WaitLimitArgs,
 }
 
 /// Arguments of `anneal apply`.
@@ -39,13 +41,16 @@ struct Execution {
      and changes nothing. Invalid arguments exit with code 1."
 )]
 pub(crate) struct Apply {
-    /// File written by `anneal plan --out`, or a template file [default: anneal.yaml]. With -f, the
-    /// name of the stack
-    #[arg(value_name = "PLAN|TEMPLATE")]
+    /// File written by `anneal plan --out`, template file, or directory of .tf files [default:
+    /// anneal.yaml, or else the .tf files in this directory]. With -f, the name of the stack
+    #[arg(value_name = "PLAN|TEMPLATE|DIR")]
     source: Option<String>,
 
     #[command(flatten)]
     execution: Execution,
+
+    #[command(flatten)]
+    configuration: PlanFlags,
 
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
@@ -53,12 +58,18 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let selection = &self.change.selection;
-        let directory = selection.directory(ctx, self.source.as_deref(), self.change.destroy);
-        configuration::reject(directory.await?)?;
+        let (change, flags) = (&self.change, &self.configuration);
+        if let Some(path) = change
+            .selection
+            .directory(ctx, self.source.as_deref(), change.destroy)
+            .await?
+        {
+            return directory::apply(ctx, &path, change, flags, &self.execution).await;
+        }
         if let Some(path) = self.plan_path()? {
             return self.apply_saved(ctx, path).await;
         }
+        flags.reject_for_template()?;
         let opened = self
             .change
             .open(ctx, self.source, Purpose::ChangeThenExecute);
@@ -82,30 +93,30 @@ impl Apply {
                 format!("{source}: no such plan or template file"),
                 "to name a stack, use --stack NAME",
             )),
-            _ => Ok(Some(path)),
+            (false, false) => match configuration::wrong_path(path) {
+                Some(problem) => Err(Failure::Usage(problem)),
+                None => Ok(Some(path)),
+            },
+            (true, _) => Ok(Some(path)),
         }
     }
 
     async fn apply_saved(&self, ctx: &CliContext, path: &Path) -> Outcome {
-        let saved = file::read(path)?;
-        if self.change.has_inputs() {
+        let (change, flags) = (&self.change, &self.configuration);
+        let is_configuration = directory::is_saved_plan(path);
+        let saved = (!is_configuration).then(|| file::read(path)).transpose()?;
+        if change.has_inputs() || flags.has_inputs() {
             return Err(Failure::Usage(
                 "a saved plan contains its template, inputs and options; pass these flags to \
                  `anneal plan` instead"
                     .into(),
             ));
         }
-        let stack = saved.request.stack();
-        let selected = ctx.stack(self.change.selection.stack.as_ref().unwrap_or(&stack.name));
-        if selected != *stack {
-            return Err(Failure::with_hint(
-                format!(
-                    "{} is a plan for stack {stack}, not {selected}",
-                    path.display()
-                ),
-                "nothing was changed; check --stack and --namespace",
-            ));
-        }
+        let Some(saved) = saved else {
+            return directory::apply_saved(ctx, path, change, flags, &self.execution).await;
+        };
+        change.state.reject_for_template()?;
+        check_stack(ctx, change, saved.request.stack(), path)?;
         let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
             let plan = recompute(&session, &saved, path).await?;
@@ -118,14 +129,40 @@ impl Apply {
     }
 }
 
+/// Fails if the flags select another stack than the saved plan at `path`.
+pub(super) fn check_stack(
+    ctx: &CliContext,
+    args: &ChangeArgs,
+    stack: &StackName,
+    path: &Path,
+) -> Outcome {
+    let selected = ctx.stack(args.selection.stack.as_ref().unwrap_or(&stack.name));
+    if selected == *stack {
+        return Ok(());
+    }
+    Err(Failure::with_hint(
+        format!(
+            "{} is a plan for stack {stack}, not {selected}",
+            path.display()
+        ),
+        "nothing was changed; check --stack and --namespace",
+    ))
+}
+
+/// Fails unless the session is connected to the cluster that computed the saved plan at `path`.
+pub(super) async fn check_cluster(session: &Session, expected_id: &str, path: &Path) -> Outcome {
+    if cluster_id(session).await? == expected_id {
+        return Ok(());
+    }
+    Err(Failure::with_hint(
+        format!("{} is a plan for another cluster", path.display()),
+        "nothing was changed; use the --endpoints or directory of `anneal plan`",
+    ))
+}
+
 /// Computes a saved plan again, and fails unless the result is the same plan.
 async fn recompute(session: &Session, saved: &SavedPlan, path: &Path) -> Outcome<ComputedPlan> {
-    if cluster_id(session).await? != saved.cluster_id {
-        return Err(Failure::with_hint(
-            format!("{} is a plan for another cluster", path.display()),
-            "nothing was changed; use the --endpoints or directory of `anneal plan`",
-        ));
-    }
+    check_cluster(session, &saved.cluster_id, path).await?;
     let request = &saved.request;
     let fetched = session.unless_interrupted(request.fetch(&session.client));
     match fetched.await? {
@@ -140,16 +177,35 @@ async fn recompute(session: &Session, saved: &SavedPlan, path: &Path) -> Outcome
 #[command(
     after_help = "Shows the plan and asks for confirmation. Without a terminal and without --yes, the \
      command changes nothing. The template selects the stack, and the command fails if the template \
-     protects an existing resource. Environments and parameters have no effect. Invalid arguments exit with code 1."
+     protects an existing resource. Environments and parameters have no effect. A directory \
+     of .tf files needs the same variables as for `anneal apply`. Invalid arguments exit with code 1."
 )]
 pub(crate) struct Destroy {
-    /// Template file, or name of the stack [default: the stack of anneal.yaml, or the only stack in
-    /// local state]
-    #[arg(value_name = "TEMPLATE|STACK")]
+    /// Template file, name of the stack, or directory of .tf files [default: anneal.yaml, the .tf
+    /// files in this directory, or the only stack in local state]
+    #[arg(value_name = "TEMPLATE|STACK|DIR")]
     name: Option<String>,
+
+    /// For .tf files, --refresh=false reads no object before the plan
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        hide_possible_values = true
+    )]
+    refresh: Option<bool>,
+
+    /// For .tf files, the maximum number of concurrent actions
+    #[arg(long, value_name = "N")]
+    parallelism: Option<u32>,
 
     #[command(flatten)]
     execution: Execution,
+
+    #[command(flatten)]
+    configuration: PlanFlags,
 
     #[command(flatten)]
     pub(crate) limit: RequestTimeout,
@@ -161,7 +217,27 @@ pub(crate) struct Destroy {
 impl Destroy {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let directory = self.selection.directory(ctx, self.name.as_deref(), true);
-        configuration::reject(directory.await?)?;
+        if let Some(path) = directory.await? {
+            let change = ChangeArgs {
+                selection: self.selection,
+                destroy: true,
+                replace: Vec::new(),
+                refresh: self.refresh,
+                imports: Default::default(),
+                state: Default::default(),
+                options: StackOptions {
+                    parallelism: self.parallelism,
+                    ..StackOptions::default()
+                },
+            };
+            let flags = &self.configuration;
+            return directory::apply(ctx, &path, &change, flags, &self.execution).await;
+        }
+        self.configuration.reject_for_template()?;
+        if self.refresh.is_some() || self.parallelism.is_some() {
+            let problem = "--refresh and --parallelism need a directory of .tf files";
+            return Err(Failure::Usage(problem.into()));
+        }
         let opened = self
             .selection
             .open_deletion(ctx, self.name, Purpose::ChangeThenExecute);

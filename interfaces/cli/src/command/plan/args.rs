@@ -9,7 +9,7 @@ use super::protection::ProtectedResources;
 use super::request::PlanRequest;
 use crate::cli::TemplateInputs;
 use crate::command::change::{Imports, StackOptions};
-use crate::command::configuration;
+use crate::command::configuration::{self, StateFlags};
 use crate::command::target::{self, DEFAULT_TEMPLATE, Target};
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
@@ -30,8 +30,8 @@ pub(crate) struct Selection {
     )]
     pub(super) file: Option<PathBuf>,
 
-    /// Name of the stack. Without a template, the stack keeps its template and every input that is
-    /// not specified
+    /// Name of the stack [default: derived from the template or the directory]. Without a template,
+    /// the stack keeps its template and every input that is not specified
     #[arg(long, value_name = "NAME")]
     pub(super) stack: Option<String>,
 
@@ -73,6 +73,9 @@ pub(crate) struct ChangeArgs {
     pub(super) imports: Imports,
 
     #[command(flatten)]
+    pub(super) state: StateFlags,
+
+    #[command(flatten)]
     pub(super) options: StackOptions,
 }
 
@@ -85,13 +88,19 @@ impl Selection {
         is_deletion: bool,
     ) -> Outcome<Option<PathBuf>> {
         let file = self.file.as_deref();
-        // Without arguments, a deletion selects the only stack in local state.
-        let deletes_local_stack =
-            is_deletion && argument.is_none() && file.is_none() && Embedded::exists();
-        if self.stack.is_some() || deletes_local_stack {
-            return Ok(None);
+        let stack = self.stack.as_deref();
+        if let (Some(_), Some(path), None) = (stack, argument, file) {
+            return configuration::select(ctx, None, Some(Path::new(path))).await;
         }
-        configuration::select(ctx, argument, file).await
+        let directory = configuration::select(ctx, argument, file).await?;
+        if directory.is_none() || argument.is_some() || file.is_some() {
+            return Ok(directory);
+        }
+        // Without arguments, a deletion selects the only stack in local state.
+        let may_select_stack =
+            stack.is_some() || (is_deletion && !ctx.has_endpoints() && Embedded::exists());
+        let is_template = may_select_stack && configuration::selects_template(ctx, stack).await?;
+        Ok(directory.filter(|_| !is_template))
     }
 
     /// Combines the positional argument with `--stack`, and returns the stack name or template path
@@ -187,6 +196,7 @@ impl ChangeArgs {
     pub(super) fn has_inputs(&self) -> bool {
         self.adjusts_change()
             || self.destroy
+            || self.state.import_state.is_some()
             || self.refresh.is_some()
             || self.selection.file.is_some()
             || !self.selection.inputs.is_empty()
@@ -200,6 +210,7 @@ impl ChangeArgs {
         argument: Option<String>,
         purpose: Purpose,
     ) -> Outcome<(Session, PlanRequest)> {
+        self.state.reject_for_template()?;
         let refresh = self.refresh;
         let (session, mut request) = match self.destroy {
             true if self.adjusts_change() => {

@@ -9,15 +9,14 @@ use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 
 use anneal_client::{PlanOptions, StackName, Submission, SubmitOptions, Text, v1};
+pub(super) use anneal_tfconfig::SAVED_PLAN_MAGIC as MAGIC;
 use bytes::Bytes;
 use prost::Message;
 
 use super::request::PlanRequest;
 use crate::exit::{Failure, Outcome};
 
-/// The first bytes of a plan file of any format.
-const MAGIC: &str = "anneal-plan ";
-/// The format that this release reads and writes.
+/// The format of the plan of a template.
 const FORMAT: &str = "1";
 
 /// A plan's inputs and id, bound to the cluster that computed the plan.
@@ -44,7 +43,7 @@ struct Contents {
 }
 
 #[derive(Message)]
-struct Document {
+pub(super) struct Document {
     #[prost(string, tag = "1")]
     name: String,
     #[prost(bytes = "bytes", tag = "2")]
@@ -68,10 +67,14 @@ impl From<Document> for Text {
 
 /// Returns `true` if `path` is a regular file that starts like a plan file.
 pub(super) fn is_plan_file(path: &Path) -> bool {
-    let mut start = [0; MAGIC.len()];
+    starts_with(path, MAGIC)
+}
+
+pub(super) fn starts_with(path: &Path, prefix: &str) -> bool {
+    let mut start = vec![0; prefix.len()];
     path.is_file()
         && File::open(path).is_ok_and(|mut file| file.read_exact(&mut start).is_ok())
-        && start == MAGIC.as_bytes()
+        && start == prefix.as_bytes()
 }
 
 /// Fails if saving a plan at `path` would replace anything but an earlier plan or an empty file.
@@ -87,10 +90,15 @@ pub(super) fn check_destination(path: &Path) -> Outcome {
     }
 }
 
-/// Saves a plan atomically. Only the owner can read the file, because inputs may be secret.
+/// Saves the plan of a template.
 pub(super) fn write(path: &Path, cluster_id: &str, plan_id: &str, plan: &PlanRequest) -> Outcome {
-    let body = contents(cluster_id, plan_id, plan).encode_to_vec();
-    let head = format!("{MAGIC}{FORMAT}\n{}\n", blake3::hash(&body).to_hex());
+    write_message(path, FORMAT, &contents(cluster_id, plan_id, plan))
+}
+
+/// Saves a plan atomically. Only the owner can read the file, because inputs may be secret.
+pub(super) fn write_message(path: &Path, format: &str, contents: &impl Message) -> Outcome {
+    let body = contents.encode_to_vec();
+    let head = format!("{MAGIC}{format}\n{}\n", blake3::hash(&body).to_hex());
     let write_atomically = || -> io::Result<()> {
         let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
         // A temporary file is created with mode 0600.
@@ -107,8 +115,13 @@ pub(super) fn write(path: &Path, cluster_id: &str, plan_id: &str, plan: &PlanReq
     })
 }
 
-/// Reads and verifies a plan file.
+/// Reads the plan of a template.
 pub(super) fn read(path: &Path) -> Outcome<SavedPlan> {
+    read_message::<Contents>(path, FORMAT).map(Into::into)
+}
+
+/// Reads and verifies a plan file.
+pub(super) fn read_message<T: Message + Default>(path: &Path, expected_format: &str) -> Outcome<T> {
     let name = path.display();
     let cannot_read = |error| Failure::new(format!("cannot read {name}: {error}"));
     let invalid = |problem: &str| {
@@ -126,14 +139,13 @@ pub(super) fn read(path: &Path) -> Outcome<SavedPlan> {
     let (Some(format), Some(hash), Some(body)) = (parts.next(), parts.next(), parts.next()) else {
         return Err(damaged());
     };
-    if format != FORMAT.as_bytes() {
+    if format != expected_format.as_bytes() {
         return Err(invalid("has a format that this release does not support"));
     }
     if hash != blake3::hash(body).to_hex().as_bytes() {
         return Err(damaged());
     }
-    let contents = Contents::decode(data.slice_ref(body)).map_err(|_| damaged())?;
-    Ok(contents.into())
+    T::decode(data.slice_ref(body)).map_err(|_| damaged())
 }
 
 fn contents(cluster_id: &str, plan_id: &str, plan: &PlanRequest) -> Contents {

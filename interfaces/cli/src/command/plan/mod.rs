@@ -9,6 +9,7 @@ pub(crate) mod request;
 
 use std::path::{Path, PathBuf};
 
+use anneal_client::StackName;
 use clap::Args;
 
 use self::args::ChangeArgs;
@@ -29,9 +30,8 @@ use crate::output::Out;
     after_help = "A plan changes no object. Exits with code 0 on success and 1 on any error, including \
      invalid arguments. With --detailed-exitcode, exits with code 2 if the plan has \
      changes.\n\nA saved plan contains the template and its inputs, including secrets, and is \
-     readable only by its owner.\n\nA directory of .tf files is planned against an empty state, \
-     and cannot be applied yet. For such a directory, -o terraform-json prints Terraform's plan \
-     format. Terraform's flags also work with a single dash."
+     readable only by its owner.\n\nFor a directory of .tf files, -o terraform-json prints \
+     Terraform's plan format. Terraform's flags also work with a single dash."
 )]
 pub(crate) struct Plan {
     /// Template file, name of the stack, or directory of .tf files [default: anneal.yaml, as for
@@ -57,8 +57,8 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let detailed_exitcode = self.detailed_exitcode;
-        let has_changes = match self.directory(ctx).await? {
-            Some(directory) => self.plan_directory(ctx, &directory)?,
+        let has_changes = match self.change.directory(ctx, self.name.as_deref()).await? {
+            Some(directory) => self.plan_directory(ctx, &directory).await?,
             None => self.plan_template(ctx).await?,
         };
         match has_changes && detailed_exitcode {
@@ -97,7 +97,7 @@ async fn save_and_print(
         file::write(path, &cluster_id, &plan.summary.plan_id, request)?;
     }
     let printed = request.print(ctx, plan).and_then(|()| match out {
-        Some(path) if ctx.format() == OutputFormat::Table => print_saved(request, path),
+        Some(path) if ctx.format() == OutputFormat::Table => print_saved(request.stack(), path),
         _ => Ok(()),
     });
     warn_about_template(ctx, session, request, deleted).await;
@@ -109,8 +109,8 @@ async fn save_and_print(
     }
 }
 
-fn print_saved(request: &PlanRequest, path: &Path) -> Outcome {
-    let namespace = match request.stack().namespace.as_str() {
+fn print_saved(stack: &StackName, path: &Path) -> Outcome {
+    let namespace = match stack.namespace.as_str() {
         "default" => String::new(),
         namespace => format!(" --namespace {namespace}"),
     };

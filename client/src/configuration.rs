@@ -1,0 +1,122 @@
+//! Client methods that plan and apply a Terraform configuration.
+
+use anneal_proto::v1::{self, plan_document, preview_item::Item, text_part::Kind};
+use bytes::Bytes;
+
+use crate::{Client, Error, RequestId, StackName, Text, stacks::stream_error};
+
+/// A Terraform configuration and its inputs.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct ConfigurationRequest {
+    /// The stack, its options and the configuration's settings. The client sets the request id, the
+    /// author and the plan id.
+    pub header: v1::SubmitHeader,
+    /// The files, named by their paths relative to a common top directory.
+    pub files: Vec<Text>,
+    /// A Terraform state file whose objects are imported.
+    pub terraform_state: Option<Text>,
+}
+
+/// The plan for a [`ConfigurationRequest`].
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct ConfigurationPlan {
+    /// The change counts, the warnings and the plan id.
+    pub summary: v1::PreviewSummary,
+    /// The plan as text or, with [`v1::Configuration::terraform_json`], as Terraform's JSON.
+    pub document: Bytes,
+    /// Opaque data that is needed to apply the plan. May contain secrets.
+    pub record: Bytes,
+}
+
+impl ConfigurationRequest {
+    /// Creates a request, without files, that creates or updates `stack`.
+    pub fn new(stack: &StackName, configuration: v1::Configuration) -> Self {
+        Self {
+            header: v1::SubmitHeader {
+                namespace: stack.namespace.clone(),
+                name: stack.name.clone(),
+                verb: v1::Verb::Up.into(),
+                configuration: Some(configuration),
+                ..Default::default()
+            },
+            files: Vec::new(),
+            terraform_state: None,
+        }
+    }
+
+    /// Returns the name of the stack.
+    pub fn stack(&self) -> StackName {
+        StackName::within(&self.header.namespace, &self.header.name)
+    }
+
+    fn header(&self, request_id: &RequestId, by: &str) -> v1::SubmitHeader {
+        v1::SubmitHeader {
+            request_id: request_id.to_string(),
+            by: by.to_owned(),
+            ..self.header.clone()
+        }
+    }
+
+    fn documents(&self) -> Vec<(Kind, Text)> {
+        let files = self.files.iter().map(|file| (Kind::File, file.clone()));
+        let state = self.terraform_state.clone();
+        let state = state.map(|state| (Kind::TerraformState, state));
+        files.chain(state).collect()
+    }
+}
+
+impl Client {
+    /// Plans a Terraform configuration. The client's call timeout does not apply.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Client::preview`].
+    pub async fn plan_configuration(
+        &self,
+        request: &ConfigurationRequest,
+    ) -> Result<ConfigurationPlan, Error> {
+        let header = request.header(&RequestId::fresh(), &self.by);
+        let mut preview = self.send_preview(&header, &request.documents()).await?;
+        let (mut document, mut record) = (Vec::new(), Vec::new());
+        while let Some(item) = (preview.items.message().await).map_err(|it| stream_error(&it))? {
+            let Some(Item::Document(part)) = item.item else {
+                continue;
+            };
+            match part.kind() {
+                plan_document::Kind::Text | plan_document::Kind::TerraformJson => {
+                    document.extend_from_slice(&part.data);
+                }
+                plan_document::Kind::Record => record.extend_from_slice(&part.data),
+                plan_document::Kind::Unspecified => {}
+            }
+        }
+        Ok(ConfigurationPlan {
+            summary: preview.summary,
+            document: document.into(),
+            record: record.into(),
+        })
+    }
+
+    /// Applies the `plan` that [`Client::plan_configuration`] returned for `request`. Returns when
+    /// the change is committed.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Client::apply`].
+    pub async fn apply_configuration(
+        &self,
+        request_id: &RequestId,
+        request: &ConfigurationRequest,
+        plan: &ConfigurationPlan,
+    ) -> Result<v1::SubmitReply, Error> {
+        let header = v1::SubmitHeader {
+            plan_id: Some(plan.summary.plan_id.clone()),
+            ..request.header(request_id, &self.by)
+        };
+        let mut documents = request.documents();
+        documents.push((Kind::PlanRecord, Text::new("plan", plan.record.clone())));
+        self.send_submission(request_id, &header, &documents).await
+    }
+}

@@ -1,0 +1,129 @@
+//! `anneal output`: prints the outputs of a stack as Terraform does.
+
+use std::path::Path;
+
+use anneal_client::{Read, StackName, v1};
+use anneal_tfconfig::identity::Identity;
+use anneal_tfconfig::outputs;
+use clap::Args;
+
+use super::{PipelineFlags, enter, implicit_directory, stack_of_directory};
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::command::target::{DEFAULT_TEMPLATE, default_stack_name};
+use crate::context::{CliContext, Session};
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::{Failure, Outcome};
+use crate::output::{self, Out};
+
+/// Arguments of `anneal output`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "As in Terraform, the list masks sensitive values, but NAME, --json and --raw print \
+     them in clear text."
+)]
+pub(crate) struct Output {
+    /// Print only the value of this output
+    name: Option<String>,
+
+    /// Name of the stack [default: the stack of this directory]
+    #[arg(long, value_name = "NAME")]
+    stack: Option<String>,
+
+    /// Print JSON, like --output json
+    #[arg(long)]
+    pub(crate) json: bool,
+
+    /// Print a string, number or boolean without quotes or a newline
+    #[arg(long, requires = "name", conflicts_with = "json")]
+    raw: bool,
+
+    #[command(flatten)]
+    pipeline: PipelineFlags,
+
+    #[command(flatten)]
+    pub(crate) limit: RequestTimeout,
+}
+
+impl Output {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let (stack, identity) = self.select(ctx)?;
+        if identity.is_some() && !ctx.has_endpoints() && !Embedded::exists() {
+            return Err(Failure::with_hint(
+                "this directory has no local state",
+                "run `anneal apply` first, or select a cluster with --endpoints",
+            ));
+        }
+        let session = ctx.open(Purpose::RequestOnly).await?;
+        let found = self.fetch(ctx, &session, stack, identity).await;
+        session.close().await;
+        self.print(ctx.format(), &found?)
+    }
+
+    /// Returns the stack's name, and the configuration from which the name was derived.
+    fn select(&self, ctx: &CliContext) -> Outcome<(StackName, Option<Identity>)> {
+        let template = Path::new(DEFAULT_TEMPLATE);
+        match (&self.stack, implicit_directory()) {
+            (Some(name), _) => Ok((ctx.stack(name), None)),
+            (None, Some(directory)) => {
+                let identity = enter(ctx, &directory)?;
+                Ok((ctx.stack(&identity.stack_name()), Some(identity)))
+            }
+            _ if template.exists() => Ok((ctx.stack(&default_stack_name(template)?), None)),
+            _ => Err(Failure::Usage(format!(
+                "no .tf files and no {DEFAULT_TEMPLATE} in this directory; pass --stack NAME"
+            ))),
+        }
+    }
+
+    async fn fetch(
+        &self,
+        ctx: &CliContext,
+        session: &Session,
+        mut stack: StackName,
+        identity: Option<Identity>,
+    ) -> Outcome<Vec<v1::Output>> {
+        if let Some(identity) = identity
+            && let Some(found) = stack_of_directory(session, &stack, &identity).await?
+        {
+            stack.name = found.name;
+        }
+        let names = self.name.as_slice();
+        let mut read = Read::default();
+        let found = session.client.outputs(&stack, names, read).await;
+        let found = found.map_err(failure)?;
+        // Secrets are requested only if they are needed, because they require a higher role.
+        let prints_secrets = self.name.is_some() || ctx.format() == OutputFormat::Json;
+        read.show_secrets = prints_secrets && found.iter().any(|output| output.hidden);
+        match read.show_secrets {
+            true => (session.client.outputs(&stack, names, read).await).map_err(failure),
+            false => Ok(found),
+        }
+    }
+
+    fn print(&self, format: OutputFormat, found: &[v1::Output]) -> Outcome {
+        let named = self.name.as_ref().map(|name| {
+            let output = found
+                .iter()
+                .find(|it| it.name == *name && !outputs::is_null(it));
+            output.ok_or_else(|| Failure::new(format!("output {name} does not exist or is null")))
+        });
+        let text = match (named.transpose()?, format) {
+            (Some(output), _) if self.raw => outputs::raw(output),
+            (Some(output), OutputFormat::Json) => outputs::json_value(output).map(|it| it + "\n"),
+            (Some(output), OutputFormat::Table) => outputs::expression(output).map(|it| it + "\n"),
+            (None, OutputFormat::Json) => outputs::json_listing(found).map(|it| it + "\n"),
+            (None, OutputFormat::Table) => Ok(outputs::listing(found)),
+        };
+        let text = text.map_err(Failure::new)?;
+        if text.is_empty() && !self.raw {
+            output::note("note: the stack has no outputs");
+        }
+        let mut out = Out::new();
+        match output::is_interactive() {
+            true => out.text(&text)?,
+            false => out.bytes(text.as_bytes())?,
+        }
+        out.finish()
+    }
+}

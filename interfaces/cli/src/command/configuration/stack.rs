@@ -1,0 +1,109 @@
+//! Finds the stack that belongs to a directory of `.tf` files.
+
+use std::path::Path;
+
+use anneal_client::{Client, Error, Read, StackName, v1};
+use anneal_tfconfig::identity::{Identity, SOURCE_TAG};
+
+use crate::client_error::failure;
+use crate::context::{CliContext, Session};
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::{Failure, Outcome};
+
+/// Identifies a configuration. Without a cluster, also changes to the configuration's directory,
+/// which holds the local state.
+pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome<Identity> {
+    let entered = Identity::of(directory).and_then(|identity| match ctx.has_endpoints() {
+        true => Ok(identity),
+        false => std::env::set_current_dir(directory).map(|()| identity),
+    });
+    let directory = directory.display();
+    entered.map_err(|error| Failure::new(format!("cannot use the directory {directory}: {error}")))
+}
+
+pub(crate) fn source_tag(session: &Session, identity: &Identity) -> String {
+    match session.is_embedded() {
+        true => identity.local_tag(),
+        false => identity.cluster_tag(),
+    }
+}
+
+pub(crate) async fn find_stack(client: &Client, name: &StackName) -> Outcome<Option<v1::Stack>> {
+    match client.show_stack(name, Read::default()).await {
+        Ok(stack) => Ok(Some(stack)),
+        Err(Error::NotFound(_)) => Ok(None),
+        Err(error) => Err(failure(error)),
+    }
+}
+
+/// Returns the stack of a directory, whose `name` was derived from that directory. Fails if a stack
+/// of that name was created from another directory.
+pub(crate) async fn stack_of_directory(
+    session: &Session,
+    name: &StackName,
+    identity: &Identity,
+) -> Outcome<Option<v1::Stack>> {
+    let tag = source_tag(session, identity);
+    let Some(stack) = find_stack(&session.client, name).await? else {
+        return match session.is_embedded() {
+            true => only_stack_with_tag(&session.client, &name.namespace, &tag).await,
+            false => Ok(None),
+        };
+    };
+    match source_of(&stack).filter(|source| **source != tag) {
+        None => Ok(Some(stack)),
+        Some(source) => Err(Failure::with_hint(
+            format!(
+                "stack {name} was created from {}, but this configuration is {}; nothing was changed",
+                &source[SOURCE_TAG.len()..],
+                &tag[SOURCE_TAG.len()..]
+            ),
+            format!(
+                "to use a separate stack, pass --stack with another name; if this is the same \
+                 configuration, pass --stack {}",
+                name.name
+            ),
+        )),
+    }
+}
+
+/// Finds the stack in local state after its directory has been renamed.
+async fn only_stack_with_tag(
+    client: &Client,
+    namespace: &str,
+    tag: &String,
+) -> Outcome<Option<v1::Stack>> {
+    let stacks = client.list_stacks(Some(namespace), false).all().await;
+    let mut stacks = stacks.map_err(failure)?;
+    stacks.retain(|stack| stack.tags.contains(tag));
+    if stacks.len() <= 1 {
+        return Ok(stacks.pop());
+    }
+    let names: Vec<_> = stacks.iter().map(|stack| stack.name.as_str()).collect();
+    Err(Failure::with_hint(
+        format!("this directory has several stacks: {}", names.join(", ")),
+        "select a stack with --stack NAME",
+    ))
+}
+
+fn source_of(stack: &v1::Stack) -> Option<&String> {
+    stack.tags.iter().find(|tag| tag.starts_with(SOURCE_TAG))
+}
+
+/// Returns `true` if the stack `name` exists and has a template. Without a name, returns `true` if
+/// the namespace has stacks and all of them have templates.
+pub(crate) async fn selects_template(ctx: &CliContext, name: Option<&str>) -> Outcome<bool> {
+    if !ctx.has_endpoints() && !Embedded::exists() {
+        return Ok(false);
+    }
+    let session = ctx.open(Purpose::RequestOnly).await?;
+    let client = &session.client;
+    let stacks = match name {
+        Some(name) => find_stack(client, &ctx.stack(name))
+            .await
+            .map(Vec::from_iter),
+        None => (client.list_stacks(Some(ctx.namespace()), false).all().await).map_err(failure),
+    };
+    session.close().await;
+    stacks.map(|stacks| !stacks.is_empty() && stacks.iter().all(|it| source_of(it).is_none()))
+}

@@ -1,0 +1,319 @@
+//! Applies the plan of a configuration, and then the blocks that the plan deferred.
+
+use std::path::Path;
+
+use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId};
+
+use super::change::{Change, has_setting};
+use super::{print, saved};
+use crate::cli::OutputFormat;
+use crate::command::configuration::{self, PlanFlags};
+use crate::command::plan::apply::{Execution, check_cluster, check_stack};
+use crate::command::plan::args::ChangeArgs;
+use crate::command::plan::request::stale_plan;
+use crate::context::{CliContext, Session};
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::{Failure, Outcome};
+use crate::follow::{CommittedChange, finish_with_goal, wait_quietly, watch_before_delete};
+use crate::output::{self, Out};
+
+/// Maximum number of plans that `--yes` computes while other changes keep making them stale.
+const MAX_ATTEMPTS: usize = 5;
+
+/// Maximum number of further plans for deferred blocks. Each plan resolves one level of blocks that
+/// depend on other deferred blocks, and real configurations have two or three.
+const MAX_DEFERRED_ROUNDS: usize = 20;
+
+/// The settings with which plans are shown, confirmed and applied.
+struct Applier<'a> {
+    ctx: &'a CliContext,
+    session: &'a Session,
+    execution: &'a Execution,
+    has_color: bool,
+}
+
+/// Plans the configuration in `directory`, and applies the plan if the operator confirms.
+pub(in crate::command::plan) async fn apply(
+    ctx: &CliContext,
+    directory: &Path,
+    args: &ChangeArgs,
+    flags: &PlanFlags,
+    execution: &Execution,
+) -> Outcome {
+    let mut change = Change::load(ctx, directory, args, flags)?;
+    if !ctx.has_endpoints() && !Embedded::exists() {
+        if args.destroy {
+            return Err(no_stack(&change));
+        }
+        refuse_duplicates(change.unused_state())?;
+    }
+    let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
+    let applier = Applier::new(ctx, &session, flags, execution);
+    let outcome = async {
+        let plan = applier.plan_and_apply(&mut change).await?;
+        applier.apply_deferred(change.request, plan).await
+    }
+    .await;
+    session.close().await;
+    outcome
+}
+
+/// Shows the saved plan at `path`, and applies the plan if the operator confirms.
+pub(in crate::command::plan) async fn apply_saved(
+    ctx: &CliContext,
+    path: &Path,
+    args: &ChangeArgs,
+    flags: &PlanFlags,
+    execution: &Execution,
+) -> Outcome {
+    let saved = saved::read(path)?;
+    let stack = saved.request.stack();
+    check_stack(ctx, args, &stack, path)?;
+    if !args.state.start_empty {
+        refuse_duplicates(saved.unused_state.as_deref())?;
+    }
+    if let Some(directory) = &saved.directory {
+        configuration::enter(ctx, directory)?;
+    }
+    let session = ctx.open(Purpose::ChangeThenExecute).await?;
+    let applier = Applier::new(ctx, &session, flags, execution);
+    let outcome = async {
+        check_cluster(&session, &saved.cluster_id, path).await?;
+        applier.review(&saved.request, &saved.plan).await?;
+        match applier.submit(&saved.request, &saved.plan).await? {
+            Submitted::Applied => applier.apply_deferred(saved.request, saved.plan).await,
+            Submitted::Stale => Err(stale_plan(&stack)),
+        }
+    }
+    .await;
+    session.close().await;
+    outcome
+}
+
+/// Fails if a new stack would create the objects of a Terraform state again.
+fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
+    let Some(state) = unused_state else {
+        return Ok(());
+    };
+    Err(Failure::with_hint(
+        format!(
+            "the stack does not exist yet, and would duplicate any objects of {state}; nothing was changed"
+        ),
+        "to import the objects, run: terraform state pull > state.json && anneal apply \
+         --import-state state.json\n  to create new objects instead, pass --start-empty",
+    ))
+}
+
+fn no_stack(change: &Change) -> Failure {
+    let mut hint = "check --stack, --endpoints and the selected workspace".to_owned();
+    if let Some(state) = change.unused_state() {
+        hint.push_str(&format!("; Anneal does not manage the objects of {state}"));
+    }
+    let stack = change.request.stack();
+    Failure::with_hint(
+        format!("nothing to destroy: stack {stack} does not exist"),
+        hint,
+    )
+}
+
+fn destroys_stack(request: &ConfigurationRequest) -> bool {
+    has_setting(request, |it| it.destroy && it.targets.is_empty())
+}
+
+fn is_stale(error: &Error) -> bool {
+    matches!(error, Error::BaseMoved(_) | Error::AlreadyExists(_))
+        || error.refusal().is_some_and(|it| it.reason == "plan_stale")
+}
+
+#[derive(PartialEq)]
+enum Submitted {
+    Applied,
+    /// The stack changed after the plan was computed, so the plan was rejected.
+    Stale,
+}
+
+impl<'a> Applier<'a> {
+    fn new(
+        ctx: &'a CliContext,
+        session: &'a Session,
+        flags: &PlanFlags,
+        execution: &'a Execution,
+    ) -> Self {
+        Self {
+            ctx,
+            session,
+            execution,
+            has_color: flags.color(),
+        }
+    }
+
+    /// Returns the plan that was applied.
+    async fn plan_and_apply(&self, change: &mut Change) -> Outcome<ConfigurationPlan> {
+        let attempts = match self.execution.confirmation.yes {
+            true => MAX_ATTEMPTS,
+            false => 1,
+        };
+        for attempt in 0..attempts {
+            if attempt > 0 {
+                output::note("note: the stack has changed since this plan; planning again\n");
+            }
+            change.select_stack(self.session).await?;
+            if !change.stack_exists && has_setting(&change.request, |it| it.destroy) {
+                return Err(no_stack(change));
+            }
+            refuse_duplicates(change.unused_state())?;
+            let plan = change.plan(self.session).await?;
+            self.review(&change.request, &plan).await?;
+            if self.submit(&change.request, &plan).await? == Submitted::Applied {
+                return Ok(plan);
+            }
+        }
+        Err(stale_plan(&change.request.stack()))
+    }
+
+    /// Plans and applies the blocks that `applied` deferred, until none remains.
+    async fn apply_deferred(
+        &self,
+        mut request: ConfigurationRequest,
+        mut applied: ConfigurationPlan,
+    ) -> Outcome {
+        if destroys_stack(&request) {
+            return Ok(());
+        }
+        // The first plan has performed the imports and the forced replacements.
+        request.terraform_state = None;
+        request.header.replace.clear();
+        if let Some(settings) = &mut request.header.configuration {
+            (settings.accept_changes, settings.terraform_json) = (false, false);
+            settings.color = self.has_color && self.ctx.format() == OutputFormat::Table;
+        }
+        let mut rounds = 0;
+        while !applied.summary.deferred.is_empty() {
+            rounds += 1;
+            if !applied.summary.has_changes || rounds > MAX_DEFERRED_ROUNDS {
+                let blocks = applied.summary.deferred.join(", ");
+                let hint = "make their `count`, `for_each` or provider configuration depend only \
+                            on values that are known after an apply";
+                return Err(Failure::with_hint(
+                    format!("still deferred: {blocks}"),
+                    hint,
+                ));
+            }
+            output::note("\nPlanning the deferred blocks.\n");
+            let plan = self.session.client.plan_configuration(&request);
+            let plan = self.session.unless_interrupted(plan).await?;
+            let plan = plan.map_err(print::rejection)?;
+            self.review_deferred(&request, &plan).await?;
+            if self.submit(&request, &plan).await? == Submitted::Stale {
+                return Err(incomplete(
+                    "the stack changed before the deferred blocks were applied",
+                ));
+            }
+            applied = plan;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::review`], but `--yes` covers only creations, because nobody has seen the plan.
+    async fn review_deferred(
+        &self,
+        request: &ConfigurationRequest,
+        plan: &ConfigurationPlan,
+    ) -> Outcome {
+        let summary = &plan.summary;
+        if self.execution.confirmation.yes && summary.update + summary.replace + summary.delete > 0
+        {
+            self.show(plan)?;
+            return Err(incomplete(
+                "the plan of the deferred blocks changes existing objects, which --yes does not cover",
+            ));
+        }
+        let reviewed = self.review(request, plan).await;
+        reviewed.map_err(|_| incomplete("the deferred blocks were not applied"))
+    }
+
+    /// Shows `plan`, and asks for confirmation unless the plan changes nothing.
+    async fn review(&self, request: &ConfigurationRequest, plan: &ConfigurationPlan) -> Outcome {
+        print::require_applicable(plan)?;
+        self.show(plan)?;
+        let (stack, header) = (request.stack(), &request.header);
+        let sets_options =
+            header.tags.is_some() || header.options.is_some_and(|it| it != Default::default());
+        let question = if destroys_stack(request) {
+            format!("Destroy stack {stack} and all its resources?")
+        } else if plan.summary.has_changes {
+            format!("Apply this plan to stack {stack}?")
+        } else if sets_options {
+            format!("Set the options of stack {stack}?")
+        } else {
+            return Ok(());
+        };
+        let confirmation = self.execution.confirmation;
+        confirmation.require(self.session, &question).await
+    }
+
+    fn show(&self, plan: &ConfigurationPlan) -> Outcome {
+        let confirmation = self.execution.confirmation;
+        if self.ctx.format() == OutputFormat::Json {
+            confirmation.show(self.ctx, &String::from_utf8_lossy(&plan.document))?;
+        } else {
+            let mut out = Out::new();
+            print::write_text(&mut out, &plan.document, self.has_color)
+                .and_then(|()| out.text(if confirmation.yes { "\n" } else { "" }))
+                .and_then(|()| out.finish())
+                .map_err(|_| {
+                    Failure::new("cannot write to standard output; nothing was changed")
+                })?;
+        }
+        print::warnings(plan);
+        Ok(())
+    }
+
+    /// Submits `plan` and waits for the result. A plan without changes is submitted too, because
+    /// the stack stores the sources, the credentials and the lifecycle settings.
+    async fn submit(
+        &self,
+        request: &ConfigurationRequest,
+        plan: &ConfigurationPlan,
+    ) -> Outcome<Submitted> {
+        let (ctx, session, stack) = (self.ctx, self.session, &request.stack());
+        let wait_mode = self.execution.wait.mode();
+        let watch = match destroys_stack(request) {
+            true => watch_before_delete(&session.client, stack, wait_mode).await?,
+            false => None,
+        };
+        let request_id = RequestId::fresh();
+        let reply = session
+            .client
+            .apply_configuration(&request_id, request, plan);
+        let reply = match session.unless_interrupted(reply).await? {
+            Err(error) if is_stale(&error) => return Ok(Submitted::Stale),
+            reply => reply.map_err(print::rejection)?,
+        };
+        let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
+        // A refresh could start repairs that the plan did not list.
+        change.refresh_external = false;
+        let goal = match destroys_stack(request) {
+            true => Goal::Deleted,
+            false => Goal::Converged {
+                revision: reply.revision,
+            },
+        };
+        let is_last = goal == Goal::Deleted || plan.summary.deferred.is_empty();
+        if is_last || ctx.format() == OutputFormat::Table {
+            finish_with_goal(ctx, session, change, goal, wait_mode).await?;
+        } else {
+            // Scripts expect a single JSON object.
+            session.start_executing();
+            wait_quietly(ctx, session, change, goal, wait_mode).await?;
+        }
+        Ok(Submitted::Applied)
+    }
+}
+
+/// Returns the failure of a command that has applied only the first part of a configuration.
+fn incomplete(reason: &str) -> Failure {
+    let hint = "the earlier changes remain applied; to review and apply the rest, run `anneal \
+                apply` again";
+    Failure::with_hint(reason, hint)
+}

@@ -1,0 +1,138 @@
+//! Builds the request for a directory, and selects its stack.
+
+use std::path::Path;
+
+use anneal_client::{ConfigurationPlan, ConfigurationRequest, Text, v1};
+use anneal_tfconfig::identity::{Identity, SOURCE_TAG};
+use anneal_tfconfig::run::RequestOptions;
+
+use super::{absolute, print};
+use crate::cli::OutputChoice;
+use crate::command::change::Imports;
+use crate::command::configuration::{self, PlanFlags};
+use crate::command::plan::args::ChangeArgs;
+use crate::context::{CliContext, Session};
+use crate::exit::{Failure, Outcome};
+use crate::submission::read_document;
+
+/// A requested change to the stack of a configuration.
+pub(super) struct Change {
+    pub(super) request: ConfigurationRequest,
+    identity: Identity,
+    is_name_derived: bool,
+    /// The arguments of `--tag`, if any.
+    tags: Option<Vec<String>>,
+    /// Describes a Terraform state whose objects a new stack would duplicate.
+    terraform_state: Option<String>,
+    pub(super) stack_exists: bool,
+}
+
+impl Change {
+    /// Loads the configuration. Without a cluster, also changes to the configuration's directory,
+    /// which holds the local state.
+    pub(super) fn load(
+        ctx: &CliContext,
+        directory: &Path,
+        args: &ChangeArgs,
+        flags: &PlanFlags,
+    ) -> Outcome<Self> {
+        check_flags(args)?;
+        let (state_file, limits) = (args.state.import_state.as_deref(), ctx.template_limits());
+        let state = state_file.map(|path| read_document(path, &limits));
+        let options = RequestOptions {
+            is_upload: ctx.has_endpoints(),
+            targets: &flags.targets,
+            replace: &args.replace,
+            state_file: state_file.map(absolute).transpose()?,
+        };
+        let state = state.transpose()?;
+        let prepared = configuration::prepare(ctx, directory, &flags.variables, &options)?;
+        let settings = v1::Configuration {
+            destroy: args.destroy,
+            skip_refresh: args.refresh == Some(false),
+            accept_changes: args.state.accept_changes,
+            color: flags.color() && ctx.output_choice() == OutputChoice::Table,
+            terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
+            ..prepared.configuration
+        };
+        let identity = configuration::enter(ctx, directory)?;
+        let name = args.selection.stack.clone();
+        let stack = ctx.stack(&name.unwrap_or_else(|| identity.stack_name()));
+        let mut request = ConfigurationRequest::new(&stack, settings);
+        let files = prepared.files.into_iter();
+        request.files = files.map(|(name, data)| Text::new(name, data)).collect();
+        request.terraform_state = state;
+        request.header.options = Some(args.options.clone().into());
+        request.header.replace.clone_from(&args.replace);
+        // No member checks local state for drift between commands.
+        request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
+        let is_decided = state_file.is_some() || args.state.start_empty;
+        Ok(Self {
+            request,
+            identity,
+            is_name_derived: args.selection.stack.is_none(),
+            tags: args.options.tags(),
+            terraform_state: prepared.terraform_state.filter(|_| !is_decided),
+            stack_exists: false,
+        })
+    }
+
+    /// Looks up the stack, and tags a new stack with the directory from which it is created.
+    pub(super) async fn select_stack(&mut self, session: &Session) -> Outcome {
+        let (name, identity) = (self.request.stack(), &self.identity);
+        let stack = match self.is_name_derived {
+            true => configuration::stack_of_directory(session, &name, identity).await?,
+            false => configuration::find_stack(&session.client, &name).await?,
+        };
+        self.stack_exists = stack.is_some();
+        let header = &mut self.request.header;
+        header.tags = (self.tags.is_some() || stack.is_none()).then(|| {
+            let mut tags = self.tags.clone().unwrap_or_default();
+            tags.retain(|tag| !tag.starts_with(SOURCE_TAG));
+            tags.push(configuration::source_tag(session, identity));
+            v1::Tags { tags }
+        });
+        if let Some(stack) = stack {
+            header.name = stack.name;
+        }
+        Ok(())
+    }
+
+    /// Describes the Terraform state that the plan ignores, unless the stack has replaced that state.
+    pub(super) fn unused_state(&self) -> Option<&str> {
+        self.terraform_state
+            .as_deref()
+            .filter(|_| !self.stack_exists)
+    }
+
+    /// Requests the plan, and prints any errors.
+    pub(super) async fn plan(&self, session: &Session) -> Outcome<ConfigurationPlan> {
+        let plan = session.client.plan_configuration(&self.request);
+        let plan = session.unless_interrupted(plan).await?;
+        plan.map_err(print::rejection)
+    }
+}
+
+fn check_flags(args: &ChangeArgs) -> Outcome {
+    let problem = if !args.selection.inputs.is_empty() {
+        configuration::TEMPLATE_INPUTS_ERROR
+    } else if args.imports != Imports::default() {
+        "--import and --adopt do not apply to a Terraform configuration\n  to import objects, \
+         write an `import` block or pass --import-state FILE"
+    } else if args.destroy && !args.replace.is_empty() {
+        "--destroy cannot be combined with --replace"
+    } else if args.destroy && args.state.import_state.is_some() {
+        "--destroy cannot be combined with --import-state"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::Usage(problem.into()))
+}
+
+/// Returns whether `request` sets a flag of the configuration.
+pub(super) fn has_setting(
+    request: &ConfigurationRequest,
+    is_set: impl FnOnce(&v1::Configuration) -> bool,
+) -> bool {
+    request.header.configuration.as_ref().is_some_and(is_set)
+}

@@ -1,0 +1,136 @@
+//! `anneal plan`, `apply` and `destroy` on a directory of Terraform configuration files.
+
+mod apply;
+mod change;
+mod print;
+mod saved;
+
+use std::path::{self, Path, PathBuf};
+
+use anneal_client::ConfigurationPlan;
+use anneal_node::submit::SubmitError;
+
+pub(super) use self::apply::{apply, apply_saved};
+use self::change::Change;
+pub(super) use self::saved::is_saved_plan;
+use super::args::ChangeArgs;
+use super::{Plan, cluster_id, file};
+use crate::cli::OutputChoice;
+use crate::command::configuration::{self, could_be_stack_name};
+use crate::command::target::DEFAULT_TEMPLATE;
+use crate::context::CliContext;
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::{Failure, Outcome};
+
+/// Explains a positional argument that is neither a template, a stack name nor a configuration.
+fn wrong_argument(argument: &str) -> Option<String> {
+    let path = Path::new(argument);
+    if could_be_stack_name(argument) {
+        let is_only_a_file = path.is_file() && !Path::new(DEFAULT_TEMPLATE).exists();
+        return configuration::wrong_path(path).filter(|_| is_only_a_file);
+    }
+    let is_missing = !path.exists() && argument.contains('/') && path.extension().is_none();
+    configuration::wrong_path(path)
+        .or_else(|| is_missing.then(|| configuration::no_configuration(path)))
+}
+
+impl ChangeArgs {
+    /// Returns the selected directory, or `None` if the arguments select a template or a stack.
+    pub(super) async fn directory(
+        &self,
+        ctx: &CliContext,
+        argument: Option<&str>,
+    ) -> Outcome<Option<PathBuf>> {
+        let directory = self
+            .selection
+            .directory(ctx, argument, self.destroy)
+            .await?;
+        if directory.is_some() {
+            return Ok(directory);
+        }
+        let problem = match (self.selection.file.as_deref(), argument) {
+            (Some(file), _) => configuration::wrong_path(file),
+            (None, Some(argument)) => wrong_argument(argument),
+            (None, None) => None,
+        };
+        problem.map_or(Ok(None), |problem| Err(Failure::Usage(problem)))
+    }
+}
+
+impl Plan {
+    /// Prints the plan for `directory`, and saves the plan if requested. Returns whether the plan
+    /// has changes.
+    pub(super) async fn plan_directory(self, ctx: &CliContext, directory: &Path) -> Outcome<bool> {
+        if ctx.output_choice() == OutputChoice::Json {
+            return Err(Failure::Usage(
+                "--json and -o json are not supported for the plan of a Terraform \
+                 configuration\n  for Terraform's plan format, which shows sensitive values, pass \
+                 -o terraform-json"
+                    .into(),
+            ));
+        }
+        let out = self.out.as_deref();
+        out.map_or(Ok(()), file::check_destination)?;
+        let destination = out.map(absolute).transpose()?;
+        let mut change = Change::load(ctx, directory, &self.change, &self.configuration)?;
+        let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
+            plan_on_member(ctx, &mut change, destination.as_deref()).await?
+        } else {
+            plan_without_stack(ctx, &change)?
+        };
+        let printed = print::plan(&change, &plan).and_then(|()| match out {
+            Some(path) if ctx.output_choice() == OutputChoice::Table => {
+                super::print_saved(&change.request.stack(), path)
+            }
+            _ => Ok(()),
+        });
+        match printed {
+            // A reader that closes the pipe early must not turn exit code 2 into 0.
+            Err(failure) if failure.code() != 0 => Err(failure),
+            _ => Ok(plan.summary.has_changes),
+        }
+    }
+}
+
+async fn plan_on_member(
+    ctx: &CliContext,
+    change: &mut Change,
+    destination: Option<&Path>,
+) -> Outcome<ConfigurationPlan> {
+    let session = ctx.open_or_create(Purpose::ReadObjects).await?;
+    let outcome = async {
+        change.select_stack(&session).await?;
+        let plan = change.plan(&session).await?;
+        if let Some(path) = destination {
+            print::require_applicable(&plan)?;
+            saved::write(path, &cluster_id(&session).await?, change, &plan)?;
+        }
+        Ok(plan)
+    }
+    .await;
+    session.close().await;
+    outcome
+}
+
+/// Plans in this process, which needs no member and writes no local state.
+fn plan_without_stack(ctx: &CliContext, change: &Change) -> Outcome<ConfigurationPlan> {
+    let (request, limits) = (&change.request, ctx.template_limits());
+    let state = request.terraform_state.as_ref().map(|it| &it.data[..]);
+    let planned = tokio::task::block_in_place(|| {
+        anneal_node::configuration::preview_without_stack(&request.header, state, &limits)
+    });
+    let planned = planned.map_err(|error| match error {
+        SubmitError::Invalid(it) => print::errors(&it.problems, it.total - it.problems.len()),
+        other => Failure::new(other.to_string()),
+    })?;
+    let mut plan = ConfigurationPlan::default();
+    plan.summary = planned.summary;
+    plan.document = planned.document.into();
+    Ok(plan)
+}
+
+/// Resolves a path before the command changes to the configuration's directory.
+fn absolute(path: &Path) -> Outcome<PathBuf> {
+    let failed = |error| Failure::new(format!("cannot resolve {}: {error}", path.display()));
+    path::absolute(path).map_err(failed)
+}

@@ -1,0 +1,102 @@
+//! Prints the plans and diagnostics of a configuration, which may come from a remote member.
+
+use anneal_client::{ConfigurationPlan, Error, v1};
+
+use super::change::{Change, has_setting};
+use crate::client_error::failure;
+use crate::exit::{FAILURE, Failure, Outcome};
+use crate::output::problems::{self, Sources};
+use crate::output::{self, Out};
+
+/// The parameters of the escape sequences that color a plan. No other sequence reaches the terminal.
+const STYLES: [&str; 7] = ["0", "1", "2", "31", "32", "33", "36"];
+
+const UNUSED_STATE: &str = "Existing objects appear as new, and no deletions are shown. To plan \
+                            against that state, pass --import-state FILE.";
+
+/// Prints the result of `anneal plan`.
+pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {
+    let mut out = Out::new();
+    let note = |state| format!("the plan does not use {state}.\n{UNUSED_STATE}");
+    let note = change.unused_state().map(note);
+    if has_setting(&change.request, |it| it.terraform_json) {
+        out.bytes(&plan.document)?;
+        if let Some(note) = note {
+            output::note(&format!("warning: {note}"));
+        }
+    } else {
+        let has_color = has_setting(&change.request, |it| it.color);
+        write_text(&mut out, &plan.document, has_color)?;
+        // The note is part of the text, because pipelines publish only standard output.
+        note.map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
+    }
+    out.finish()?;
+    warnings(plan);
+    Ok(())
+}
+
+/// Writes the text of a plan, with or without the colors that the text contains.
+pub(super) fn write_text(out: &mut Out, document: &[u8], has_color: bool) -> Outcome {
+    let text = String::from_utf8_lossy(document);
+    let mut parts = text.split("\x1b[");
+    out.text(parts.next().unwrap_or_default())?;
+    for part in parts {
+        match part.split_once('m').filter(|it| STYLES.contains(&it.0)) {
+            Some((style, rest)) => {
+                if has_color {
+                    out.bytes(format!("\x1b[{style}m").as_bytes())?;
+                }
+                out.text(rest)?;
+            }
+            None => out.text(&format!("\x1b[{part}"))?,
+        }
+    }
+    Ok(())
+}
+
+/// Prints the warnings. They follow the plan, where a long plan does not push them off the screen.
+pub(super) fn warnings(plan: &ConfigurationPlan) {
+    if !plan.summary.warnings.is_empty() {
+        output::note("");
+        diagnostics(&plan.summary.warnings);
+    }
+}
+
+/// Fails if the configuration uses a feature that Anneal can only plan.
+pub(super) fn require_applicable(plan: &ConfigurationPlan) -> Outcome {
+    if !plan.record.is_empty() {
+        return Ok(());
+    }
+    diagnostics(&plan.summary.warnings);
+    Err(Failure::new(
+        "the plan cannot be applied, for the reasons above; nothing was changed",
+    ))
+}
+
+/// Converts a client error, and prints the diagnostics that the error contains.
+pub(super) fn rejection(error: Error) -> Failure {
+    match error.problems().last() {
+        Some(last) => errors(error.problems(), last.omitted as usize),
+        None => failure(error),
+    }
+}
+
+pub(super) fn errors(listed: &[v1::Problem], omitted: usize) -> Failure {
+    diagnostics(listed);
+    if omitted > 0 {
+        output::note(&format!("note: {omitted} more errors are not shown"));
+    }
+    Failure::Silent(FAILURE)
+}
+
+fn diagnostics(listed: &[v1::Problem]) {
+    for problem in listed {
+        match problem.rendered.trim_end() {
+            "" => output::note(&problems::show(
+                std::slice::from_ref(problem),
+                &Sources::default(),
+            )),
+            rendered => output::note(&format!("{rendered}\n")),
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Formats the outputs of a stack as `terraform output` does.
+//!
+//! A stack reports its outputs as JSON, so lists and sets appear as tuples, and maps as objects.
+
+use anneal_hcl_eval::format_value;
+use anneal_hcl_value::{Data, Value, json};
+use anneal_proto::v1::Output;
+
+/// Returns whether a listing masks the output.
+pub fn is_sensitive(output: &Output) -> bool {
+    output.sensitive || output.hidden
+}
+
+/// Returns whether the output is null. Terraform treats such an output as absent.
+pub fn is_null(output: &Output) -> bool {
+    output.json == "null"
+}
+
+/// Formats a line `NAME = VALUE` for each output, with sensitive values masked.
+pub fn listing(outputs: &[Output]) -> String {
+    let line = |output: &Output| {
+        let shown = match value(output) {
+            _ if is_sensitive(output) => "<sensitive>".to_owned(),
+            Ok(value) => format_value(&value),
+            Err(_) => format!("<not available: {}>", output.error),
+        };
+        format!("{} = {shown}\n", output.name)
+    };
+    outputs.iter().filter(|it| !is_null(it)).map(line).collect()
+}
+
+/// Formats the value in the syntax of the language.
+pub fn expression(output: &Output) -> Result<String, String> {
+    value(output).map(|value| format_value(&value))
+}
+
+/// Formats a string, number or boolean without quotes.
+pub fn raw(output: &Output) -> Result<String, String> {
+    let value = value(output)?;
+    match (value.as_str(), value.data()) {
+        (Some(text), _) => Ok(text.to_owned()),
+        (_, Data::Bool(_) | Data::Number(_)) => Ok(format_value(&value)),
+        _ => Err(format!(
+            "output {} is not a string, number or boolean, which -raw requires; use -json",
+            output.name
+        )),
+    }
+}
+
+/// Formats the value as JSON.
+pub fn json_value(output: &Output) -> Result<String, String> {
+    value(output).map(|_| output.json.clone())
+}
+
+/// Formats a JSON object with the sensitivity, type and value of each output.
+pub fn json_listing(outputs: &[Output]) -> Result<String, String> {
+    let mut entries = Vec::new();
+    for output in outputs.iter().filter(|it| !is_null(it)) {
+        let mut name = String::new();
+        json::write_string(&mut name, &output.name);
+        entries.push(format!(
+            "\n  {name}: {{\n    \"sensitive\": {},\n    \"type\": {},\n    \"value\": {}\n  }}",
+            is_sensitive(output),
+            json::encode_type(value(output)?.ty()),
+            output.json
+        ));
+    }
+    let end = if entries.is_empty() { "" } else { "\n" };
+    Ok(format!("{{{}{end}}}", entries.join(",")))
+}
+
+fn value(output: &Output) -> Result<Value, String> {
+    let name = &output.name;
+    if !output.error.is_empty() {
+        return Err(format!("output {name} has no value: {}", output.error));
+    }
+    json::decode(&output.json).map_err(|error| format!("output {name} is invalid: {error}"))
+}

@@ -1,0 +1,123 @@
+//! The rules of a `.terraformignore` file, which has the syntax of `.gitignore`.
+
+/// The rules of one file, in order. The last rule that matches a path decides.
+#[derive(Debug, Default)]
+pub(super) struct Rules(Vec<Rule>);
+
+#[derive(Debug)]
+struct Rule {
+    /// The parts between slashes. `**` matches any number of names.
+    segments: Vec<Vec<char>>,
+    is_negated: bool,
+    only_directories: bool,
+}
+
+impl Rules {
+    pub(super) fn parse(text: &str) -> Self {
+        let lines = text.lines().map(str::trim);
+        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+        Self(lines.map(Rule::parse).collect())
+    }
+
+    /// Returns whether `path`, relative to the file's directory, is ignored. Returns `None` if no
+    /// rule matches the path or one of its parents.
+    pub(super) fn ignores(&self, path: &[String], is_directory: bool) -> Option<bool> {
+        let applies = |rule: &&Rule| {
+            (1..=path.len()).any(|length| {
+                let fits = !rule.only_directories || is_directory || length < path.len();
+                fits && matches_path(&rule.segments, &path[..length])
+            })
+        };
+        self.0.iter().rev().find(applies).map(|it| !it.is_negated)
+    }
+
+    /// Returns whether a rule can include a path within an ignored directory.
+    pub(super) fn has_negations(&self) -> bool {
+        self.0.iter().any(|rule| rule.is_negated)
+    }
+}
+
+impl Rule {
+    fn parse(line: &str) -> Self {
+        let pattern = line.strip_prefix('!').unwrap_or(line);
+        let trimmed = pattern.trim_end_matches('/');
+        let any_depth = (!trimmed.contains('/')).then_some("**");
+        let names = trimmed.split('/').filter(|it| !matches!(*it, "" | "."));
+        let segments = any_depth.into_iter().chain(names);
+        Self {
+            segments: segments.map(|it| it.chars().collect()).collect(),
+            is_negated: line.starts_with('!'),
+            only_directories: pattern.ends_with('/'),
+        }
+    }
+}
+
+fn matches_path(segments: &[Vec<char>], path: &[String]) -> bool {
+    match (segments, path) {
+        ([], _) => path.is_empty(),
+        ([first, rest @ ..], _) if first[..] == ['*', '*'] => {
+            let least = usize::from(rest.is_empty());
+            (least..=path.len()).any(|skipped| matches_path(rest, &path[skipped..]))
+        }
+        ([first, rest @ ..], [name, below @ ..]) => {
+            matches_name(first, &name.chars().collect::<Vec<_>>()) && matches_path(rest, below)
+        }
+        (_, []) => false,
+    }
+}
+
+fn matches_name(pattern: &[char], name: &[char]) -> bool {
+    match (pattern, name) {
+        ([], _) => name.is_empty(),
+        (['*', rest @ ..], _) => (0..=name.len()).any(|at| matches_name(rest, &name[at..])),
+        (_, []) => false,
+        (['?', rest @ ..], [_, tail @ ..]) => matches_name(rest, tail),
+        (['[', rest @ ..], [first, tail @ ..]) if rest.contains(&']') => {
+            let (class, rest) = rest.split_at(rest.iter().take_while(|it| **it != ']').count());
+            matches_class(class, *first) && matches_name(&rest[1..], tail)
+        }
+        (['\\', literal, rest @ ..] | [literal, rest @ ..], [first, tail @ ..]) => {
+            literal == first && matches_name(rest, tail)
+        }
+    }
+}
+
+fn matches_class(class: &[char], character: char) -> bool {
+    if let ['!' | '^', rest @ ..] = class {
+        return !matches_class(rest, character);
+    }
+    let in_range = |it: &[char]| it[1] == '-' && (it[0]..=it[2]).contains(&character);
+    class.windows(3).any(in_range) || (character != '-' && class.contains(&character))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_follow_gitignore() {
+        let rules = "# comment\n*.log\n!keep.log\n/top\nbuild/\n!build/a.zip\na/**/z\nv[0-9].?";
+        let rules = Rules::parse(rules);
+        for (path, expected) in [
+            ("x/y.log", true),
+            ("x/keep.log", false),
+            ("top", true),
+            ("x/top", false),
+            ("build", false),
+            ("x/build/file", true),
+            ("build/a.zip", false),
+            ("a/z", true),
+            ("a/b/c/z", true),
+            ("v1.a", true),
+            ("va.a", false),
+            ("# comment", false),
+        ] {
+            let names: Vec<_> = path.split('/').map(str::to_owned).collect();
+            assert_eq!(
+                rules.ignores(&names, false) == Some(true),
+                expected,
+                "{path}"
+            );
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Finds the files to upload. Sizes are checked before any file is read.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use anneal_hcl_syntax::Diagnostic;
+
+use super::ignore::Rules;
+
+/// The first bytes of a plan file of any format.
+pub const SAVED_PLAN_MAGIC: &str = "anneal-plan ";
+
+/// Maximum size of an upload, which every plan and every apply repeats.
+const MAX_BYTES: u64 = 256 << 20;
+/// Maximum number of files. A member accepts 10,000 documents, including the plan and the state.
+const MAX_FILES: usize = 9_990;
+
+const IGNORE_FILE: &str = ".terraformignore";
+const IGNORE_HINT: &str =
+    "List the files that the configuration does not need in .terraformignore.";
+
+/// A Terraform plan is a zip archive whose first entry has this name, at this offset.
+const TERRAFORM_PLAN_ENTRY: (&[u8], usize) = (b"tfplan", 30);
+
+/// The files found so far.
+pub(super) struct Selection<'a> {
+    top: &'a Path,
+    /// The canonical directories into which symbolic links may lead.
+    boundaries: Vec<PathBuf>,
+    /// The canonical paths of the variable files and the state that the command reads.
+    inputs: Vec<PathBuf>,
+    max_file_bytes: u64,
+    bytes: u64,
+    /// Whether each file is executable, by its path from `top`.
+    pub(super) files: BTreeMap<String, bool>,
+}
+
+/// A directory that is being walked.
+struct Level {
+    canonical: PathBuf,
+    rules: Rules,
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn new(
+        top: &'a Path,
+        boundaries: Vec<PathBuf>,
+        inputs: Vec<PathBuf>,
+        max_file_bytes: u64,
+    ) -> Self {
+        Self {
+            top,
+            boundaries,
+            inputs,
+            max_file_bytes,
+            bytes: 0,
+            files: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a file whatever the ignore rules say, if the file exists.
+    pub(super) fn add_required(&mut self, name: &str) -> Result<(), Diagnostic> {
+        match fs::metadata(self.top.join(name)) {
+            Ok(metadata) if metadata.is_file() => self.add(name, &metadata),
+            _ => Ok(()),
+        }
+    }
+
+    /// Adds the files below `directory` that are not ignored.
+    pub(super) fn add_tree(&mut self, directory: &str) -> Result<(), Diagnostic> {
+        self.walk(directory, &mut Vec::new(), &mut Vec::new())
+    }
+
+    /// `names` is the path from the first of the `levels` to `directory`.
+    fn walk(
+        &mut self,
+        directory: &str,
+        levels: &mut Vec<Level>,
+        names: &mut Vec<String>,
+    ) -> Result<(), Diagnostic> {
+        let path = self.top.join(directory);
+        let failed = |error| unreadable(&path, &error);
+        let canonical = path.canonicalize().map_err(failed)?;
+        // A link to a parent directory adds no files.
+        if levels.iter().any(|level| level.canonical == canonical) {
+            return Ok(());
+        }
+        let rules = match fs::read_to_string(path.join(IGNORE_FILE)) {
+            Ok(text) => Rules::parse(&text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Rules::default(),
+            Err(error) => return Err(unreadable(&path.join(IGNORE_FILE), &error)),
+        };
+        levels.push(Level { canonical, rules });
+        for entry in fs::read_dir(&path).map_err(failed)? {
+            let entry = entry.map_err(failed)?.file_name();
+            let entry = entry.to_string_lossy();
+            let name = Path::new(directory).join(&*entry).display().to_string();
+            if !is_private(&entry) && !self.files.contains_key(&name) {
+                names.push(entry.into_owned());
+                self.visit(&name, levels, names)?;
+                names.pop();
+            }
+        }
+        levels.pop();
+        Ok(())
+    }
+
+    fn visit(
+        &mut self,
+        name: &str,
+        levels: &mut Vec<Level>,
+        names: &mut Vec<String>,
+    ) -> Result<(), Diagnostic> {
+        let path = self.top.join(name);
+        // Editors use dangling links as lock files.
+        let (Ok(metadata), Ok(target)) = (fs::metadata(&path), path.canonicalize()) else {
+            return Ok(());
+        };
+        let is_directory = metadata.is_dir();
+        let mut decisions = levels.iter().enumerate().rev();
+        let is_ignored =
+            decisions.find_map(|(at, it)| it.rules.ignores(&names[at..], is_directory));
+        let is_ignored = is_ignored == Some(true);
+        let may_include = is_directory && levels.iter().any(|it| it.rules.has_negations());
+        if is_ignored && (!may_include || path.is_symlink()) {
+            return Ok(());
+        }
+        if path.is_symlink() && !self.may_follow(&path, &target)? {
+            return Ok(());
+        }
+        if is_directory {
+            self.walk(name, levels, names)
+        } else if metadata.is_file() && !self.inputs.contains(&target) && !is_saved_plan(&path) {
+            self.add(name, &metadata)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns whether to upload a link's target. Fails if the target is not part of the project.
+    fn may_follow(&self, link: &Path, target: &Path) -> Result<bool, Diagnostic> {
+        let boundaries = self.boundaries.iter();
+        let within = boundaries.filter_map(|it| target.strip_prefix(it).ok());
+        let Some(within) = within.min_by_key(|it| it.as_os_str().len()) else {
+            let (link, target) = (link.display(), target.display());
+            let summary = format!("the link {link} leads out of the configuration, to {target}");
+            let detail = "Replace the link with a copy, or list the link in .terraformignore.";
+            return Err(Diagnostic::error(summary).with_detail(detail));
+        };
+        Ok(!within.iter().any(|it| is_private(&it.to_string_lossy())))
+    }
+
+    fn add(&mut self, name: &str, metadata: &Metadata) -> Result<(), Diagnostic> {
+        let is_executable = metadata.permissions().mode() & 0o111 != 0;
+        if self.files.insert(name.to_owned(), is_executable).is_none() {
+            self.bytes += metadata.len();
+        }
+        let excess = if metadata.len() > self.max_file_bytes {
+            let limit = self.max_file_bytes;
+            format!("the file is larger than {limit} bytes (--max-scalar-bytes)")
+        } else if self.bytes > MAX_BYTES {
+            format!("the configuration is larger than {} MiB", MAX_BYTES >> 20)
+        } else if self.files.len() > MAX_FILES {
+            format!("the configuration has more than {MAX_FILES} files")
+        } else {
+            return Ok(());
+        };
+        Err(Diagnostic::error(format!("cannot upload {name}: {excess}")).with_detail(IGNORE_HINT))
+    }
+}
+
+/// Returns whether a file or directory holds state, variables or a tool's data.
+fn is_private(name: &str) -> bool {
+    let suffixes = [
+        ".tfvars",
+        ".tfvars.json",
+        ".tfstate",
+        ".tfstate.backup",
+        ".tfplan",
+    ];
+    matches!(
+        name,
+        ".git" | ".anneal" | ".terraform" | ".terraform.tfstate.lock.info"
+    ) || name.starts_with("terraform.tfstate")
+        || suffixes.iter().any(|suffix| name.ends_with(suffix))
+}
+
+fn is_saved_plan(path: &Path) -> bool {
+    let (entry, offset) = TERRAFORM_PLAN_ENTRY;
+    let mut start = vec![0; offset + entry.len()];
+    File::open(path).is_ok_and(|mut file| file.read_exact(&mut start).is_ok())
+        && (start.starts_with(SAVED_PLAN_MAGIC.as_bytes())
+            || (start.starts_with(b"PK") && start.ends_with(entry)))
+}
+
+pub(super) fn unreadable(path: &Path, error: &io::Error) -> Diagnostic {
+    Diagnostic::error(format!("cannot upload {}: {error}", path.display())).with_detail(IGNORE_HINT)
+}
