@@ -197,7 +197,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     memory::enable_background_purging();
     let mut config = Config::new(DIRECTORY);
     config.listen = Some("127.0.0.1:0".into());
-    config.is_embedded = true;
+    config.allows_local_directory = true;
     config.limits = templates.limits();
     config.encryption = encryption_key::from_env();
     config.replica = ReplicaConfig {

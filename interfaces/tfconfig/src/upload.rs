@@ -134,8 +134,9 @@ fn local_state_file(node: &ModuleNode, resource: &Resource) -> Option<PathBuf> {
     if &*resource.address.type_name != "terraform_remote_state" {
         return None;
     }
-    let backend = evaluate_constant(&resource.body.attribute("backend")?.expr).ok()?;
-    let config = &resource.body.attribute("config")?.expr;
+    let content = resource.body.content(|_| None, &mut Vec::new());
+    let backend = evaluate_constant(&content.attribute("backend")?.expr).ok()?;
+    let config = &content.attribute("config")?.expr;
     let config = evaluate_constant(config).ok().or_else(|| {
         let text = config.span().text().replace("${path.root}", ".");
         let source = Source::new("", text.replace("${path.module}", &node.directory));

@@ -236,15 +236,11 @@ impl<'a> Applier<'a> {
     async fn review(&self, request: &ConfigurationRequest, plan: &ConfigurationPlan) -> Outcome {
         print::require_applicable(plan)?;
         self.show(plan)?;
-        let (stack, header) = (request.stack(), &request.header);
-        let sets_options =
-            header.tags.is_some() || header.options.is_some_and(|it| it != Default::default());
+        let stack = request.stack();
         let question = if destroys_stack(request) {
             format!("Destroy stack {stack} and all its resources?")
         } else if plan.summary.has_changes {
             format!("Apply this plan to stack {stack}?")
-        } else if sets_options {
-            format!("Set the options of stack {stack}?")
         } else {
             return Ok(());
         };

@@ -64,7 +64,7 @@ pub(super) fn warnings(plan: &ConfigurationPlan) {
 
 /// Fails if the configuration uses a feature that Anneal can only plan.
 pub(super) fn require_applicable(plan: &ConfigurationPlan) -> Outcome {
-    if !plan.record.is_empty() {
+    if !plan.summary.plan_id.is_empty() {
         return Ok(());
     }
     diagnostics(&plan.summary.warnings);
