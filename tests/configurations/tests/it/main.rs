@@ -1,6 +1,7 @@
 //! Applies Terraform configurations with the `anneal` binary.
 
 mod commands;
+mod deferral;
 mod directories;
 mod expressions;
 mod lifecycle;

@@ -1,0 +1,83 @@
+//! Applies that take several rounds, and the plugins that serve consecutive plans.
+
+use anneal_test_configurations::Project;
+
+const UNKNOWN_COUNT: &str = r#"
+    resource "rehearsal_thing" "network" {
+      name  = "network"
+      place = "west"
+    }
+    resource "rehearsal_thing" "server" {
+      count = length(rehearsal_thing.network.id) > 0 ? 1 : 0
+      name  = "server"
+      place = rehearsal_thing.network.place
+    }
+"#;
+
+#[test]
+fn deferred_block_is_shown_and_created_in_a_second_round() {
+    let project = Project::new(UNKNOWN_COUNT).with_provider();
+    let plan = project.plan_json(&[]);
+    assert_eq!(
+        plan["deferred_resources"][0]["address"],
+        "rehearsal_thing.server"
+    );
+    project.apply();
+    assert_eq!(
+        project.cloud.take_changes(),
+        ["create network", "create server"]
+    );
+    project.assert_no_changes();
+}
+
+#[test]
+fn deferred_object_is_not_replaced_without_a_reviewed_plan() {
+    let project = Project::new(UNKNOWN_COUNT).with_provider();
+    project.apply();
+    project.cloud.take_changes();
+    project.edit("west", "east");
+    assert_eq!(
+        project.actions(&[]),
+        ["rehearsal_thing.network: delete,create"]
+    );
+    // `--yes` does not cover the replacement in the second round.
+    let output = project.fails(&["apply", "--yes", "--timeout", "60s"]);
+    assert_eq!(
+        project.cloud.take_changes(),
+        ["delete network", "create network"],
+        "{output}"
+    );
+    assert_eq!(
+        project.actions(&[]),
+        ["rehearsal_thing.server[0]: delete,create"]
+    );
+    project.apply();
+    assert_eq!(project.cloud.object("server")["place"], "east");
+}
+
+#[test]
+fn provider_is_configured_from_a_resource_of_the_same_stack() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "cluster" { input = "@ENDPOINT@" }
+        provider "rehearsal" { endpoint = terraform_data.cluster.output }
+        resource "rehearsal_thing" "app" { name = "app" }
+        "#,
+    );
+    assert_eq!(project.actions(&[]), ["terraform_data.cluster: create"]);
+    project.apply();
+    project.assert_no_changes();
+    project.destroy();
+    assert_eq!(project.cloud.take_changes(), ["create app", "delete app"]);
+}
+
+#[test]
+fn member_reuses_the_configured_plugin_for_the_next_plan() {
+    let source = r#"resource "rehearsal_thing" "a" { name = "a" }"#;
+    let project = Project::new(source).with_provider().served();
+    let configurations = || {
+        assert_eq!(project.actions(&[]), ["rehearsal_thing.a: create"]);
+        project.take_calls().remove("Configure")
+    };
+    assert_eq!([configurations(), configurations()], [Some(1), None]);
+}
