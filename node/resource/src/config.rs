@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anneal_definition::{
     Delegated, ParameterValues,
-    provider::{PLUGIN_KEY, ProviderConfig},
+    provider::{PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
 };
 use anneal_provider::TypeSchema;
 use anneal_statemachine::digest::Digest;
@@ -14,6 +14,9 @@ use serde_json::Value;
 
 use super::secrets::texts_of;
 use crate::parameters::read_parameters;
+
+/// The first bytes of every body that was compiled from a Terraform configuration.
+const HCL_BODY_PREFIX: &[u8] = br#"{"language":"hcl","#;
 
 /// A provider's endpoint and credentials, with secrets resolved.
 #[derive(Clone, Debug, Default)]
@@ -78,7 +81,9 @@ impl ResolvedConfig {
 pub fn hidden_texts(hidden: &Value) -> Vec<String> {
     match hidden.as_object().filter(|it| it.contains_key(PLUGIN_KEY)) {
         Some(entries) => {
-            let secrets = entries.iter().filter(|(key, _)| !key.starts_with('$'));
+            let secrets = entries
+                .iter()
+                .filter(|(key, _)| !RESERVED_KEYS.contains(&key.as_str()));
             secrets.flat_map(|(_, value)| texts_of(value)).collect()
         }
         None => texts_of(hidden),
@@ -92,9 +97,35 @@ pub fn declared_config(schema: Option<&TypeSchema>, body: &[u8]) -> Option<Provi
     ProviderConfig::of(body).ok().flatten()
 }
 
-/// Returns the non-secret part of the declared configuration, or null if it is empty.
+/// Returns the non-secret part of the declared configuration, which determines where an object is
+/// located. Returns null if that part is empty.
+///
+/// Also returns null for a resource of a Terraform configuration. Its plan never replaces an object
+/// because the provider configuration has changed, so the engine must not do so either.
 pub fn public_config(schema: Option<&TypeSchema>, body: &[u8]) -> Value {
+    if body.starts_with(HCL_BODY_PREFIX) {
+        return Value::Null;
+    }
     let open = declared_config(schema, body).map(|declared| declared.public);
     let is_non_empty = |open: &Value| open.as_object().is_none_or(|open| !open.is_empty());
     open.filter(is_non_empty).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn reserved_keys_are_not_secret() {
+        let hidden = json!({
+            "$program": "builtin",
+            "$directory": "/srv/app",
+            "$destroy_provisioners": ["terraform_data.a"],
+            "token": "swordfish",
+        });
+        assert_eq!(hidden_texts(&hidden), ["swordfish"]);
+        assert_eq!(hidden_texts(&json!({"$directory": "/a"})), ["/a"]);
+    }
 }

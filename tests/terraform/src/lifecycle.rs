@@ -19,6 +19,7 @@ use crate::extensions::default_comment;
 use crate::fault::{
     Fault, Operation, active_fault, crash, forces_replacement, forgets_place, mode, wait,
 };
+use crate::identity::{self, identity_type};
 use crate::objects::{null, number, resolve_unknowns, set, text};
 use crate::schemas::{LEGACY_TYPE, THING};
 
@@ -306,7 +307,7 @@ impl Provider {
             private: STATE_PRIVATE.into(),
             diagnostics,
             legacy_type_system: is_legacy(&request.type_name),
-            new_identity: None,
+            new_identity: identity::current(),
         }
     }
 
@@ -325,6 +326,12 @@ impl Provider {
         };
         if operation != Operation::Delete && request.planned_private != PLAN_PRIVATE {
             return Err(error_diagnostic("the plan's private data is missing", None));
+        }
+        if operation != Operation::Create && request.planned_identity != identity::current() {
+            return Err(error_diagnostic(
+                "the identity is missing or outdated",
+                None,
+            ));
         }
         let fault = active_fault(object, operation).await;
         match fault {
@@ -550,8 +557,4 @@ fn plan_computed(planned: &mut Value, config: &Value, is_new: bool) {
 
 fn is_legacy(type_name: &str) -> bool {
     type_name == LEGACY_TYPE || std::env::var_os("REHEARSAL_LEGACY").is_some()
-}
-
-fn identity_type() -> Type {
-    Type::object(["name", "stack"].map(|name| (name, Type::String)))
 }

@@ -8,6 +8,7 @@
 //! | `REHEARSAL_PROTOCOL` | plugin protocol version: `5` or `6` |
 //! | `REHEARSAL_START` | startup failure: `garbage`, `silent`, `panic`, or `old` for an obsolete protocol version |
 //! | `REHEARSAL_IDENTITY` | disables resource identities: `none` offers no alternative, `name` imports by name, `listed` supports listing |
+//! | `REHEARSAL_IDENTITY_VERSION` | identity schema version; if set, the host must store identities (see [`identity`]) |
 //! | `REHEARSAL_TYPES` | number of extra resource types, to simulate the schemas of the largest providers |
 //! | `REHEARSAL_CREDENTIALS` | file read at configuration; once its contents change, calls fail to authenticate |
 //! | `REHEARSAL_LEGACY` | if set, plans and results claim to come from the legacy SDK |
@@ -20,6 +21,7 @@
 mod cloud;
 mod extensions;
 mod fault;
+mod identity;
 mod lifecycle;
 mod objects;
 mod schemas;

@@ -258,7 +258,7 @@ pub(crate) fn identity_schemas() -> IdentitySchemasResponse {
         optional_for_import: !is_required,
     };
     let schema = IdentitySchema {
-        version: 0,
+        version: crate::identity::version().unwrap_or(0),
         identity_attributes: vec![attribute("name", true), attribute("stack", false)],
     };
     IdentitySchemasResponse {

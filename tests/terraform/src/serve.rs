@@ -24,6 +24,7 @@ use tonic::transport::Server;
 use tonic_prost::ProstCodec;
 
 use crate::extensions::{call_function, open_token};
+use crate::identity;
 use crate::lifecycle::Provider;
 use crate::schemas::{identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
@@ -117,6 +118,7 @@ async fn handle(
             call!(request, async |message| provider.validate(&message))
         }
         "UpgradeResourceState" => call!(request, async |message| provider.upgrade(&message)),
+        "UpgradeResourceIdentity" => call!(request, async |message| identity::upgrade(&message)),
         "ReadResource" => call!(request, async |message| provider.read(message).await),
         "PlanResourceChange" => call!(request, async |message| provider.plan(&message)),
         "ApplyResourceChange" => call!(request, async |message| provider.apply(message).await),

@@ -1,1 +1,209 @@
-//! The provider protocol and the built-in provider.
+//! The built-in types, and the values, metadata and working directory that plugins receive.
+
+use anneal_test_configurations::Project;
+use serde_json::json;
+
+#[test]
+fn terraform_data_is_updated_by_input_and_replaced_by_triggers() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" {
+             input            = "one"
+             triggers_replace = [1]
+           }
+           output "id" { value = terraform_data.a.id }
+           output "output" { value = terraform_data.a.output }"#,
+    );
+    project.apply();
+    let id = project.output("id");
+    assert_eq!(id.as_str().map(str::len), Some(36));
+    project.edit("one", "two");
+    project.apply();
+    assert_eq!(project.output("output"), "two");
+    assert_eq!(project.output("id"), id);
+    project.edit("[1]", "[2]");
+    project.apply();
+    assert_ne!(project.output("id"), id);
+    project.assert_no_changes();
+    project.destroy();
+}
+
+#[test]
+fn dynamic_values_keep_their_types_and_precision() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" {
+             input = {
+               set   = toset(["b", "a"])
+               map   = tomap({ k = 1 })
+               large = 12345678901234567890123
+               text  = "12345678901234567890123"
+               null  = tostring(null)
+               empty = slice(tolist(["x"]), 0, 0)
+             }
+           }
+           resource "terraform_data" "b" { triggers_replace = terraform_data.a.output }
+           output "same" { value = terraform_data.b.triggers_replace == terraform_data.a.input }
+           output "next" { value = "${terraform_data.a.output.large + 1}!" }"#,
+    );
+    project.apply();
+    assert_eq!(project.output("same"), true);
+    assert_eq!(project.output("next"), "12345678901234567890124!");
+    project.assert_no_changes();
+}
+
+#[test]
+fn ignored_value_keeps_its_type() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" {
+             input            = 1
+             triggers_replace = toset(["x"])
+             lifecycle { ignore_changes = [triggers_replace] }
+           }
+           output "id" { value = terraform_data.a.id }
+           output "output" { value = terraform_data.a.output }"#,
+    );
+    project.apply();
+    let id = project.output("id");
+    project.edit(r#"toset(["x"])"#, r#"["y"]"#);
+    project.edit("= 1", "= 2");
+    project.apply();
+    assert_eq!(project.output("output"), 2);
+    assert_eq!(project.output("id"), id);
+    project.assert_no_changes();
+}
+
+#[test]
+fn failed_condition_reports_its_message_and_blocks_the_resource() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" { input = "bad" }
+           resource "rehearsal_thing" "b" {
+             name = "b"
+             lifecycle {
+               precondition {
+                 condition     = terraform_data.a.output == "good"
+                 error_message = "The input is ${terraform_data.a.output}."
+               }
+             }
+           }"#,
+    )
+    .with_provider();
+    let printed = project.fails(&["apply", "--yes"]);
+    assert!(printed.contains("The input is bad."), "{printed}");
+    assert!(project.cloud.names().is_empty());
+    project.edit("bad", "good");
+    project.apply();
+    assert_eq!(project.cloud.names(), ["b"]);
+}
+
+#[test]
+fn plugin_receives_nulls_empty_values_and_blocks_unchanged() {
+    let project = Project::new(
+        r#"resource "rehearsal_thing" "a" {
+             name  = "a"
+             place = ""
+             tags  = { empty = "", null = null }
+             port { number = 12345678901234567890123 }
+             rule { name = "y" }
+             rule { name = "x" }
+           }
+           locals { a = rehearsal_thing.a }
+           output "seen" {
+             value = [local.a.place, local.a.fault, local.a.tags, local.a.disk, local.a.label,
+                      "${local.a.port[0].number}!", local.a.rule[*].name]
+           }"#,
+    )
+    .with_provider();
+    project.apply();
+    let tags = json!({"empty": "", "null": null});
+    assert_eq!(
+        project.output("seen"),
+        json!([
+            "",
+            null,
+            tags,
+            null,
+            {},
+            "12345678901234567890123!",
+            ["x", "y"]
+        ])
+    );
+    project.assert_no_changes();
+}
+
+#[test]
+fn plugin_runs_in_the_directory_of_the_configuration() {
+    let project = Project::new(
+        r#"resource "rehearsal_thing" "a" {
+             name       = "a"
+             fault      = "inconsistent"
+             while_file = "relative"
+           }"#,
+    )
+    .with_provider();
+    project.write("relative", "");
+    let printed = project.fails(&["apply", "--yes"]);
+    assert!(printed.contains("inconsistent result"), "{printed}");
+}
+
+#[test]
+fn provider_meta_reaches_the_plugin() {
+    let project = Project::new(
+        r#"terraform {
+             required_providers { rehearsal = { source = "hashicorp/rehearsal" } }
+             provider_meta "rehearsal" { comment = "from meta" }
+           }
+           resource "rehearsal_thing" "a" { name = "a" }
+           output "comment" { value = rehearsal_thing.a.comment }"#,
+    )
+    .with_provider();
+    project.apply();
+    assert_eq!(project.output("comment"), "from meta");
+}
+
+#[test]
+fn resource_identity_is_stored_upgraded_and_sent_back() {
+    let project = Project::new(
+        r#"terraform {
+             required_providers {
+               rehearsal = { source = "hashicorp/rehearsal", version = "1.1.0" }
+             }
+           }
+           resource "rehearsal_thing" "a" {
+             name  = "a"
+             value = 1
+           }"#,
+    )
+    .with_provider();
+    project.install_provider("1.1.0", "REHEARSAL_IDENTITY_VERSION=1");
+    project.install_provider("1.2.0", "REHEARSAL_IDENTITY_VERSION=2");
+    project.apply();
+    project.edit("value = 1", "value = 2");
+    project.apply();
+    assert!(!project.take_calls().contains_key("UpgradeResourceIdentity"));
+    project.edit("1.1.0", "1.2.0");
+    project.edit("value = 2", "value = 3");
+    project.apply();
+    assert!(project.take_calls().contains_key("UpgradeResourceIdentity"));
+    project.destroy();
+    assert!(project.cloud.names().is_empty());
+}
+
+#[test]
+fn changed_region_replaces_nothing_that_the_plan_does_not_show() {
+    let project = Project::new(
+        r#"provider "rehearsal" {
+             endpoint = "@ENDPOINT@"
+             region   = "west"
+           }
+           resource "rehearsal_thing" "a" {
+             name  = "a"
+             value = 1
+           }"#,
+    );
+    project.apply();
+    project.cloud.take_changes();
+    project.edit("west", "east");
+    project.edit("value = 1", "value = 2");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: update"]);
+    project.apply();
+    assert_eq!(project.cloud.take_changes(), ["update a"]);
+}
