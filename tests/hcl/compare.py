@@ -109,17 +109,20 @@ def comparable(plan_json: str) -> dict[str, Any]:
     return changes
 
 
-def differences(path: str, expected: Any, actual: Any) -> Iterator[str]:
+def differences(
+    path: str, expected: Any, actual: Any, labels: tuple[str, str] = ("tofu", "anneal")
+) -> Iterator[str]:
     if isinstance(expected, dict) and isinstance(actual, dict):
         for key in sorted(expected.keys() | actual.keys()):
             child = f"{path} {key}".lstrip()
-            yield from differences(child, expected.get(key, ABSENT), actual.get(key, ABSENT))
+            left, right = expected.get(key, ABSENT), actual.get(key, ABSENT)
+            yield from differences(child, left, right, labels)
     elif isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
         for index, (left, right) in enumerate(zip(expected, actual)):
-            yield from differences(f"{path}[{index}]", left, right)
+            yield from differences(f"{path}[{index}]", left, right, labels)
     # In Python, `True == 1`.
     elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):
-        yield f"{path}: tofu {abbreviate(expected)}, anneal {abbreviate(actual)}"
+        yield f"{path}: {labels[0]} {abbreviate(expected)}, {labels[1]} {abbreviate(actual)}"
 
 
 def abbreviate(value: Any) -> str:

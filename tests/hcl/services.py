@@ -3,7 +3,8 @@
 The server has three roles:
 
 - It forwards AWS requests to moto and records the responses. Moto generates random ids, so
-  replaying the recording lets Anneal see the data that OpenTofu saw, even in a later run.
+  replaying the recording lets Anneal see the data that OpenTofu saw, even in a later run. A
+  test that changes objects turns the replay off, and can list the requests that may have written.
 - It serves a module registry from a directory.
 - It is the HTTP proxy of all child processes, and refuses every request for another host.
 """
@@ -30,6 +31,7 @@ from typing import TypedDict
 MOTO_START_SECONDS = 120
 REGISTRY_HOSTS = ("registry.opentofu.org", "registry.terraform.io")
 REGISTRY_PATH = re.compile(r"/modules\.v1/([\w-]+/[\w-]+/[\w-]+)/(?:(\d[\w.-]*)/)?([\w.]+)")
+READ_OPERATION = re.compile(r"(Describe|Get|List)\w+|(GET|HEAD) .*")
 TRANSPORT_HEADERS = ("connection", "content-length", "date", "server", "transfer-encoding")
 
 
@@ -98,6 +100,8 @@ class Services(ThreadingHTTPServer):
         self.moto = moto
         self.registry = registry
         self.recording: dict[str, Response] = {}
+        self.replays = True
+        self.writes: list[str] = []
         self.refused_hosts: set[str] = set()
 
     def environment(self, directory: Path) -> dict[str, str]:
@@ -147,12 +151,18 @@ class Handler(BaseHTTPRequestHandler):
     server: Services
 
     def route(self) -> Response:
+        # S3 Control prefixes the endpoint's host with the account, so it arrives through the proxy.
+        self.path = re.sub(rf"^http://\d+\.127\.0\.0\.1:{self.server.server_port}/", "/", self.path)
         if not self.path.startswith("/"):
             self.server.refused_hosts.add(self.path.split("://")[-1].split("/")[0])
             return response(403)
         if match := REGISTRY_PATH.fullmatch(self.path):
             return self.server.registry_response(match[1], match[2], match[3])
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if not self.server.replays:
+            if not READ_OPERATION.fullmatch(operation := self.operation(body)):
+                self.server.writes.append(operation)
+            return self.server.moto.request(self.command, self.path, body, dict(self.headers))
         # The signature's scope holds the region and the service.
         scope = self.headers.get("Authorization", "").split("/")[2:4]
         request = (self.command, self.path, self.headers.get("X-Amz-Target"), scope, body)
@@ -161,6 +171,14 @@ class Handler(BaseHTTPRequestHandler):
             reply = self.server.moto.request(self.command, self.path, body, dict(self.headers))
             self.server.recording.setdefault(key, reply)
         return self.server.recording[key]
+
+    def operation(self, body: bytes) -> str:
+        """Returns the name of an AWS operation, or the method and path of a REST request."""
+        if target := self.headers.get("X-Amz-Target"):
+            return target.rpartition(".")[2]
+        if action := re.search(rb"(?:^|&)Action=(\w+)", body):
+            return action[1].decode()
+        return f"{self.command} {self.path}"
 
     def respond(self) -> None:
         reply = self.route()
@@ -171,7 +189,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    do_CONNECT = do_DELETE = do_GET = do_HEAD = do_POST = do_PUT = respond
+    do_CONNECT = do_DELETE = do_GET = do_HEAD = do_PATCH = do_POST = do_PUT = respond
 
     def log_message(self, format: str, *args: object) -> None:
         """Disables the access log."""
