@@ -13,7 +13,7 @@ use crate::files::{read_text, skipped_file_note};
 use crate::origins::Sources;
 use crate::outline::{self, Block, Body, literal};
 use crate::overrides;
-use crate::variables::{Values, resolve_values};
+use crate::variables::{Values, evaluate, resolve_values};
 
 /// Lock file that records the selected provider versions.
 const LOCK_FILE: &str = ".terraform.lock.hcl";
@@ -52,6 +52,8 @@ pub(crate) struct ResourceBlock {
     pub(crate) protect: bool,
     /// Argument names listed in `ignore_changes`, or `all`.
     pub(crate) ignored: BTreeSet<String>,
+    /// The provisioners and lifecycle rules that a template cannot express, in source order.
+    pub(crate) unconverted: Vec<String>,
 }
 
 /// The contents of a `provider` block.
@@ -229,6 +231,20 @@ fn resource_block(body: &Body) -> ResourceBlock {
         arguments: body.arguments.keys().cloned().chain(blocks).collect(),
         protect: protects == Some("true"),
         ignored: ignored.filter(|name| !name.is_empty()).collect(),
+        unconverted: body.blocks.iter().flat_map(unconverted).collect(),
+    }
+}
+
+fn unconverted(block: &Block) -> Vec<String> {
+    match block.kind.as_str() {
+        "provisioner" => vec![format!("provisioner \"{}\"", block.labels.concat())],
+        "lifecycle" => {
+            let triggers = block.body.arguments.keys();
+            let triggers = triggers.filter(|name| *name == "replace_triggered_by");
+            let conditions = block.body.blocks.iter().map(|condition| &condition.kind);
+            triggers.chain(conditions).cloned().collect()
+        }
+        _ => Vec::new(),
     }
 }
 
@@ -257,20 +273,25 @@ fn provider(body: &Body, values: &Values) -> ProviderBlock {
             found.config.insert(name.clone(), value);
             continue;
         }
-        let expression = expression.span().text();
-        let Some(variable) = values.get(expression) else {
-            found.computed.insert(name.clone(), expression.to_owned());
+        let Some(evaluated) = evaluate(expression, values) else {
+            let text = expression.span().text().to_owned();
+            found.computed.insert(name.clone(), text);
             continue;
         };
         let is_location = LOCATION_ARGUMENTS.contains(&name.as_str());
-        let is_given = !variable.is_default && expression.starts_with("var.");
-        if variable.is_secret || (is_given && !is_location) {
+        let is_secret = evaluated.inputs.iter().any(|(reference, variable)| {
+            let is_given = !variable.is_default && reference.starts_with("var.");
+            variable.is_secret || (is_given && !is_location)
+        });
+        if is_secret || evaluated.is_secret {
             found.secret.insert(name.clone());
         }
-        if variable.is_default {
-            found.defaulted.insert(name.clone(), expression.to_owned());
+        let defaults = evaluated.inputs.iter().filter(|(_, it)| it.is_default);
+        let defaults = Vec::from_iter(defaults.map(|(reference, _)| reference.as_str()));
+        if !defaults.is_empty() {
+            found.defaulted.insert(name.clone(), defaults.join(", "));
         }
-        found.config.insert(name.clone(), variable.value.clone());
+        found.config.insert(name.clone(), evaluated.value);
     }
     for Block { kind, labels, body } in &body.blocks {
         if let ("dynamic", [name]) = (kind.as_str(), labels.as_slice()) {
@@ -372,6 +393,65 @@ output "ip" { value = aws_vpc.main.id }
         assert_eq!((read.files, read.notes.len()), (5, 2));
         assert!(vpc.ignored.contains("tags"));
         assert_eq!(read.provider("aws.west").expect("one").config["zone"], "z");
+    }
+
+    fn read_source(source: &str) -> Configuration {
+        let dir = tempfile::tempdir().expect("a directory");
+        fs::write(dir.path().join("main.tf"), source).expect("a file");
+        Configuration::read(dir.path())
+    }
+
+    #[test]
+    fn provider_arguments_are_evaluated_and_keep_their_secrets() {
+        let read = read_source(
+            r#"
+variable "stage" { default = "test" }
+variable "id" {
+  default   = "i"
+  sensitive = true
+}
+provider "aws" {
+  profile = "user-${var.id}"
+  region  = try(data.x.y.region, "a")
+  zone    = try(file("zone"), "a")
+  default_tags { tags = { stage = upper(var.stage) } }
+}
+"#,
+        );
+        let aws = read.provider("aws").expect("a provider");
+        assert_eq!(
+            aws.config["default_tags"],
+            json!({"tags": {"stage": "TEST"}})
+        );
+        assert_eq!(aws.defaulted["default_tags.tags"], "var.stage");
+        assert_eq!(Vec::from_iter(&aws.secret), ["profile"]);
+        assert_eq!(Vec::from_iter(aws.computed.keys()), ["region", "zone"]);
+    }
+
+    #[test]
+    fn provisioners_triggers_and_conditions_are_listed_as_unconverted() {
+        let read = read_source(
+            r#"
+resource "null_resource" "a" {
+  provisioner "local-exec" { command = "true" }
+  lifecycle {
+    prevent_destroy      = true
+    replace_triggered_by = [null_resource.b]
+    precondition {}
+  }
+}
+"#,
+        );
+        assert_eq!(
+            read.resource("null_resource.a")
+                .expect("a resource")
+                .unconverted,
+            [
+                "provisioner \"local-exec\"",
+                "replace_triggered_by",
+                "precondition"
+            ]
+        );
     }
 
     #[test]

@@ -162,7 +162,7 @@ async fn object(
         schema_version: instance.schema_version,
         attributes: attributes.get().to_owned(),
         private: instance.private.clone().unwrap_or_default(),
-        half_made: false,
+        ..PortableState::default()
     };
     let version = configuration.version(&provider.source);
     let plugin = plugins.plugin(&provider.source, version).await?;
@@ -243,6 +243,9 @@ fn initial_properties(
         };
         match is_configured {
             _ if attribute.required => included.insert(name.clone(), Extent::Full),
+            // Modules pass null for unused arguments, for which the legacy SDK computes an empty
+            // string. The preview adds the argument again if the provider needs it.
+            Some(true) if attribute.computed && values[name] == "" => None,
             Some(true) => included.insert(name.clone(), extent),
             None if attribute.computed
                 && !is_empty

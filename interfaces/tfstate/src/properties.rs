@@ -24,6 +24,15 @@ pub struct SecretParameter {
     pub value: Json,
 }
 
+/// Whether a value must be masked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Secrecy {
+    Public,
+    Secret,
+}
+
+type FindReference<'f> = dyn Fn(&[Step], &str, Secrecy) -> Option<Json> + 'f;
+
 /// Callback that converts the attributes of a nested object, given the object's path.
 type ConvertNested<'f, S> = dyn Fn(&mut S, &str, &Map<String, Json>) -> Map<String, Json> + 'f;
 
@@ -33,7 +42,7 @@ pub(crate) struct PropertyWriter<'a> {
     pub(crate) name: &'a str,
     /// Looks up the reference, if any, that the Terraform source uses for the string at a given
     /// path.
-    pub(crate) find_reference: &'a dyn Fn(&[Step], &str) -> Option<Json>,
+    pub(crate) find_reference: &'a FindReference<'a>,
     /// The path from the resource to the value being written.
     pub(crate) steps: Vec<Step>,
     /// Secrets of all objects converted so far, shared so that parameter names are unique.
@@ -94,7 +103,9 @@ impl PropertyWriter<'_> {
             return None;
         }
         if attribute.sensitive || is_secret {
-            return Some(self.secret(path, value.clone()));
+            let find = |text| (self.find_reference)(&self.steps, text, Secrecy::Secret);
+            let reference = value.as_str().and_then(find);
+            return Some(reference.unwrap_or_else(|| self.secret(path, value.clone())));
         }
         match &attribute.kind {
             AttributeKind::Value(of) => Some(self.value(of, value, extent)),
@@ -210,7 +221,8 @@ impl PropertyWriter<'_> {
     fn value(&mut self, of: &Type, value: &Json, extent: Extent) -> Json {
         match (of, value) {
             (Type::String | Type::Dynamic, Json::String(text)) => {
-                (self.find_reference)(&self.steps, text).unwrap_or_else(|| value.clone())
+                (self.find_reference)(&self.steps, text, Secrecy::Public)
+                    .unwrap_or_else(|| value.clone())
             }
             (Type::List(each) | Type::Set(each), Json::Array(items)) => {
                 let items = items.iter().enumerate().map(|(at, item)| {

@@ -10,6 +10,12 @@ use serde_json::{Value as Json, json};
 
 use crate::object::ImportedObject;
 use crate::origins::{Sources, Step, Target};
+use crate::properties::Secrecy;
+
+/// The attributes that identify an object, and whose copies are therefore reported.
+const IDENTIFIERS: [&str; 2] = ["arn", "id"];
+/// Length in bytes below which an identifier may appear in an unrelated string by coincidence.
+const IDENTIFIER_MIN_BYTES: usize = 8;
 
 /// The imported objects, indexed for resolving references.
 pub(crate) struct References<'a> {
@@ -47,6 +53,7 @@ impl<'a> References<'a> {
         at: usize,
         path: &[Step],
         text: &str,
+        secrecy: Secrecy,
     ) -> Option<(usize, Json)> {
         let object = self.objects.get(at)?;
         // Keep an argument in `ignore_changes` as a literal, because Terraform does not update it
@@ -63,14 +70,14 @@ impl<'a> References<'a> {
         targets.retain(|it| {
             it.resource != object.resource && object.dependencies.contains(&it.resource)
         });
-        self.resolve(&targets, object.module.as_deref(), text)
+        self.resolve(&targets, object.module.as_deref(), text, secrecy)
     }
 
     /// Resolves the string `text`, located at `path` in the output `name`, to a reference in
     /// template syntax.
     pub(crate) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Option<Json> {
         let targets = self.sources.of_output(name, path, text);
-        Some(self.resolve(&targets, None, text)?.1)
+        Some(self.resolve(&targets, None, text, Secrecy::Public)?.1)
     }
 
     /// Finds the object among `targets` whose attribute equals `text`. Returns `None` unless
@@ -83,6 +90,7 @@ impl<'a> References<'a> {
         targets: &[Target],
         module: Option<&str>,
         text: &str,
+        secrecy: Secrecy,
     ) -> Option<(usize, Json)> {
         let mut found = Vec::new();
         for target in targets.iter().filter(|_| !text.is_empty()) {
@@ -90,7 +98,7 @@ impl<'a> References<'a> {
             let instances = instances.into_iter().flatten();
             let instances = instances.filter_map(|at| Some((*at, self.objects.get(*at)?, target)));
             let mut matches: Vec<_> = instances
-                .filter(|(_, it, _)| provides(it, target, text))
+                .filter(|(_, it, _)| provides(it, target, text, secrecy))
                 .collect();
             if matches
                 .iter()
@@ -109,6 +117,30 @@ impl<'a> References<'a> {
             .iter()
             .all(|(other, ..)| *other == at)
             .then_some((at, reference))
+    }
+
+    /// Returns the generated identifiers of dependencies, as `ADDRESS.ATTRIBUTE`, that appear in the
+    /// strings of `properties`, which belong to object `at`.
+    pub(crate) fn copied_into<'p>(
+        &self,
+        at: usize,
+        properties: impl Iterator<Item = &'p Json>,
+    ) -> Vec<String> {
+        let text: String = properties.map(Json::to_string).collect();
+        let required = self.required(at).into_iter();
+        let copied = required.filter_map(|it| {
+            let object = self.objects.get(it)?;
+            let name = IDENTIFIERS.iter().find(|name| {
+                let value = object.values.get(**name).and_then(Json::as_str);
+                value.is_some_and(|value| {
+                    value.len() >= IDENTIFIER_MIN_BYTES
+                        && text.contains(value)
+                        && !is_configured(object, value)
+                })
+            })?;
+            Some(format!("{}.{name}", object.address))
+        });
+        copied.collect()
     }
 
     /// Returns the minimal `depends_on` list for each object: the dependencies that its references
@@ -163,15 +195,18 @@ impl<'a> References<'a> {
     }
 }
 
-/// Returns `true` if `object` is the instance that `target` selects, and the target attribute is
-/// not sensitive and equals `text`.
-fn provides(object: &ImportedObject, target: &Target, text: &str) -> bool {
+/// Returns `true` if `object` is the instance that `target` selects, and the target attribute
+/// equals `text`. A secret may only come from an attribute that the provider declares sensitive,
+/// because a template masks no other reference.
+fn provides(object: &ImportedObject, target: &Target, text: &str, secrecy: Secrecy) -> bool {
     let name = &target.attribute;
     let attribute = object.schema.block.attributes.get(name);
     object.values.get(name).and_then(Json::as_str) == Some(text)
         && (target.key.is_none() || target.key == object.key)
-        && attribute.is_some_and(|it| !it.sensitive)
-        && !object.sensitive.contains(name)
+        && attribute.is_some_and(|it| match secrecy {
+            Secrecy::Public => !it.sensitive && !object.sensitive.contains(name),
+            Secrecy::Secret => it.sensitive,
+        })
         && !(target.has_unknown_alternative && is_configured(object, text))
 }
 

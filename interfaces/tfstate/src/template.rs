@@ -63,13 +63,16 @@ pub fn template(
     generated
         .notes
         .extend(note_on_missing_source(objects, configuration));
+    generated
+        .notes
+        .extend(notes_on_unconverted(objects, configuration));
     let references = References::of(objects, &configuration.sources);
     let mut referred = Vec::with_capacity(objects.len());
     let mut properties = Vec::with_capacity(objects.len());
     for (at, object) in objects.iter().enumerate() {
         let targets = RefCell::new(BTreeSet::new());
-        let find_reference = |path: &[Step], text: &str| {
-            let (target, reference) = references.of_argument(at, path, text)?;
+        let find_reference = |path: &[Step], text: &str, secrecy| {
+            let (target, reference) = references.of_argument(at, path, text, secrecy)?;
             targets.borrow_mut().insert(target);
             Some(reference)
         };
@@ -81,6 +84,15 @@ pub fn template(
         };
         let mut entries = write_only_properties(object, &mut parameters);
         entries.append(&mut included_properties(object, &mut writer));
+        let copied = references.copied_into(at, entries.values());
+        if !copied.is_empty() && configuration.resource(&object.resource).is_some() {
+            generated.notes.push(format!(
+                "{} contains the current value of {} as a literal, which does not follow later \
+                 changes; use `get_attr` or `str_replace` in the template",
+                object.address,
+                copied.join(", ")
+            ));
+        }
         properties.push(entries);
         generated.secrets = writer.secrets;
         referred.push(targets.take());
@@ -331,6 +343,22 @@ fn replace_with_references(
         }
         _ => None,
     }
+}
+
+/// Returns a note for each resource block that has provisioners or lifecycle rules which the
+/// template lacks.
+fn notes_on_unconverted(objects: &[ImportedObject], configuration: &Configuration) -> Vec<String> {
+    let blocks: BTreeSet<&str> = objects.iter().map(|it| it.resource.as_str()).collect();
+    let notes = blocks.into_iter().filter_map(|address| {
+        let omitted = configuration.resource(address)?.unconverted.join(", ");
+        (!omitted.is_empty()).then(|| {
+            format!(
+                "the template omits these parts of {address}: {omitted}; `anneal apply \
+                 --import-state` keeps them"
+            )
+        })
+    });
+    notes.collect()
 }
 
 /// Returns a note about resource blocks that have dependencies but whose source was not found.

@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use anneal_definition::{Limits, budget};
+use anneal_hcl_eval::{Resolved, Scope};
+use anneal_hcl_syntax::{Diagnostic, Expr, StepKind, Traversal};
+use anneal_hcl_value::json;
 use serde_json::{Map, Value as Json};
 
 use crate::files::{read_text, skipped_file_note};
@@ -63,6 +67,61 @@ pub(crate) fn resolve_values(dir: &Path, bodies: &[Body], notes: &mut Vec<String
         }
     }
     values
+}
+
+/// The result of [`evaluate`].
+pub(crate) struct Evaluated<'a> {
+    pub(crate) value: Json,
+    /// Whether the expression calls `sensitive`.
+    pub(crate) is_secret: bool,
+    /// The variables and locals that the expression references.
+    pub(crate) inputs: BTreeMap<&'a String, &'a VariableValue>,
+}
+
+/// Evaluates an expression. Returns `None` if the expression fails, or needs anything but `values`.
+pub(crate) fn evaluate<'a>(expr: &Expr, values: &'a Values) -> Option<Evaluated<'a>> {
+    // Files are not available here, and `try` and `can` would turn that error into a wrong value.
+    let mut calls = expr.calls().into_iter();
+    if calls.any(|call| {
+        matches!(
+            call.name.as_str().trim_start_matches("core::"),
+            "try" | "can"
+        )
+    }) {
+        return None;
+    }
+    let scope = KnownValues(values);
+    let traversals = expr.traversals().into_iter();
+    let inputs = traversals.map(|it| scope.find(it)).collect::<Option<_>>()?;
+    let value = budget::metered(&Limits::default(), || {
+        anneal_hcl_eval::evaluate(expr, &scope)
+    });
+    let (value, marks) = value.ok()?.unmark_deep();
+    Some(Evaluated {
+        value: serde_json::from_str(&json::encode(&value).ok()?).ok()?,
+        is_secret: marks.sensitive,
+        inputs,
+    })
+}
+
+struct KnownValues<'a>(&'a Values);
+
+impl<'a> KnownValues<'a> {
+    fn find(&self, traversal: &Traversal) -> Option<(&'a String, &'a VariableValue)> {
+        let StepKind::Attr(name) = &traversal.steps.first()?.kind else {
+            return None;
+        };
+        self.0.get_key_value(&format!("{}.{name}", traversal.root))
+    }
+}
+
+impl Scope for KnownValues<'_> {
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
+        let known = self.find(traversal);
+        let value = known.and_then(|(_, it)| json::decode(&it.value.to_string()).ok());
+        let value = value.ok_or_else(|| Diagnostic::error("the value is not known"))?;
+        Ok(Resolved { value, consumed: 1 })
+    }
 }
 
 /// Reads the variable files that Terraform loads automatically. Later files take precedence.
