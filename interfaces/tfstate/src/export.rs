@@ -1,6 +1,8 @@
 //! Converts a stack's Terraform-backed resources into the state file of an equivalent Terraform
 //! configuration.
 
+mod configuration;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_client::v1;
@@ -11,6 +13,7 @@ use anneal_terraform::state_file::{
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
+pub use self::configuration::{ExportedConfiguration, is_configuration};
 use crate::addresses;
 use crate::error::Error;
 
@@ -41,7 +44,7 @@ pub fn state(
             .instances
             .push(instance);
     }
-    let mut state = previous.into_next_state(stack.lineage());
+    let mut state = previous.into_next_state(lineage(&stack.id));
     for output in outputs {
         let value: Json = serde_json::from_str(&output.json).unwrap_or_default();
         if !output.error.is_empty() || value.is_null() {
@@ -82,16 +85,26 @@ pub fn state(
 pub fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<String> {
     let stack_ids = stack.managed.values();
     let stack_ids = stack_ids.map(|it| (it.parts.address(), it.values()["id"].clone()));
-    let stack_ids: BTreeMap<String, Json> = stack_ids.collect();
+    let replaced = before.resources.iter();
+    conflict(
+        &stack_ids.collect(),
+        replaced.filter(|it| it.kind != BUILT_IN_TYPE),
+    )
+}
+
+/// Compares the ids of a stack's objects, by address, with the resources that an export replaces.
+fn conflict<'a>(
+    stack_ids: &BTreeMap<String, Json>,
+    replaced: impl Iterator<Item = &'a Resource>,
+) -> Option<String> {
     let (mut missing, mut same, mut different) = (Vec::new(), 0_usize, 0_usize);
-    let managed = before.resources.iter();
-    for resource in managed.filter(|it| !it.is_data_source() && it.kind != BUILT_IN_TYPE) {
+    for resource in replaced.filter(|it| !it.is_data_source()) {
         let instances = resource.instances.iter();
         for instance in instances.filter(|it| it.deposed.is_none()) {
             let full_address = resource.address_of(instance);
             match stack_ids.get(&full_address) {
                 None => missing.push(full_address),
-                Some(id) if instance.values().get("id") == Some(id) => same += 1,
+                Some(id) if instance.values().get("id").unwrap_or(&Json::Null) == id => same += 1,
                 Some(_) => different += 1,
             }
         }
@@ -218,24 +231,6 @@ impl ExportedStack {
         Ok(())
     }
 
-    /// Derives a stable, UUID-formatted lineage from the stack's ID.
-    fn lineage(&self) -> String {
-        let digits = self.id.bytes().filter(u8::is_ascii_alphanumeric);
-        let number = digits.fold(0_u128, |sum, digit| {
-            sum.wrapping_mul(131).wrapping_add(u128::from(digit))
-        });
-        let text = format!("{number:032x}");
-        let part = |from: usize, to: usize| text.get(from..to).unwrap_or_default();
-        [
-            part(0, 8),
-            part(8, 12),
-            part(12, 16),
-            part(16, 20),
-            part(20, 32),
-        ]
-        .join("-")
-    }
-
     fn instance(
         &self,
         name: &str,
@@ -243,8 +238,6 @@ impl ExportedStack {
         before: &mut PreviousState,
     ) -> Result<Instance, Error> {
         let ManagedObject { known, parts, .. } = object;
-        let attributes = raw(known.attributes.clone())
-            .map_err(|error| Error::new(format!("cannot parse the state of {name}: {error}")))?;
         let info = self.resource_info.get(name);
         let values = object.values();
         let pointers = info.into_iter().flat_map(|it| &it.sensitive);
@@ -256,16 +249,13 @@ impl ExportedStack {
         Ok(Instance {
             index_key: parts.key.clone(),
             status: known.half_made.then(|| "tainted".to_owned()),
-            schema_version: known.schema_version,
-            attributes: Some(attributes),
             sensitive_attributes: before
                 .sensitive
                 .remove(&parts.address())
                 .unwrap_or_else(|| hidden.collect()),
-            private: Some(known.private.clone()).filter(|it| !it.is_empty()),
             dependencies: self.dependencies(name, object),
             create_before_destroy: info.is_some_and(|it| it.create_first),
-            ..Instance::default()
+            ..stored_instance(name, known)?
         })
     }
 
@@ -286,6 +276,38 @@ impl ExportedStack {
         addresses.remove(&object.block().address());
         addresses.into_iter().collect()
     }
+}
+
+/// Derives a stable, UUID-formatted lineage from the stack's ID.
+fn lineage(id: &str) -> String {
+    let digits = id.bytes().filter(u8::is_ascii_alphanumeric);
+    let number = digits.fold(0_u128, |sum, digit| {
+        sum.wrapping_mul(131).wrapping_add(u128::from(digit))
+    });
+    let text = format!("{number:032x}");
+    let part = |from: usize, to: usize| text.get(from..to).unwrap_or_default();
+    [
+        part(0, 8),
+        part(8, 12),
+        part(12, 16),
+        part(16, 20),
+        part(20, 32),
+    ]
+    .join("-")
+}
+
+/// Returns an instance with the fields that come from the provider.
+fn stored_instance(name: &str, known: &PortableState) -> Result<Instance, Error> {
+    let parse = |text: &str| {
+        raw(text.to_owned())
+            .map_err(|error| Error::new(format!("cannot parse the state of {name}: {error}")))
+    };
+    Ok(Instance {
+        schema_version: known.schema_version,
+        attributes: Some(parse(&known.attributes)?),
+        private: Some(known.private.clone()).filter(|it| !it.is_empty()),
+        ..Instance::default()
+    })
 }
 
 /// Information that is available only in the previous state file.

@@ -138,6 +138,12 @@ pub struct Instance {
     /// The paths of sensitive values.
     #[serde(default)]
     pub sensitive_attributes: Json,
+    /// The version of the schema that `identity` conforms to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity_schema_version: Option<i64>,
+    /// The resource identity, which Terraform records since 1.12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<Box<RawValue>>,
     /// The provider's opaque private data, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<String>,

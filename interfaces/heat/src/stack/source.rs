@@ -215,6 +215,12 @@ pub(super) async fn fetch_export(
     let text = read_with_retries(|| async { call.member.stacks().export(request.clone()).await });
     let text = text.await.map_err(ApiError::for_stack(&stack.name))?;
     let mut export: Value = serde_json::from_slice(&text).map_err(parse_error)?;
+    if export.get("language").is_some() {
+        return Err(ApiError::bad_request(format!(
+            "Stack {} was applied from a Terraform configuration and has no template.",
+            stack.name
+        )));
+    }
     export["id"] = stack.uid.as_str().into();
     if let Value::Object(resources) = export["resources"].take() {
         export["resources"] = export::nest(call.uids, stack, resources).into();

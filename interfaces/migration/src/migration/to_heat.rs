@@ -109,6 +109,12 @@ impl Migration<'_> {
         let mut export: Value = serde_json::from_slice(&text).map_err(|error| {
             Error::refused(format!("cannot parse the export of {name}: {error}"), "")
         })?;
+        if export.get("language").is_some() {
+            return Err(Error::refused(
+                format!("stack {name} was applied from a Terraform configuration"),
+                "Heat can only adopt a stack that has a template",
+            ));
+        }
         anneal_heat::to_heat_format(&mut export);
         // Heat deletes the implicit ports of a server only if the resource data lists them.
         for server in objects_mut(&mut export, |it| it == "OS::Nova::Server") {

@@ -1,10 +1,12 @@
 //! Exports a stack as JSON in Heat's export format. The document is streamed because it may not fit
-//! in memory.
+//! in memory. A stack that has no template is exported in the format of [`configuration`].
 
+mod configuration;
 mod resource_data;
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use anneal_definition::head_language;
 use anneal_planner::submit::{
     PastDeclaration, StackReader as _, SubmitError, declaration_at, each_desired, read_fragment,
     read_parameters, stored_head,
@@ -104,6 +106,9 @@ impl ExportWriter {
         }
         let head = row.head.map(|digest| stored_head(&self.replica, digest));
         let mut head = head.transpose()?.unwrap_or_default();
+        if let Some(language) = head_language(&head.template) {
+            return self.write_configuration(&row.name, &language, &head);
+        }
         if let Some(redactor) = &self.redactor {
             let earlier = self.earlier.iter().flat_map(|then| then.resources.values());
             redactor.load_parameters(row.parameters);

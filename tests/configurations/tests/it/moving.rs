@@ -1,1 +1,199 @@
-//! Importing and exporting Terraform state.
+//! Moving objects between Terraform state files and stacks.
+
+use anneal_test_configurations::Project;
+use serde_json::{Value, json};
+
+const STATE: &str = "../exported.tfstate";
+const EXPORT: [&str; 6] = [
+    "stack",
+    "export",
+    "app",
+    "--show-secrets",
+    "--tfstate",
+    STATE,
+];
+const IMPORT: [&str; 4] = ["apply", "--yes", "--import-state", STATE];
+
+const MAIN: &str = r#"
+variable "token" {
+  default   = "hunter2"
+  sensitive = true
+}
+resource "rehearsal_thing" "base" {
+  name = "base"
+}
+module "zone" {
+  source   = "./zone"
+  for_each = toset(["10.0.0.0/8"])
+  base     = rehearsal_thing.base.id
+}
+resource "terraform_data" "settings" {
+  input = { labels = tomap({ token = var.token, plain = "x" }), size = 12345678901234567890123 }
+  lifecycle {
+    precondition {
+      condition     = rehearsal_thing.base.id != ""
+      error_message = "The base has no id."
+    }
+  }
+}
+output "ids" { value = toset([rehearsal_thing.base.id]) }
+output "nothing" { value = null }
+output "token" {
+  value     = var.token
+  sensitive = true
+}
+"#;
+
+const ZONE: &str = r#"
+variable "base" {}
+resource "rehearsal_thing" "node" {
+  count = 1
+  name  = "node"
+  refs  = [var.base]
+  lifecycle { create_before_destroy = true }
+}
+"#;
+
+fn applied() -> Project {
+    let project = Project::new(MAIN).with_provider();
+    project.write("zone/main.tf", ZONE);
+    project.apply();
+    project.cloud.take_changes();
+    project
+}
+
+fn export(project: &Project) -> Value {
+    project.ok(&EXPORT);
+    serde_json::from_str(&project.read(STATE)).expect("the state is JSON")
+}
+
+/// Returns a project whose objects are recorded only in the returned state.
+fn moved_out() -> (Project, Value) {
+    let project = applied();
+    let state = export(&project);
+    project.ok(&["stack", "abandon", "app", "--yes", "--wait"]);
+    (project, state)
+}
+
+fn resource<'a>(state: &'a mut Value, name: &str) -> &'a mut Value {
+    let mut resources = state["resources"].as_array_mut().into_iter().flatten();
+    resources.find(|it| it["name"] == name).expect(name)
+}
+
+#[test]
+fn export_records_addresses_dependencies_marks_and_output_types() {
+    let project = applied();
+    let mut state = export(&project);
+    assert_eq!(state["resources"].as_array().map(Vec::len), Some(3));
+
+    let node = resource(&mut state, "node");
+    assert_eq!(node["module"], r#"module.zone["10.0.0.0/8"]"#);
+    let provider = r#"provider["registry.terraform.io/hashicorp/rehearsal"]"#;
+    assert_eq!(node["provider"], provider);
+    let node = &node["instances"][0];
+    assert_eq!(node["index_key"], 0);
+    assert_eq!(node["dependencies"], json!(["rehearsal_thing.base"]));
+    assert_eq!(node["create_before_destroy"], true);
+    assert_eq!(node["schema_version"], 1);
+    assert!(node["private"].is_string(), "{node}");
+
+    let settings = resource(&mut state, "settings");
+    let provider = r#"provider["terraform.io/builtin/terraform"]"#;
+    assert_eq!(settings["provider"], provider);
+    let token = json!([
+        {"type": "get_attr", "value": "input"},
+        {"type": "get_attr", "value": "labels"},
+        {"type": "index", "value": {"value": "token", "type": "string"}},
+    ]);
+    let marks = &settings["instances"][0]["sensitive_attributes"];
+    assert_eq!(marks, &json!([token]));
+    assert!(project.read(STATE).contains(":12345678901234567890123"));
+
+    let id = resource(&mut state, "base")["instances"][0]["attributes"]["id"].clone();
+    let outputs = json!({
+        "ids": {"value": [id], "type": ["set", "string"]},
+        "token": {"value": "hunter2", "type": "string", "sensitive": true},
+    });
+    assert_eq!(state["outputs"], outputs);
+}
+
+#[test]
+fn export_continues_the_lineage_and_refuses_to_lose_objects() {
+    let project = applied();
+    let mut state = export(&project);
+    (state["lineage"], state["serial"]) = ("theirs".into(), 7.into());
+    project.write(STATE, &state.to_string());
+    let mut state = export(&project);
+    assert_eq!(
+        (&state["lineage"], &state["serial"]),
+        (&json!("theirs"), &json!(8))
+    );
+
+    resource(&mut state, "settings")["name"] = "other".into();
+    project.write(STATE, &state.to_string());
+    let error = project.fails(&EXPORT);
+    assert!(
+        error.contains("not in the stack: terraform_data.other"),
+        "{error}"
+    );
+    assert_eq!(project.read(STATE), state.to_string());
+}
+
+#[test]
+fn configuration_is_not_exported_as_a_template() {
+    let project = applied();
+    for args in [&EXPORT[..3], &EXPORT[..4]] {
+        let error = project.fails(args);
+        assert!(
+            error.contains("--tfstate") && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn import_adopts_every_object_without_changing_it() {
+    let (project, before) = moved_out();
+    assert_eq!(project.actions(&IMPORT[2..]), [""; 0]);
+    project.ok(&IMPORT);
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+    project.assert_no_changes();
+    let after = export(&project);
+    assert_eq!(after["resources"], before["resources"]);
+    assert_eq!(after["outputs"], before["outputs"]);
+    project.destroy();
+    assert_eq!(project.cloud.take_changes(), ["delete node", "delete base"]);
+}
+
+#[test]
+fn import_upgrades_objects_of_an_older_schema() {
+    let (project, mut state) = moved_out();
+    let base = &mut resource(&mut state, "base")["instances"][0];
+    base["schema_version"] = 0.into();
+    let attributes = base["attributes"].as_object_mut().expect("an object");
+    let name = attributes.remove("name").expect("a name");
+    attributes.insert("title".to_owned(), name);
+    project.write(STATE, &state.to_string());
+    project.ok(&IMPORT);
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+    project.assert_no_changes();
+}
+
+#[test]
+fn import_rejects_deposed_objects_and_encrypted_states() {
+    let (project, mut deposed) = moved_out();
+    resource(&mut deposed, "base")["instances"][0]["deposed"] = "0000abcd".into();
+    let encrypted = json!({"encrypted_data": "AAAA", "encryption_version": "v0"});
+    for (state, expected) in [
+        (
+            deposed,
+            "rehearsal_thing.base from the state: the deposed object 0000abcd",
+        ),
+        (encrypted, "encrypted by OpenTofu"),
+    ] {
+        project.write(STATE, &state.to_string());
+        let error = project.fails(&IMPORT);
+        assert!(error.contains(expected), "{error}");
+    }
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+}

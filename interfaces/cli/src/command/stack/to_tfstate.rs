@@ -6,48 +6,92 @@ use std::path::Path;
 
 use anneal_client::v1;
 use anneal_terraform::state_file::StateFile;
-use anneal_tfstate::export::{ExportedStack, overwrite_conflict, state};
+use anneal_tfstate::export::{
+    ExportedConfiguration, ExportedStack, is_configuration, overwrite_conflict, state,
+};
 use serde_json::Value as Json;
 
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out};
 
-/// Converts an exported stack to a Terraform state and writes it to `to`. A partial state is never
-/// written.
+const STILL_MANAGED: &str = "note: this stack still manages these objects. After verifying the \
+                             state with `terraform plan`, run `anneal stack abandon`";
+
+/// Converts an exported stack to a Terraform state and writes it to `to`. A partial state
+/// is never written.
 pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Outcome {
+    if is_configuration(exported) {
+        return export_configuration(exported, to);
+    }
     let exported: Json = serde_json::from_slice(exported)
         .map_err(|error| Failure::new(format!("cannot parse the member's response: {error}")))?;
     let stack = ExportedStack::read(&exported)?;
-    let is_piped = to == Path::new("-");
+    let previous = read_previous(to, |previous| overwrite_conflict(&stack, previous))?;
+    let has_previous = previous.is_some();
+    write(&state(&stack, outputs, previous)?, to, has_previous)?;
+    if !stack.skipped.is_empty() {
+        output::note(&format!(
+            "note: skipped resources that do not belong to a Terraform provider: {}",
+            stack.skipped.join(", ")
+        ));
+    }
+    output::note(STILL_MANAGED);
+    Ok(())
+}
+
+/// Like [`export`], for a stack that was applied from a Terraform configuration.
+fn export_configuration(exported: &[u8], to: &Path) -> Outcome {
+    let mut stack = ExportedConfiguration::read(exported)?;
+    let previous = read_previous(to, |previous| stack.overwrite_conflict(previous))?;
+    let has_previous = previous.is_some();
+    let unknown = std::mem::take(&mut stack.unknown_outputs);
+    write(&stack.into_state(previous), to, has_previous)?;
+    if !unknown.is_empty() {
+        let unknown = unknown.join(", ");
+        output::note(&format!(
+            "note: skipped outputs that have no value yet: {unknown}"
+        ));
+    }
+    output::note(STILL_MANAGED);
+    Ok(())
+}
+
+/// Reads the state that the export replaces, if any. Fails if `conflict` returns a reason.
+fn read_previous(
+    to: &Path,
+    conflict: impl FnOnce(&StateFile) -> Option<String>,
+) -> Result<Option<StateFile>, Failure> {
+    if to == Path::new("-") {
+        return Ok(None);
+    }
     let previous = match std::fs::read(to) {
-        _ if is_piped => None,
-        Ok(previous) => Some(StateFile::read(&previous).map_err(|other| {
+        Ok(previous) => StateFile::read(&previous).map_err(|other| {
             let message = format!("refusing to overwrite {}: {}", to.display(), other.message);
             Failure::with_hint(message, "choose another file")
-        })?),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+        })?,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => {
             let message = format!("cannot write {}: {error}", to.display());
             return Err(Failure::new(message));
         }
     };
-    let has_previous = previous.is_some();
-    if let Some(reason) = previous
-        .as_ref()
-        .and_then(|it| overwrite_conflict(&stack, it))
-    {
-        return Err(Failure::with_hint(
+    match conflict(&previous) {
+        None => Ok(Some(previous)),
+        Some(reason) => Err(Failure::with_hint(
             format!("refusing to overwrite {}: {reason}", to.display()),
             format!(
                 "choose another file, or remove objects that no longer exist with `terraform \
                  state rm -state={} ADDRESS`",
                 to.display()
             ),
-        ));
+        )),
     }
-    let text = state(&stack, outputs, previous)?.write();
+}
+
+fn write(state: &StateFile, to: &Path, has_previous: bool) -> Outcome {
+    let text = state.write();
     let text = text.map_err(|error| Failure::new(error.to_string()))?;
-    if is_piped {
+    if to == Path::new("-") {
         let mut out = Out::new();
         out.bytes(text.as_bytes())?;
         out.finish()?;
@@ -66,16 +110,6 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
             to.display()
         ));
     }
-    if !stack.skipped.is_empty() {
-        output::note(&format!(
-            "note: skipped resources that do not belong to a Terraform provider: {}",
-            stack.skipped.join(", ")
-        ));
-    }
-    output::note(
-        "note: this stack still manages these objects. After verifying the state with \
-         `terraform plan`, run `anneal stack abandon`",
-    );
     Ok(())
 }
 

@@ -1,0 +1,286 @@
+//! Converts a stack that was applied from a Terraform configuration into a state file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_definition::{KnownValue, Lookup};
+use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
+use anneal_hcl_config::address::{
+    DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderConfigAddress, ResourceMode,
+};
+use anneal_hcl_value::{Path, Step, json as typed_json};
+use anneal_terraform::PortableState;
+use anneal_terraform::state_file::{Instance, Output, Resource, StateFile};
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+
+use super::{TERRAFORM_VERSION, conflict, lineage, stored_instance};
+use crate::error::Error;
+
+/// OpenTofu reads providers of this registry as providers of its own, but Terraform does not do the
+/// reverse. A state that names this registry therefore works with both.
+const TERRAFORM_REGISTRY: &str = "registry.terraform.io";
+
+/// Returns `true` if a member's export describes a Terraform configuration instead of a template.
+pub fn is_configuration(exported: &[u8]) -> bool {
+    exported.starts_with(b"{\"language\":")
+}
+
+/// The objects and outputs of a stack that was applied from a Terraform configuration.
+pub struct ExportedConfiguration {
+    lineage: String,
+    resources: Vec<Resource>,
+    outputs: BTreeMap<String, Output>,
+    /// The outputs that have no value yet, because an apply has not finished.
+    pub unknown_outputs: Vec<String>,
+}
+
+impl ExportedConfiguration {
+    /// Parses an export for which [`is_configuration`] holds.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if an object may exist but has no state yet.
+    pub fn read(exported: &[u8]) -> Result<Self, Error> {
+        let document: Document = serde_json::from_slice(exported)
+            .map_err(|error| Error::new(format!("cannot parse the member's response: {error}")))?;
+        let mut exported = Self {
+            lineage: lineage(&document.id),
+            resources: resources(&document.objects)?,
+            outputs: BTreeMap::new(),
+            unknown_outputs: Vec::new(),
+        };
+        for output in &document.outputs {
+            exported.add_output(output);
+        }
+        Ok(exported)
+    }
+
+    fn add_output(&mut self, output: &StoredOutput) {
+        let evaluated = output_value(output.body.as_bytes(), output).ok();
+        let encoded = evaluated.and_then(|marked| {
+            let (value, marks) = marked.unmark_deep();
+            let text = typed_json::encode_typed(&value, value.ty()).ok()?;
+            Some(Output {
+                value: serde_json::from_str(&text).ok()?,
+                kind: typed_json::encode_type(value.ty()),
+                sensitive: marks.sensitive,
+            })
+        });
+        match encoded {
+            // A state has no entry for a null output.
+            Some(encoded) if encoded.value.is_null() => {}
+            Some(encoded) => drop(self.outputs.insert(output.name.clone(), encoded)),
+            None => self.unknown_outputs.push(output.name.clone()),
+        }
+    }
+
+    /// Checks whether overwriting the state `before` would make Terraform lose track of objects. If
+    /// so, returns the reason.
+    pub fn overwrite_conflict(&self, before: &StateFile) -> Option<String> {
+        let ids = self.resources.iter().flat_map(|resource| {
+            let current = resource.instances.iter().filter(|it| it.deposed.is_none());
+            current.map(|it| {
+                let id = it.values().remove("id").unwrap_or_default();
+                (resource.address_of(it), id)
+            })
+        });
+        conflict(&ids.collect(), before.resources.iter())
+    }
+
+    /// Builds the state file. If `before` is given, the result is the next version of that state,
+    /// and keeps its deposed objects.
+    pub fn into_state(self, before: Option<StateFile>) -> StateFile {
+        let mut state = match &before {
+            Some(before) => {
+                let (lineage, serial) = (before.lineage.clone(), before.serial.saturating_add(1));
+                StateFile::new(&before.terraform_version, lineage, serial)
+            }
+            None => StateFile::new(TERRAFORM_VERSION, self.lineage, 1),
+        };
+        (state.resources, state.outputs) = (self.resources, self.outputs);
+        for resource in before.into_iter().flat_map(|before| before.resources) {
+            keep_deposed(&mut state.resources, resource);
+        }
+        state
+    }
+}
+
+fn keep_deposed(resources: &mut Vec<Resource>, mut previous: Resource) {
+    previous.instances.retain(|it| it.deposed.is_some());
+    if previous.instances.is_empty() {
+        return;
+    }
+    let is_same =
+        |it: &&mut Resource| it.module == previous.module && it.address() == previous.address();
+    let Some(resource) = resources.iter_mut().find(is_same) else {
+        return resources.push(previous);
+    };
+    for instance in previous.instances {
+        let mut exported = resource.instances.iter();
+        if !exported.any(|it| it.deposed == instance.deposed && it.index_key == instance.index_key)
+        {
+            resource.instances.push(instance);
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Document {
+    id: String,
+    objects: Vec<StoredObject>,
+    outputs: Vec<StoredOutput>,
+}
+
+#[derive(Deserialize)]
+struct StoredObject {
+    /// The name of the object's resource in the stack.
+    name: String,
+    instance: u64,
+    is_deposed: bool,
+    is_tainted: bool,
+    /// `None` if the resource has been removed from the configuration.
+    fragment: Option<String>,
+    /// The provider instance that last applied the object.
+    provider: Option<String>,
+    /// The names of the resources that the object directly depends on.
+    requires: Vec<String>,
+    /// `None` until the result of the create is known.
+    state: Option<PortableState>,
+}
+
+#[derive(Deserialize)]
+struct StoredOutput {
+    name: String,
+    body: String,
+    /// The resource, name and value of each known attribute that `body` references.
+    attributes: Vec<(String, String, Json)>,
+}
+
+impl Lookup for StoredOutput {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _: &str) -> Option<KnownValue> {
+        None
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        let mut attributes = self.attributes.iter();
+        let (.., value) = attributes.find(|it| it.0 == resource && it.1 == attribute)?;
+        Some(KnownValue {
+            value: value.clone(),
+            // Only the output's declaration, which is part of the body, makes an output sensitive.
+            sensitive: false,
+        })
+    }
+}
+
+/// Groups the managed objects by resource, in the order of their addresses.
+fn resources(objects: &[StoredObject]) -> Result<Vec<Resource>, Error> {
+    let mut managed = Vec::new();
+    for object in objects.iter().filter(|it| !is_auxiliary(&it.name)) {
+        let address = InstanceAddress::from_resource_name(&object.name);
+        let invalid = || Error::new(format!("cannot export {}: invalid address", object.name));
+        let address = address.ok_or_else(invalid)?;
+        if address.resource.mode == ResourceMode::Managed {
+            managed.push((address, object));
+        }
+    }
+    managed.sort_by(|a, b| a.0.cmp(&b.0));
+    let blocks = managed.chunk_by(|a, b| a.0.abs_resource() == b.0.abs_resource());
+    blocks.map(resource).collect()
+}
+
+/// Builds a resource from its objects, of which there is at least one.
+fn resource(objects: &[(InstanceAddress, &StoredObject)]) -> Result<Resource, Error> {
+    let mut instances = Vec::new();
+    let mut providers = Vec::new();
+    for (address, object) in objects {
+        let record = object.fragment.as_deref().and_then(InstanceRecord::parse);
+        instances.push(instance(address, object, record.as_ref())?);
+        let provider = object.provider.clone().or(record.map(|it| it.provider));
+        let provider = provider.and_then(|it| ProviderConfigAddress::parse_instance(&it).ok());
+        let unknown = || Error::new(format!("cannot export {address}: its provider is unknown"));
+        let (mut config, key) = provider.ok_or_else(unknown)?;
+        if &*config.provider.hostname == DEFAULT_REGISTRY {
+            config.provider.hostname = TERRAFORM_REGISTRY.into();
+        }
+        providers.push((config, key));
+    }
+    let (address, (config, _)) = (&objects[0].0, &providers[0]);
+    if providers.iter().any(|(other, _)| other != config) {
+        return Err(Error::with_hint(
+            format!(
+                "cannot export {}: its objects belong to different provider configurations",
+                address.abs_resource()
+            ),
+            "finish the apply, and export again",
+        ));
+    }
+    let has_keys = providers.iter().any(|(_, key)| !key.is_none());
+    for (instance, (config, key)) in instances.iter_mut().zip(&providers) {
+        instance.provider = has_keys.then(|| format!("{config}{key}"));
+    }
+    Ok(Resource {
+        module: (!address.module.is_root()).then(|| address.module.to_string()),
+        mode: "managed".to_owned(),
+        kind: address.resource.type_name.to_string(),
+        name: address.resource.name.to_string(),
+        each: None,
+        provider: if has_keys {
+            String::new()
+        } else {
+            config.to_string()
+        },
+        instances,
+    })
+}
+
+fn instance(
+    address: &InstanceAddress,
+    object: &StoredObject,
+    record: Option<&InstanceRecord>,
+) -> Result<Instance, Error> {
+    let Some(state) = &object.state else {
+        return Err(Error::with_hint(
+            format!("cannot export {address}: the result of its creation is not known yet"),
+            "wait until the apply has finished, and export again",
+        ));
+    };
+    let sensitive = record
+        .map(InstanceRecord::sensitive_paths)
+        .unwrap_or_default();
+    let required = || {
+        let names = object.requires.iter();
+        let addresses = names.filter_map(|name| InstanceAddress::from_resource_name(name));
+        let blocks: BTreeSet<_> = addresses
+            .map(|it| it.config_resource().to_string())
+            .collect();
+        blocks.into_iter().collect()
+    };
+    Ok(Instance {
+        index_key: match &address.key {
+            InstanceKey::None => None,
+            InstanceKey::Int(index) => Some(Json::from(*index)),
+            InstanceKey::String(key) => Some(Json::from(&**key)),
+        },
+        status: (object.is_tainted || state.half_made).then(|| "tainted".to_owned()),
+        // A deposed key has exactly eight characters.
+        deposed: (object.is_deposed).then(|| format!("{:08x}", object.instance & 0xffff_ffff)),
+        sensitive_attributes: sensitive.iter().map(encode_path).collect(),
+        dependencies: record.map_or_else(required, |it| it.dependencies.clone()),
+        create_before_destroy: record.is_some_and(|it| it.create_before_destroy),
+        ..stored_instance(&address.to_string(), state)?
+    })
+}
+
+fn encode_path(path: &Path) -> Json {
+    let index = |value: Json, ty| json!({"type": "index", "value": {"value": value, "type": ty}});
+    let steps = path.0.iter().map(|step| match step {
+        Step::Attribute(name) => json!({"type": "get_attr", "value": &**name}),
+        Step::Key(key) => index(Json::from(&**key), "string"),
+        Step::Index(position) => index(Json::from(*position), "number"),
+    });
+    steps.collect()
+}

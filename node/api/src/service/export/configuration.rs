@@ -1,0 +1,157 @@
+//! Exports a stack that was applied from a Terraform configuration. Such a stack has no template,
+//! so the document contains only what a client needs to write a state file.
+//!
+//! Fragments and bodies are passed on as stored, because the API knows nothing about the language.
+
+use anneal_planner::submit::{StackReader as _, SubmitError, read_fragment};
+use anneal_proto::stored::v1 as stored;
+use anneal_statemachine::{
+    StateMachine,
+    digest::Digest,
+    id::{InstanceId, ResourceId, Text},
+    row::{ObservedState, Role},
+    view::InstanceView,
+};
+use serde_json::{Value, json};
+
+use super::{CHUNK_BYTES, ExportWriter};
+
+/// An instance that may have an object.
+struct ExportedInstance {
+    id: InstanceId,
+    name: Text,
+    type_name: Text,
+    /// `None` if the resource has been removed from the configuration.
+    fragment: Option<Digest>,
+    is_deposed: bool,
+    is_tainted: bool,
+    /// The names of the resources whose instances this instance depends on.
+    requires: Vec<Text>,
+}
+
+impl ExportWriter {
+    pub(super) fn write_configuration(
+        &mut self,
+        name: &str,
+        language: &str,
+        head: &stored::Head,
+    ) -> Result<(), SubmitError> {
+        if !self.show_secrets || self.requested_revision.is_some() {
+            return Err(SubmitError::Argument(format!(
+                "stack {name} was applied from a Terraform configuration and has no template; \
+                 export its current state with `anneal stack export {name} --tfstate \
+                 --show-secrets`"
+            )));
+        }
+        let (language, id) = (Value::from(language), Value::from(self.stack.to_string()));
+        self.buffer = format!("{{\"language\":{language},\"id\":{id},\"objects\":[");
+        let resources: Vec<ResourceId> = self
+            .replica
+            .read(|state| state.resources_after(self.stack, None).collect());
+        let mut comma = "";
+        for resource in resources {
+            for object in self.objects(resource)? {
+                self.push(&mut comma, &object)?;
+            }
+        }
+        self.buffer.push_str("],\"outputs\":[");
+        comma = "";
+        for output in &head.outputs {
+            self.push(&mut comma, &self.output(output))?;
+        }
+        self.check_revision()?;
+        self.buffer.push_str("]}\n");
+        self.send()
+    }
+
+    fn push(&mut self, comma: &mut &str, item: &Value) -> Result<(), SubmitError> {
+        self.buffer.push_str(&format!("{comma}{item}"));
+        *comma = ",";
+        match self.buffer.len() >= CHUNK_BYTES {
+            true => self.send(),
+            false => Ok(()),
+        }
+    }
+
+    /// Describes the current and the deposed objects of a resource.
+    fn objects(&self, resource: ResourceId) -> Result<Vec<Value>, SubmitError> {
+        let stored = self.replica.read_then(
+            |state| instances(state, resource),
+            |instances, rows| {
+                let with_rows = instances.into_iter().map(|instance| {
+                    let id = instance.id;
+                    Ok((instance, rows.private(id)?, rows.properties(id)?))
+                });
+                with_rows.collect::<std::io::Result<Vec<_>>>()
+            },
+        );
+        let mut objects = Vec::new();
+        for (instance, private, properties) in stored.map_err(SubmitError::storage)? {
+            let fragment = instance.fragment.map(|digest| self.replica.blob(digest));
+            let fragment = fragment.map(|blob| read_fragment(&blob?)).transpose()?;
+            let provider = self.registry.provider(&instance.type_name);
+            let state = provider
+                .zip(private)
+                .and_then(|(it, row)| it.handed_on(&row));
+            let properties = serde_json::from_slice::<Value>(&properties.unwrap_or_default());
+            objects.push(json!({
+                "name": &*instance.name,
+                "instance": instance.id.0,
+                "is_deposed": instance.is_deposed,
+                "is_tainted": instance.is_tainted,
+                "fragment": fragment.map(|fragment| fragment.text),
+                "provider": properties.unwrap_or_default()["$terraform"]["provider"],
+                "requires": Vec::from_iter(instance.requires.iter().map(|name| &**name)),
+                "state": state,
+            }));
+        }
+        Ok(objects)
+    }
+
+    /// Describes an output by its body, and by the known attributes that the body references.
+    fn output(&self, output: &stored::Output) -> Value {
+        let lookup = self.replica.lookup(&self.registry, self.stack);
+        let attributes = output.references.iter().filter_map(|reference| {
+            let (resource, name) = (&reference.resource, reference.attribute.as_ref()?);
+            Some(json!([
+                resource,
+                name,
+                lookup.attribute(resource, name)?.value
+            ]))
+        });
+        json!({
+            "name": output.name,
+            "body": String::from_utf8_lossy(&output.body),
+            "attributes": attributes.collect::<Value>(),
+        })
+    }
+}
+
+fn instances(state: &StateMachine, id: ResourceId) -> Vec<ExportedInstance> {
+    let Some(resource) = state.resource(id) else {
+        return Vec::new();
+    };
+    let name_of = |id| {
+        Some(
+            state
+                .resource(state.instance(id)?.row.resource)?
+                .name
+                .clone(),
+        )
+    };
+    let describe = |InstanceView { id, row, .. }| {
+        Some(ExportedInstance {
+            id,
+            name: resource.name.clone(),
+            type_name: state.definition(row.definition)?.0.clone(),
+            fragment: resource.desired.map(|desired| desired.fragment),
+            is_deposed: row.role != Role::Current,
+            is_tainted: row.tainted,
+            requires: row.requires.iter().copied().filter_map(name_of).collect(),
+        })
+    };
+    let all = resource.current.into_iter().chain(state.deposed(id));
+    all.filter(|instance| instance.row.observed != ObservedState::Absent)
+        .filter_map(describe)
+        .collect()
+}
