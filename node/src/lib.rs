@@ -4,6 +4,7 @@
 //! controls their startup and shutdown, without depending on their internals. The other modules
 //! re-export those crates, so a program that embeds a member only needs to depend on `anneal-node`.
 
+pub mod configuration;
 pub mod member;
 
 pub use anneal_api::service;

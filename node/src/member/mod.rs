@@ -18,6 +18,7 @@ mod held;
 mod identity;
 mod key;
 mod key_command;
+mod languages;
 mod listener;
 mod log_recovery;
 mod parts;
@@ -49,7 +50,6 @@ use anneal_store::{
     },
     types::MemberNode,
 };
-use anneal_template::Hot;
 use tokio::{
     sync::{Notify, watch as channel},
     task::JoinHandle,
@@ -260,7 +260,7 @@ impl Member {
             encryption,
             replica,
             providers,
-            frontend: Arc::new(Hot),
+            frontend: Arc::new(languages::Languages),
             address,
             previous_addresses: identity.before.clone().into(),
             draining: channel::Sender::new(false),

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use anneal_api::{access::sessions::Sessions, service};
+use anneal_configuration::{Configurations, Settings};
 use anneal_definition::Frontend;
 use anneal_planner::{
     machine::MemoryMonitor,
@@ -13,7 +14,7 @@ use anneal_planner::{
     submit::{Compiler, Pool},
     submitter::Submitter,
 };
-use anneal_provider::Registry;
+use anneal_provider::{Registry, default_host_dir};
 use anneal_runtime::{
     dispatch::AutoReviser,
     engine::{self, Part},
@@ -69,7 +70,13 @@ pub(super) async fn start(
     );
     compiler.limits = Arc::new(context.config.limits.clone());
     let memory = Pool::of(MemoryMonitor::local(context.config.memory_bytes));
-    let submitter = Submitter::new(context.replica.clone(), compiler).with_memory(memory);
+    let configurations = Configurations::new(Settings {
+        host_directory: default_host_dir(),
+        allows_local_directory: context.config.allows_local_directory,
+    });
+    let submitter = Submitter::new(context.replica.clone(), compiler)
+        .with_memory(memory)
+        .with_configurations(Arc::new(configurations));
     let revisions: Arc<dyn AutoReviser> = Arc::new(Revisions(submitter.clone()));
     let runtime = runtime_context(context);
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;

@@ -55,6 +55,7 @@ pub(crate) fn snapshot_stack(
         tags: view.row.options.tags.iter().map(Text::to_string).collect(),
         suspended: view.row.options.suspended,
         cloudformation: false,
+        language: String::new(),
         parameters: Vec::new(),
         members: Vec::new(),
         action_ms: view.row.last_action.map_or(0, |last| last.wall_ms),
@@ -80,6 +81,7 @@ pub(crate) fn complete(
     let head = stored_head(renderer.replica, digest)?;
     stack.outputs = renderer.outputs(&head.outputs);
     stack.cloudformation = !head.written.is_empty();
+    stack.language = anneal_definition::head_language(&head.template).unwrap_or_default();
     stack.description = head.description;
     Ok(stack)
 }

@@ -119,7 +119,8 @@ pub struct ConfigurationPlan {
     pub summary: v1::PreviewSummary,
     /// The text or the JSON of a preview.
     pub document: Vec<u8>,
-    /// The reviewed actions and the results of data sources, for [`Purpose::Apply`].
+    /// The reviewed actions and the results of data sources, for [`Purpose::Apply`]. Empty if
+    /// the preview cannot be applied.
     pub record: Vec<u8>,
 }
 

@@ -80,8 +80,22 @@ impl ConfigurationSources<'_> {
             stack: stack.as_ref(),
             limits: &self.compiler.limits,
         })?;
-        let deletes_stack = deletes_stack(header, &plan);
         plan.summary.base_revision = stack.as_ref().map_or(0, |stack| stack.revision);
+        if plan.record.is_empty() {
+            // The plan can be displayed, but not applied.
+            return match purpose {
+                Purpose::Preview => Ok(PreparedConfiguration {
+                    plan,
+                    base,
+                    difference: Difference::default(),
+                    deletes_stack: false,
+                }),
+                Purpose::Apply { .. } => {
+                    Err(SubmitError::Internal("the plan has no record".to_owned()))
+                }
+            };
+        }
+        let deletes_stack = deletes_stack(header, &plan);
         plan.summary.has_changes |= base
             .as_ref()
             .is_some_and(|it| deletes_stack || it.options != options);

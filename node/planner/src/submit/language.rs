@@ -1,5 +1,7 @@
 //! Keeps templates and Terraform configurations apart: a stack never changes its language.
 
+use anneal_definition::head_language;
+
 use super::{
     blobs::stored_head,
     error::SubmitError,
@@ -12,10 +14,9 @@ pub(crate) fn is_configuration(
     current: &CurrentStack,
 ) -> Result<bool, SubmitError> {
     let head = current.head.map(|digest| stored_head(stored, digest));
-    Ok(head.transpose()?.is_some_and(|head| {
-        serde_json::from_str::<serde_json::Value>(&head.template)
-            .is_ok_and(|it| it["language"].is_string())
-    }))
+    Ok(head
+        .transpose()?
+        .is_some_and(|head| head_language(&head.template).is_some()))
 }
 
 /// Rejects an `operation`, such as `"suspend"`, that only a stack with a template supports.

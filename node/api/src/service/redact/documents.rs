@@ -39,6 +39,10 @@ impl Redactor {
     }
 
     pub(super) fn scan_head(&self, head: &Head) -> Result<(), SubmitError> {
+        // The modules of a Terraform configuration have no hidden parameters of their own.
+        if anneal_definition::head_language(&head.template).is_some() {
+            return Ok(());
+        }
         let (template, environment) = (parse(&head.template)?, parse(&head.environment)?);
         let files = head.files.iter();
         let files: Vec<(&str, &[u8])> = files.map(|it| (&*it.path, &*it.content)).collect();

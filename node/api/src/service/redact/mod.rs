@@ -25,7 +25,7 @@ use std::{
     sync::Arc,
 };
 
-use anneal_definition::{nested::is_internal_parameter, provider::PLUGIN_KEY};
+use anneal_definition::{nested::is_internal_parameter, provider::RESERVED_KEYS};
 use anneal_planner::submit::{
     SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
 };
@@ -189,8 +189,8 @@ impl Redactor {
         for (name, mut parameter) in parameters.into_iter().flatten() {
             if parameter.hidden && !is_internal_parameter(&name) {
                 if let Some(credentials) = parameter.value.as_object_mut() {
-                    // The choice of provider plugin is stored with the credentials, but is public.
-                    credentials.remove(PLUGIN_KEY);
+                    // The plugin and its directory are stored with the credentials, but are public.
+                    credentials.retain(|key, _| !RESERVED_KEYS.contains(&key.as_str()));
                 }
                 self.loaded.borrow_mut().secrets.add_value(&parameter.value);
             }

@@ -1,0 +1,134 @@
+//! Routes the evaluation of each stored body to the language that compiled the body.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use anneal_definition::{
+    Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator, Frontend, Input,
+    Limits, Locator, Lookup, ParameterValues, PartlyEvaluated, PatchInput, PatchedTemplate,
+    Problems, RenderError, SourceText, StoredText,
+    nested::{DeployedGroups, NestedView},
+};
+use anneal_hcl_compile::{HclEvaluator, is_hcl_body};
+use anneal_template::Hot;
+use serde_json::Value;
+
+/// Compiles HOT, and evaluates the bodies of both HOT and Terraform configurations. Configurations
+/// are compiled by `anneal-configuration`, because compiling them requires a plan.
+pub(super) struct Languages;
+
+fn evaluator(body: &[u8]) -> &'static dyn Evaluator {
+    match is_hcl_body(body) {
+        true => &HclEvaluator,
+        false => &Hot,
+    }
+}
+
+impl Evaluator for Languages {
+    fn evaluate(&self, body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError> {
+        evaluator(body).evaluate(body, lookup)
+    }
+
+    fn evaluate_partial(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<PartlyEvaluated, EvaluateError> {
+        evaluator(body).evaluate_partial(body, lookup)
+    }
+
+    fn evaluate_output(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<EvaluatedOutput, EvaluateError> {
+        evaluator(body).evaluate_output(body, lookup)
+    }
+
+    fn evaluate_inside(
+        &self,
+        body: &[u8],
+        inside: &NestedView,
+        values: &dyn Lookup,
+    ) -> Result<EvaluatedOutput, EvaluateError> {
+        evaluator(body).evaluate_inside(body, inside, values)
+    }
+}
+
+impl Frontend for Languages {
+    fn compile(
+        &self,
+        input: &Input<'_>,
+        deployed: Option<&dyn DeployedGroups>,
+    ) -> Result<Compiled, Problems> {
+        Hot.compile(input, deployed)
+    }
+
+    fn needs_whole(
+        &self,
+        patch: SourceText<'_>,
+        environment: &str,
+        parameters: &ParameterValues,
+        limits: &Limits,
+    ) -> bool {
+        Hot.needs_whole(patch, environment, parameters, limits)
+    }
+
+    fn compile_patch(&self, input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
+        Hot.compile_patch(input)
+    }
+
+    fn patched(
+        &self,
+        stored: StoredText<'_>,
+        patch: SourceText<'_>,
+        parameters: &BTreeMap<String, Value>,
+        limits: &Limits,
+    ) -> Result<PatchedTemplate, Problems> {
+        Hot.patched(stored, patch, parameters, limits)
+    }
+
+    fn render(
+        &self,
+        head: &str,
+        fragments: &mut dyn Iterator<Item = (Arc<str>, String)>,
+    ) -> Result<String, RenderError> {
+        Hot.render(head, fragments)
+    }
+
+    fn declared_parameters(&self, source: &str, limits: &Limits) -> Option<BTreeSet<String>> {
+        Hot.declared_parameters(source, limits)
+    }
+
+    fn locator(&self, source: &str, limits: &Limits) -> Box<dyn Locator> {
+        Hot.locator(source, limits)
+    }
+
+    fn keep_across_rollback(
+        &self,
+        values: &mut ParameterValues,
+        present: &ParameterValues,
+        texts: [&str; 2],
+        has_resource: &dyn Fn(&str) -> bool,
+    ) {
+        Hot.keep_across_rollback(values, present, texts, has_resource);
+    }
+
+    fn nests(&self, type_name: &str) -> bool {
+        Hot.nests(type_name)
+    }
+
+    fn inside(&self, input: &Input<'_>, resource: &str) -> Result<Option<NestedView>, Problems> {
+        Hot.inside(input, resource)
+    }
+
+    fn longest_pause_ms(&self, values: &ParameterValues, before: &ParameterValues) -> u64 {
+        Hot.longest_pause_ms(values, before)
+    }
+
+    fn refusing(&self, body: &[u8], why: &str) -> Option<Vec<u8>> {
+        Hot.refusing(body, why)
+    }
+}
