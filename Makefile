@@ -76,7 +76,7 @@ package-test: $(if $(ANNEAL),,build) ## Test the package, tarball and container 
 	@package=$$($(deb)) && tarball=$$($(tarball)) && CARGO="$(CARGO)" scripts/package-test.sh "$$package" "$$tarball"
 
 test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by name)
-	@scripts/setup.sh chromium chromium-driver git
+	@scripts/setup.sh chromium chromium-driver git openssh-server
 	$(call first-build,debug)
 	@CARGO="$(CARGO)" scripts/test.sh "$$CRATE" "$$ONLY"
 

@@ -39,6 +39,7 @@ mod registry;
 mod request;
 mod schema;
 mod script;
+mod shell;
 mod signal_token;
 mod simple;
 pub mod value;
@@ -87,6 +88,7 @@ pub use schema::{
     AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,
     PropertySchema, ReadOnly, Reference, SUSPENDED, Scope, TypeSchema, When, nearest,
 };
+pub use shell::{ShellCommand, ShellExit};
 pub use signal_token::{
     METADATA_PATH, SIGNAL_PATH, signal_token, signalled_instance, token_digest,
 };

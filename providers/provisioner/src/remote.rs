@@ -1,0 +1,67 @@
+//! The provisioners that use an SSH connection.
+
+mod connection;
+mod exec;
+mod file;
+mod session;
+
+use std::path::Path;
+use std::time::Duration;
+
+use anneal_provider::{CallContext, Failure, FailureClass, TIMED_OUT};
+use anneal_terraform::ProvisionRequest;
+
+use self::connection::Connection;
+use self::exec::RemoteExec;
+use self::file::FileCopy;
+use crate::stored::Provisioner;
+use crate::transcript::Transcript;
+
+/// Interval between lease checks. A connection must not outlive the lease by more than a second.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs a `remote-exec` or `file` provisioner. An interruption closes the connection.
+pub(crate) async fn run(
+    ctx: &CallContext,
+    provisioner: &Provisioner,
+    own: &ProvisionRequest<'_>,
+    directory: &Path,
+    transcript: &mut Transcript,
+) -> Result<(), Failure> {
+    let block = provisioner.connection.as_ref();
+    let block = block.ok_or_else(|| Failure::refused("a `connection` block is required"))?;
+    let (connection, _) = block.evaluate::<Connection>(own)?;
+    let work = async {
+        let arguments = &provisioner.arguments;
+        let result = if provisioner.type_name == "file" {
+            let (copy, is_sensitive) = arguments.evaluate::<FileCopy>(own)?;
+            // The output consists of error messages, which never quote the content.
+            transcript.is_sensitive = is_sensitive && !copy.has_content();
+            copy.run(&connection, directory, transcript).await
+        } else {
+            let (exec, is_sensitive) = arguments.evaluate::<RemoteExec>(own)?;
+            transcript.is_sensitive = is_sensitive;
+            exec.run(&connection, directory, transcript).await
+        };
+        result.map_err(Failure::refused)
+    };
+    tokio::select! {
+        biased;
+        failure = interruption(ctx) => Err(failure),
+        result = work => result,
+    }
+}
+
+async fn interruption(ctx: &CallContext) -> Failure {
+    while ctx.may_act() {
+        let _ = tokio::time::timeout(POLL_INTERVAL, ctx.cancel.cancelled()).await;
+    }
+    let (class, reason) = if ctx.cancel.is_cancelled() {
+        (FailureClass::Aborted, "cancelled")
+    } else if ctx.not_after.has_passed() {
+        (FailureClass::Transient, TIMED_OUT)
+    } else {
+        (FailureClass::Aborted, "the engine's lease ended")
+    };
+    Failure::unknown_outcome(class, format!("{reason}; the SSH connection was closed"))
+}

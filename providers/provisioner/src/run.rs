@@ -1,0 +1,89 @@
+//! Runs the provisioners of an object in order, and applies `when` and `on_failure`.
+
+use std::path::Path;
+
+use anneal_provider::{CallContext, Companion, Failure, FailureClass};
+use anneal_terraform::{ProvisionRequest, ProvisionWhen, Provisioners};
+use async_trait::async_trait;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::local::LocalExec;
+use crate::stored::Provisioner;
+use crate::transcript::Transcript;
+
+/// The provisioners that are built into OpenTofu.
+pub struct BuiltInProvisioners {
+    companion: Companion,
+}
+
+impl BuiltInProvisioners {
+    /// Local commands run under a guard process that is started from `companion`.
+    pub fn new(companion: &Companion) -> Self {
+        Self {
+            companion: companion.clone(),
+        }
+    }
+
+    async fn run_one(
+        &self,
+        ctx: &CallContext,
+        provisioner: &Provisioner,
+        own: &ProvisionRequest<'_>,
+        transcript: &mut Transcript,
+    ) -> Result<(), Failure> {
+        let directory = own.directory.unwrap_or(Path::new("."));
+        match provisioner.type_name.as_str() {
+            "local-exec" => {
+                let (exec, is_sensitive) = provisioner.arguments.evaluate::<LocalExec>(own)?;
+                transcript.is_sensitive = is_sensitive;
+                exec.run(&self.companion, ctx, directory, transcript).await
+            }
+            #[cfg(feature = "ssh")]
+            "remote-exec" | "file" => {
+                crate::remote::run(ctx, provisioner, own, directory, transcript).await
+            }
+            _ => Err(Failure::refused(
+                "this provisioner needs a build of Anneal with the `ssh` feature",
+            )),
+        }
+    }
+}
+
+#[async_trait]
+impl Provisioners for BuiltInProvisioners {
+    /// Malformed provisioners count, so that [`Self::run`] reports them.
+    fn any(&self, provisioners: &Value, when: ProvisionWhen) -> bool {
+        !decode(provisioners, when).is_ok_and(|selected| selected.is_empty())
+    }
+
+    async fn run(&self, ctx: &CallContext, request: ProvisionRequest<'_>) -> Result<(), String> {
+        for provisioner in decode(request.provisioners, request.when)? {
+            let name = &provisioner.type_name;
+            let mut transcript = Transcript::default();
+            let result = (self.run_one(ctx, &provisioner, &request, &mut transcript)).await;
+            let output = transcript.text();
+            let Err(failure) = result else {
+                if let Some(output) = output {
+                    ctx.remark(&format!("{name}: {output}"));
+                }
+                continue;
+            };
+            let output = output.map(|text| format!(":\n{text}")).unwrap_or_default();
+            let message = format!("provisioner \"{name}\" failed: {failure}{output}");
+            // `on_failure` covers the provisioner's own errors, but not an interruption.
+            if !provisioner.optional || failure.class != FailureClass::Permanent {
+                return Err(message);
+            }
+            ctx.remark(&format!("continued after {message}"));
+        }
+        Ok(())
+    }
+}
+
+fn decode(provisioners: &Value, when: ProvisionWhen) -> Result<Vec<Provisioner>, String> {
+    let mut all = Vec::<Provisioner>::deserialize(provisioners)
+        .map_err(|_| "the stored provisioners are malformed")?;
+    all.retain(|it| it.destroy == (when == ProvisionWhen::Destroy));
+    Ok(all)
+}
