@@ -8,6 +8,7 @@ use anneal_client::v1;
 #[cfg(feature = "openstack")]
 use anneal_openstack::OpenStackProvider;
 use anneal_provider::{Companion, Registry};
+use anneal_provisioner::BuiltInProvisioners;
 use anneal_terraform::TerraformProviders;
 
 /// Returns a registry of all built-in providers. Their companion processes re-execute this binary
@@ -23,7 +24,9 @@ pub(crate) fn registry() -> Registry {
 fn built_in() -> Registry {
     let companion = Companion::this_program();
     let mut registry = Registry::built_in(&companion);
-    registry.set_hosts(Arc::new(TerraformProviders::new(&companion, warn)));
+    let provisioners = Arc::new(BuiltInProvisioners::new(&companion));
+    let hosts = TerraformProviders::new(&companion, warn).with_provisioners(provisioners);
+    registry.set_hosts(Arc::new(hosts));
     registry
 }
 

@@ -52,13 +52,13 @@ pub(crate) struct ResourceArgs {
     /// Name of the stack
     stack: String,
 
-    /// Name of the resource
+    /// Name or Terraform address of the resource
     resource: String,
 }
 
 impl ResourceArgs {
-    fn name(&self, ctx: &CliContext) -> ResourceName {
-        ResourceName::new(ctx.stack(&self.stack), &self.resource)
+    async fn name(&self, ctx: &CliContext, client: &Client) -> ResourceName {
+        address::select(client, ctx.stack(&self.stack), &self.resource).await
     }
 }
 
@@ -217,7 +217,7 @@ impl Show {
         let stack = ctx.stack(&self.target.stack);
         inspect_stack(ctx, &stack, async |client| {
             let resource = client
-                .show_resource(&self.target.name(ctx), self.read.options())
+                .show_resource(&self.target.name(ctx, client).await, self.read.options())
                 .await
                 .map_err(failure)?;
             let secrets = self.read.show_secrets;
@@ -242,8 +242,8 @@ impl Explain {
     async fn run(self, ctx: &CliContext) -> Outcome {
         let stack = ctx.stack(&self.target.stack);
         inspect_stack(ctx, &stack, async |client| {
-            let resource = Some(self.target.resource.as_str());
-            show::explain(ctx, client, &stack, resource, &self.read).await
+            let resource = self.target.name(ctx, client).await;
+            show::explain(ctx, client, &stack, Some(&resource.name), &self.read).await
         })
         .await
     }
@@ -257,8 +257,8 @@ async fn change_resource(
     verb: &'static str,
     ask: impl AsyncFnOnce(&Client, &RequestId, &ResourceName) -> Result<v1::ChangeReply, Error>,
 ) -> Outcome {
-    let resource = target.name(ctx);
     let session = ctx.open_to_change(wait).await?;
+    let resource = target.name(ctx, &session.client).await;
     let outcome = async {
         let wait_mode = wait.mode();
         let going = deletion_state(&session.client, &resource.stack, wait_mode).await?;
@@ -287,8 +287,8 @@ impl Retry {
 
 impl Restart {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        let resource = self.target.name(ctx);
         ctx.with_session(Purpose::RequestOnly, async |client| {
+            let resource = self.target.name(ctx, client).await;
             let restarted = client.restart_resource(&resource);
             let description = format!("restarting {}", self.target.resource);
             let restarted =

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 
 use anneal_client::{Client, Read, StackName, v1};
 
+use crate::address::shell_argument;
 use crate::output::{classify, text};
 
 /// Maximum number of causes shown. For the rest, the output refers to `anneal stack resources`.
@@ -137,15 +138,15 @@ impl FailureReport {
         if let Some(resource) = &self.on_hold {
             text.push_str(&format!(
                 "\n  check whether the object on hold exists, then run: anneal resource \
-                 resolve {} {resource} --absent or --present[=ID]",
-                stack.name
+                 resolve {} {} --absent or --present[=ID]",
+                stack.name, shell_argument(resource)
             ));
         }
         if let Some(resource) = &self.undeleted {
             text.push_str(&format!(
                 "\n  to abandon an object that cannot be deleted, run: anneal resource \
-                 resolve {} {resource} --absent",
-                stack.name
+                 resolve {} {} --absent",
+                stack.name, shell_argument(resource)
             ));
         }
         if let Some(more @ 1..) = self.causes.len().checked_sub(MAX_LISTED_CAUSES) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anneal_client::{Client, Read, RequestId, StackName, v1};
 use tokio::time::timeout;
 
+use crate::address::with_addresses;
 use crate::cli::WaitMode;
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
@@ -96,15 +97,15 @@ async fn check_stack(client: &Client, stack: &StackName) -> RefreshResult {
     };
     print_notes(&checked.failures, |failure| {
         let reason = text::indented(&failure.message, 2);
-        format!("cannot refresh {}: {reason}", failure.resource)
+        format!("cannot refresh {}: {reason}", with_addresses(&failure.resource))
     });
     print_notes(&checked.drifts, |drift| match drift.vanished {
-        true => format!("{} no longer exists", drift.resource),
+        true => format!("{} no longer exists", with_addresses(&drift.resource)),
         false => {
             let differences = table::differences(drift).join("\n  ");
             format!(
                 "{} differs from the template\n  {differences}",
-                drift.resource
+with_addresses(&drift.resource)
             )
         }
     });

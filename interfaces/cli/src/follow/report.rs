@@ -6,6 +6,7 @@ use anneal_client::{Error, Goal, Read, StackName, v1};
 use super::failures::FailureReport;
 use super::summary::ChangeSummary;
 use super::{ChangeTracker, CommittedChange, WaitResult};
+use crate::address::with_addresses;
 use crate::cli::OutputFormat;
 use crate::client_error::failure;
 use crate::context::{CliContext, Session};
@@ -230,7 +231,7 @@ pub(crate) async fn report_reached(
                 out.flush()?;
                 output::note(&format!(
                     "note: {}\n  for each resource's reason, run: anneal stack resources {}",
-                    text::indented(&stack.reason, 2),
+                    text::indented(&with_addresses(&stack.reason), 2),
                     change.stack.name
                 ));
             }

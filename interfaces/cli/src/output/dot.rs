@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use anneal_client::v1;
 
 use super::Out;
+use crate::address::with_addresses;
 use crate::exit::Outcome;
 
 /// Writes the graph. Edges point from a resource to its dependencies.
@@ -18,7 +19,7 @@ pub(crate) fn write(out: &mut Out, stack: &str, nodes: &[v1::GraphNode]) -> Outc
         out.line(&format!(
             "  {} [label={}, fillcolor={}];",
             quoted(&node.name),
-            quoted(&format!("{}\n{}\n{}", node.name, node.r#type, node.phase)),
+            quoted(&format!("{}\n{}\n{}", with_addresses(&node.name), node.r#type, node.phase)),
             colour(&node.phase)
         ))?;
     }

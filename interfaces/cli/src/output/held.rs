@@ -7,6 +7,7 @@ use super::coded::Coded;
 use super::columns::paragraph;
 use super::json::non_empty;
 use super::{plan, text};
+use crate::address::with_addresses;
 
 /// Indentation of the lines below an action's heading.
 const DETAIL_MARGIN: usize = 6;
@@ -23,7 +24,7 @@ pub(crate) fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
     for action in actions {
         let heading = format!(
             "{:<7}  {}  ({})",
-            action.action, action.resource, action.r#type
+            action.action, with_addresses(&action.resource), action.r#type
         );
         let sign = if destroys(action) { '!' } else { '~' };
         rendered.push_str(&format!("  {sign} {}\n", text::one_line(&heading)));
@@ -32,11 +33,12 @@ pub(crate) fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
             rendered.push_str(&format!("{:DETAIL_MARGIN$}object: {object}\n", ""));
         }
         if let Some(reason) = &action.reason {
-            rendered.push_str(&paragraph(&text::one_line(&reason.text), DETAIL_MARGIN));
+            rendered.push_str(&paragraph(&text::one_line(&with_addresses(&reason.text)), DETAIL_MARGIN));
         }
     }
     let destroyed = actions.iter().filter(|action| destroys(action));
-    let destroyed: Vec<&str> = destroyed.map(|action| action.resource.as_str()).collect();
+    let destroyed: Vec<_> = destroyed.map(|it| with_addresses(&it.resource)).collect();
+    let destroyed: Vec<&str> = destroyed.iter().map(AsRef::as_ref).collect();
     if !destroyed.is_empty() {
         rendered.push('\n');
         rendered.push_str(&plan::destruction_warning("will", &destroyed));

@@ -27,6 +27,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use anneal_client::v1;
 use serde::Serialize;
 
+use crate::address::with_addresses;
 use crate::exit::{Failure, Outcome};
 use crate::log;
 
@@ -149,7 +150,7 @@ impl JsonArray {
 pub(crate) fn print_failure(failure: &Failure) {
     match log::is_json_only() {
         true => tracing::error!(target: log::LIFECYCLE_TARGET, "{failure}"),
-        false => note(&failure.to_string()),
+        false => note(&with_addresses(&failure.to_string())),
     }
 }
 
@@ -157,7 +158,7 @@ pub(crate) fn print_failure(failure: &Failure) {
 /// value.
 fn note_missing_outputs(outputs: &[v1::Output]) {
     for output in outputs.iter().filter(|output| !output.error.is_empty()) {
-        let reason = text::indented(&output.error, 2);
+        let reason = text::indented(&with_addresses(&output.error), 2);
         let name = text::cell(&output.name);
         note(&format!("note: output {name} is null: {reason}"));
     }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anneal_client::v1;
 
 use super::text;
+use crate::address::with_addresses;
 
 /// Maximum number of actions listed, to fit on a terminal.
 const MAX_LISTED_ACTIONS: usize = 6;
@@ -39,7 +40,8 @@ impl RunningActions {
             .map(|it| ((&*it.resource, &*it.action), it.since))
             .collect();
         self.retried.clear();
-        for resource in resources {
+        for mut resource in resources {
+            resource.name = with_addresses(&resource.name).into();
             if resource.action.is_empty() {
                 if resource.retry_at_ms > 0 {
                     self.retried.push(resource.name);

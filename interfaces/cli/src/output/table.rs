@@ -7,6 +7,7 @@ use super::columns::{fit_to_terminal, listing};
 use super::difference;
 use super::monitoring;
 use super::text::{self, value};
+use crate::address::{is_reserved, with_addresses};
 
 /// Formats `name: value` lines with aligned values, omitting empty values.
 pub(crate) fn block(pairs: &[(&str, String)]) -> String {
@@ -40,7 +41,7 @@ pub(crate) fn stack_row(stack: &v1::Stack) -> Vec<String> {
         stack.revision.to_string(),
         counts.settled.to_string(),
         counts.total.to_string(),
-        stack.reason.clone(),
+        with_addresses(&stack.reason).into(),
     ]
 }
 
@@ -59,7 +60,7 @@ pub(crate) fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
         ("description", stack.description.clone()),
         ("status", stack.status.clone()),
         ("last action", last_action(stack)),
-        ("reason", stack.reason.clone()),
+        ("reason", with_addresses(&stack.reason).into()),
         ("tags", stack.tags.join(", ")),
         ("revision", revision(stack)),
         ("resources", text::counts(&stack.counts.unwrap_or_default())),
@@ -163,7 +164,7 @@ pub(crate) fn output_value(output: &v1::Output, show_secrets: bool) -> String {
             (output.sensitive || output.hidden) && !show_secrets,
         )
     } else {
-        format!("({})", output.error)
+        format!("({})", with_addresses(&output.error))
     }
 }
 
@@ -173,11 +174,11 @@ pub(crate) const RESOURCE_COLUMNS: &[&str] = &["name", "type", "phase", "physica
 /// Formats a resource as a table row.
 pub(crate) fn resource_row(resource: &v1::Resource) -> Vec<String> {
     vec![
-        resource.name.clone(),
+        with_addresses(&resource.name).into(),
         resource.r#type.clone(),
         phase(resource),
         resource.physical_id.clone(),
-        resource.reason.clone(),
+        with_addresses(&resource.reason).into(),
     ]
 }
 
@@ -199,10 +200,10 @@ pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
         }
     };
     let mut block = block(&[
-        ("name", resource.name.clone()),
+        ("name", with_addresses(&resource.name).into()),
         ("type", resource.r#type.clone()),
         ("phase", phase(resource)),
-        ("reason", resource.reason.clone()),
+        ("reason", with_addresses(&resource.reason).into()),
         ("physical id", resource.physical_id.clone()),
         ("observed", resource.observed.clone()),
         (
@@ -216,14 +217,15 @@ pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
         ("host", resource.host.clone()),
         ("attempts", number(resource.attempts.into())),
         ("next attempt", optional_time(resource.retry_at_ms)),
-        ("requires", resource.requires.join(", ")),
-        ("required by", resource.required_by.join(", ")),
+        ("requires", addresses(&resource.requires)),
+        ("required by", addresses(&resource.required_by)),
     ]);
     if !resource.attributes.is_empty() {
         block.push_str("\nAttributes:\n");
         let rows = resource
             .attributes
             .iter()
+            .filter(|attribute| !is_reserved(&attribute.name))
             .map(|attribute| {
                 let masked = (attribute.sensitive || attribute.hidden) && !show_secrets;
                 vec![
@@ -244,7 +246,7 @@ pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
                     format!("  {}", deposed.instance),
                     deposed.physical_id.clone(),
                     deposed.observed.clone(),
-                    deposed.reason.clone(),
+                    with_addresses(&deposed.reason).into(),
                 ]
             })
             .collect();
@@ -255,6 +257,10 @@ pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
         ));
     }
     block
+}
+
+fn addresses(names: &[String]) -> String {
+    with_addresses(&names.join(", ")).into()
 }
 
 fn desired(revision: u64) -> String {
@@ -270,7 +276,7 @@ pub(crate) fn event(event: &v1::Event) -> String {
     let subject = if event.resource.is_empty() {
         event.stack.clone()
     } else {
-        format!("{}/{}", event.stack, event.resource)
+        format!("{}/{}", event.stack, with_addresses(&event.resource))
     };
     event_about(event, &subject)
 }
@@ -282,7 +288,7 @@ pub(crate) fn event_without_stack(event: &v1::Event) -> String {
     } else {
         &event.resource
     };
-    event_about(event, subject)
+    event_about(event, &with_addresses(subject))
 }
 
 fn event_about(event: &v1::Event, subject: &str) -> String {
@@ -290,7 +296,7 @@ fn event_about(event: &v1::Event, subject: &str) -> String {
         "{}  {subject}  {}  {}",
         text::time(event.time_ms),
         text::display_name(&event.kind),
-        text::indented(&event.text, 4)
+        text::indented(&with_addresses(&event.text), 4)
     );
     line.trim_end().to_string()
 }
@@ -442,10 +448,10 @@ pub(crate) fn check(reply: &v1::CheckReply) -> String {
     let mut text = String::new();
     for drift in &reply.drifts {
         if drift.vanished {
-            text.push_str(&format!("{}: no longer exists\n", drift.resource));
+            text.push_str(&format!("{}: no longer exists\n", with_addresses(&drift.resource)));
             continue;
         }
-        text.push_str(&format!("{}:\n", drift.resource));
+        text.push_str(&format!("{}:\n", with_addresses(&drift.resource)));
         for line in differences(drift) {
             text.push_str(&format!("  {line}\n"));
         }
@@ -453,7 +459,7 @@ pub(crate) fn check(reply: &v1::CheckReply) -> String {
     for failure in &reply.failures {
         text.push_str(&format!(
             "{}: could not be read: {}\n",
-            failure.resource,
+            with_addresses(&failure.resource),
             text::indented(&failure.message, 2)
         ));
     }
@@ -474,12 +480,12 @@ pub(crate) fn differences(drift: &v1::Drift) -> Vec<String> {
 
 /// Formats the reasons why a stack or resource is blocked.
 pub(crate) fn explanation(subject: &str, reply: &v1::ExplainReply) -> String {
-    let mut text = format!("{subject}: {}\n", reply.status);
+    let mut text = format!("{}: {}\n", with_addresses(subject), reply.status);
     for reason in &reply.reasons {
-        text.push_str(&format!("  {}\n", fit_to_terminal(reason, 4)));
+        text.push_str(&format!("  {}\n", fit_to_terminal(&with_addresses(reason), 4)));
     }
     if !reply.blockers.is_empty() {
-        text.push_str(&format!("blocked by: {}\n", reply.blockers.join(", ")));
+        text.push_str(&format!("blocked by: {}\n", addresses(&reply.blockers)));
     }
     text
 }

@@ -100,7 +100,7 @@ impl Logs {
         client: &Client,
         after: &str,
     ) -> Result<v1::LogsReply, Error> {
-        let (resource, read) = (self.target.name(ctx), self.read.options());
+        let (resource, read) = (self.target.name(ctx, client).await, self.read.options());
         client
             .resource_logs(&resource, read, after, self.follow)
             .await

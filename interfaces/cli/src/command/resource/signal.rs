@@ -113,7 +113,7 @@ impl ClearHook {
 impl Metadata {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         ctx.with_session(Purpose::RequestOnly, async |client| {
-            let resource = self.target.name(ctx);
+            let resource = self.target.name(ctx, client).await;
             let reply = client.resource_metadata(&resource, self.read.options());
             let reply = reply.await.map_err(failure)?;
             let metadata: serde_json::Value =

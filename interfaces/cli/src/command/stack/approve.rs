@@ -99,6 +99,7 @@ impl Approve {
         let selects = |name: &str, action: &v1::HeldAction| {
             let rest = action.resource.strip_prefix(name);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+                || address::is_within(&action.resource, name)
         };
         let names = || self.resource.iter();
         if let Some(name) = names().find(|name| !actions.iter().any(|it| selects(name, it))) {

@@ -36,8 +36,11 @@ impl Events {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         ctx.with_session(Purpose::RequestOnly, async |client| {
             let stack = ctx.stack(&self.target.stack);
-            let mut pages =
-                client.list_events(&stack, self.resource.as_deref(), self.read.options());
+            let resource = match &self.resource {
+                Some(it) => Some(address::select(client, stack.clone(), it).await.name),
+                None => None,
+            };
+            let mut pages = client.list_events(&stack, resource.as_deref(), self.read.options());
             let mut writer = EventWriter::open(ctx.format());
             let mut recent = VecDeque::new();
             while let Some(page) = pages.next().await.map_err(failure)? {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anneal_client::{RequestId, ResourceName};
+use anneal_client::{RequestId, StackName};
 use clap::Args;
 
 use super::tfstate;
@@ -99,11 +99,12 @@ impl Import {
                 "specify a resource and an object ID, or a state file with --tfstate FILE";
             return Err(Failure::Usage(message.to_owned()));
         };
-        let resource = ResourceName::new(ctx.stack(&self.stack), resource);
+        let stack = ctx.stack(&self.stack);
         if self.preview {
-            return Self::preview(ctx, &resource, id).await;
+            return Self::preview(ctx, stack, resource, id).await;
         }
         let session = ctx.open_to_change(&self.wait).await?;
+        let resource = address::select(&session.client, stack, resource).await;
         let outcome = async {
             let reply = session
                 .client
@@ -118,9 +119,10 @@ impl Import {
         outcome
     }
 
-    async fn preview(ctx: &CliContext, resource: &ResourceName, id: &str) -> Outcome {
+    async fn preview(ctx: &CliContext, stack: StackName, resource: &str, id: &str) -> Outcome {
         ctx.with_session(Purpose::RequestOnly, async |client| {
-            let reply = client.preview_import(resource, id).await;
+            let resource = address::select(client, stack, resource).await;
+            let reply = client.preview_import(&resource, id).await;
             let reply = reply.map_err(failure)?;
             let mut out = Out::new();
             match ctx.format() {

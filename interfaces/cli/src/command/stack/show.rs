@@ -21,7 +21,7 @@ pub(crate) struct Show {
     #[command(flatten)]
     target: StackArgs,
 
-    /// Print the stored template instead, normalized and without comments
+    /// Print the stored template instead, normalized and without comments, or the .tf files
     #[arg(long)]
     template: bool,
 

@@ -1,0 +1,126 @@
+//! Converts between the resource names of a Terraform configuration's stack and its addresses.
+//!
+//! The API uses names such as `module.a["eu%2Fwest"]/aws_x.y[0]`. Users know the same resource as
+//! `module.a["eu/west"].aws_x.y[0]`. Text that is not the exact encoding of an address is never
+//! changed, so the functions also accept the names of a template's resources.
+
+use std::borrow::Cow;
+
+use anneal_client::{Client, Error, Read, ResourceName, StackName};
+use anneal_hcl_config::address::InstanceAddress;
+
+/// Returns `true` for the properties and attributes that Anneal adds for its own use.
+pub(crate) fn is_reserved(name: &str) -> bool {
+    matches!(name, "$terraform" | "$types")
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '/')
+}
+
+/// Returns the length of the word at the start of `text`, including instance keys in brackets.
+fn word_length(text: &str) -> usize {
+    let mut rest = text;
+    loop {
+        rest = rest.trim_start_matches(is_name_char);
+        // An encoded key contains no quotes.
+        let after_key = match rest.strip_prefix("[\"") {
+            Some(key) => key.split_once('"').map(|(_, after)| after),
+            None => (rest.strip_prefix('[')).map(|it| it.trim_start_matches(char::is_numeric)),
+        };
+        match after_key.and_then(|after| after.strip_prefix(']')) {
+            Some(after) => rest = after,
+            None => return text.len() - rest.len(),
+        }
+    }
+}
+
+/// Replaces each encoded name in `text` with its address. Members quote names in their messages.
+pub(crate) fn with_addresses(text: &str) -> Cow<'_, str> {
+    if !text.contains("module.") && !text.contains("[\"") {
+        return text.into();
+    }
+    let (mut result, mut rest) = (String::new(), text);
+    while let Some(start) = rest.find(is_name_char) {
+        let (before, from) = rest.split_at(start);
+        let (word, after) = from.split_at(word_length(from));
+        let name = word.trim_end_matches('.');
+        result.push_str(before);
+        match InstanceAddress::from_resource_name(name) {
+            Some(address) => result.extend([&address.to_string(), &word[name.len()..]]),
+            None => result.push_str(word),
+        }
+        rest = after;
+    }
+    (result + rest).into()
+}
+
+/// Formats a resource name as an argument of a suggested shell command.
+pub(crate) fn shell_argument(name: &str) -> String {
+    match InstanceAddress::from_resource_name(name) {
+        Some(address) if name.contains('[') => {
+            format!("'{}'", address.to_string().replace('\'', r"'\''"))
+        }
+        _ => with_addresses(name).into_owned(),
+    }
+}
+
+/// Returns `true` if `argument` is the address of the resource `name`, or of a module that contains
+/// the resource.
+pub(crate) fn is_within(name: &str, argument: &str) -> bool {
+    let address = InstanceAddress::from_resource_name(name).map(|it| it.to_string());
+    let rest = address.as_deref().and_then(|it| it.strip_prefix(argument));
+    let is_module = name.contains('/') && argument.starts_with("module.");
+    rest.is_some_and(|rest| rest.is_empty() || (is_module && rest.starts_with('.')))
+}
+
+/// Returns the name for an address. A suffix such as `:precondition` is kept.
+fn encode(argument: &str) -> Option<String> {
+    let suffix = argument.rfind(':').filter(|at| !argument[*at..].contains(']'));
+    let (address, suffix) = argument.split_at(suffix.unwrap_or(argument.len()));
+    Some(address.parse::<InstanceAddress>().ok()?.to_resource_name() + suffix)
+}
+
+/// Returns the resource that a command-line argument selects, either by name or by address.
+pub(crate) async fn select(client: &Client, stack: StackName, argument: &str) -> ResourceName {
+    let literal = ResourceName::new(stack, argument);
+    let Some(name) = encode(argument).filter(|name| name != argument) else {
+        return literal;
+    };
+    // A template may give a resource a name that looks like an address. The caller's own request
+    // reports any other error.
+    let read = Read {
+        local: true,
+        ..Read::default()
+    };
+    match client.show_resource(&literal, read).await {
+        Err(Error::NotFound(_)) => ResourceName::new(literal.stack, name),
+        _ => literal,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_in_messages_become_addresses() {
+        for (name, address) in [
+            (r#"module.a["eu%2Fwest 1"]/x.y[0]"#, r#"module.a["eu/west 1"].x.y[0]"#),
+            (r#"x.y["%22]"]"#, r#"x.y["\"]"]"#),
+            ("module.a/module.b[1]/data.x.y", "module.a.module.b[1].data.x.y"),
+            ("module.a/x.y:precondition", "module.a.x.y:precondition"),
+        ] {
+            let message = |name| format!("waiting for {name}, `{name}` and {name}.");
+            assert_eq!(with_addresses(&message(name)), message(address));
+            assert_eq!(encode(address).as_deref(), Some(name));
+        }
+    }
+
+    #[test]
+    fn other_text_is_unchanged() {
+        for text in ["web/0/module.a", "/srv/module.a/main.tf", "module.a/b", "ü[\"%2F", "a[\"é"] {
+            assert_eq!(with_addresses(text), text);
+        }
+    }
+}
