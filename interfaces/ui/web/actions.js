@@ -30,6 +30,7 @@ export function actions(stack, check) {
 
   const isInProgress = status === "converging" || (status === "deleting" && !stack.stuck);
   const hasFailures = counts.failed > 0 || (status === "failed" && counts.on_hold + stack.held === 0);
+  const isEditable = status !== "deleting" && !stack.language;
   const toggle = () =>
     isPaused(stack)
       ? perform(() => send("Resume"), "Stack resumed.")
@@ -47,8 +48,8 @@ export function actions(stack, check) {
       ? button("Roll back…", () => planRollback(stack, stack.settled_revision))
       : null,
     !isInProgress && status !== "deleting" ? button("Check drift", check) : null,
-    status !== "deleting" ? button("Plan…", () => planStoredTemplate(stack)) : null,
-    status !== "deleting"
+    isEditable ? button("Plan…", () => planStoredTemplate(stack)) : null,
+    isEditable
       ? el("a", { "data-key": "edit", class: "button", href: toStack(stack, "change") }, "Edit…")
       : null,
     status !== "deleting" ? button("Delete…", () => planDeletion(stack)) : null,

@@ -2,7 +2,7 @@
 
 import { el, svg } from "./dom.js";
 import { renderDiff } from "./lines.js";
-import { name, number, displayLabel, parse, value } from "./words.js";
+import { name, number, displayLabel, parse, value, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").PropertyChange} PropertyChange */
 /** @typedef {import("./types.js").PreviewResource} PreviewResource */
@@ -80,7 +80,7 @@ function heading(change) {
     actionIcon(action),
     el("strong", { class: `does-${action}` }, displayLabel(action)),
     " ",
-    name(change.name),
+    resourceName(change.name),
     " ",
     el("span", { class: "kind" }, change.type),
     ...(may_be_replaced ? tag("may be replaced", "on_hold") : []),

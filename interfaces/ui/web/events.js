@@ -1,11 +1,12 @@
 // Live event list for a stack or a resource, newest first.
 
+import { withAddresses } from "./address.js";
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { toResource } from "./route.js";
-import { clock, name, displayLabel } from "./words.js";
+import { clock, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").StackEvent} StackEvent */
 /** @typedef {{namespace: string, name: string}} Ref */
@@ -120,9 +121,9 @@ const keyOf = (event) => `${event.index}.${event.sequence}`;
 function row(stack, event, isSingleResource) {
   const subject =
     event.resource && !isSingleResource
-      ? el("a", { href: toResource(stack, event.resource) }, name(event.resource))
+      ? el("a", { href: toResource(stack, event.resource) }, resourceName(event.resource))
       : null;
-  const text = event.code === "applied" && !event.arguments.remark ? "" : event.text;
+  const text = event.code === "applied" && !event.arguments.remark ? "" : withAddresses(event.text);
   return el(
     "li",
     { "data-key": keyOf(event), class: `is-${PHASE_BY_KIND[event.kind] ?? "waiting"}` },

@@ -1,11 +1,12 @@
 // Draws a stack's dependency graph. Nodes appear below their dependencies, and a blocking edge takes the
 // colour of the dependency's phase.
 
+import { moduleOf, withAddresses } from "./address.js";
 import { el, render, svg } from "./dom.js";
 import { BOX_HEIGHT, layout, transitiveReduction, edgeRouter } from "./layout.js";
 import { bar, describeCounts, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
-import { name, number, displayLabel } from "./words.js";
+import { number, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {import("./types.js").OverviewNode} OverviewNode */
@@ -199,7 +200,7 @@ function phaseOf({ counts, drifted }) {
 
 /** @param {OverviewNode} node */
 const titleOf = (node) =>
-  node.folded ? `${shortType(node.type)}${node.name ? ` in ${node.name}` : ""}` : node.name;
+  withAddresses(node.folded ? `${shortType(node.type)}${node.name ? ` in ${node.name}` : ""}` : node.name);
 
 /**
  * Returns the last segment of a type name, which is the most specific.
@@ -209,12 +210,15 @@ const shortType = (type) => type.split("::").pop() || "multiple types";
 
 /** @param {OverviewNode} node */
 function content(node) {
-  if (!node.folded)
+  if (!node.folded) {
+    // An address already contains the type, so the second line shows the module instead.
+    const module = moduleOf(node.name);
     return [
-      el("span", { class: "title" }, name(node.name)),
-      el("span", { class: "kind" }, shortType(node.type)),
+      el("span", { class: "title" }, resourceName(module ? node.name.slice(module.length + 1) : node.name)),
+      el("span", { class: "kind" }, module ? resourceName(module) : shortType(node.type)),
     ];
-  const groupLabel = node.name ? [" in ", name(node.name)] : [];
+  }
+  const groupLabel = node.name ? [" in ", resourceName(node.name)] : [];
   const phase = phaseOf(node);
   // Show a count, because a bar cannot distinguish one failure from a thousand.
   const isUrgent = phase === "failed" || phase === "on_hold" || phase === "drifted";

@@ -9,7 +9,7 @@ import { errorView, notice } from "./notice.js";
 import { badge } from "./phases.js";
 import { toResource } from "./route.js";
 import { hasRole } from "./session.js";
-import { count, name, number } from "./words.js";
+import { count, number, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").HeldAction} HeldAction */
 /** @typedef {import("./types.js").Stack} Stack */
@@ -89,7 +89,7 @@ async function fetchHeld(stack, resource, signal) {
  */
 function renderHeld(stack, actions, total) {
   const item = (/** @type {HeldAction} */ it) =>
-    el("li", {}, ...describe(it, el("a", { href: toResource(stack, it.resource) }, name(it.resource))));
+    el("li", {}, ...describe(it, el("a", { href: toResource(stack, it.resource) }, resourceName(it.resource))));
   const rest = actions.slice(MAX_EXPANDED);
   return [
     el(
@@ -168,7 +168,7 @@ function review({ namespace, name: stackName }, actions) {
     el(
       "li",
       {},
-      el("label", { class: "pick" }, boxes[at], el("span", {}, ...describe(it, name(it.resource)))),
+      el("label", { class: "pick" }, boxes[at], el("span", {}, ...describe(it, resourceName(it.resource)))),
     );
   const dialog = confirmDialog({
     title: `Approve actions in ${stackName}?`,

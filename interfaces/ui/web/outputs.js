@@ -14,6 +14,8 @@ import { duration, name, output as renderOutput, displayLabel, value } from "./w
 const MAX_TEMPLATE_CHARACTERS = 200_000;
 /** Above this many resources, the template may be many megabytes and is loaded only on request. */
 const LARGE_STACK_RESOURCES = 3000;
+/** Precedes each file in the source of a Terraform configuration. */
+const FILE_HEADING = "# ==> ";
 
 /**
  * @param {import("./stack.js").Context} context
@@ -102,11 +104,12 @@ export function outputsView({ ref, signal }) {
   }
 
   async function loadTemplate() {
-    const heading = el("h2", {}, "Template");
-    render(template, heading, el("p", { class: "hint" }, "Loading"));
+    render(template, el("p", { class: "hint" }, "Loading"));
     const requestedRevision = revision;
     const text = await downloadText("Stacks/Template", ref, signal);
     if (requestedRevision !== revision) return;
+    const [title, extension] = text.startsWith(FILE_HEADING) ? ["Configuration", "txt"] : ["Template", "yaml"];
+    const heading = el("h2", {}, title);
     URL.revokeObjectURL(downloadUrl);
     downloadUrl = URL.createObjectURL(new Blob([text], { type: "text/yaml" }));
     render(
@@ -115,11 +118,11 @@ export function outputsView({ ref, signal }) {
         "div",
         { class: "head" },
         heading,
-        el("a", { class: "button", href: downloadUrl, download: `${ref.name}.yaml` }, "Download"),
+        el("a", { class: "button", href: downloadUrl, download: `${ref.name}.${extension}` }, "Download"),
       ),
       el(
         "pre",
-        { class: "template", tabindex: "0", role: "region", "aria-label": "Template" },
+        { class: "template", tabindex: "0", role: "region", "aria-label": title },
         text.slice(0, MAX_TEMPLATE_CHARACTERS),
       ),
       text.length > MAX_TEMPLATE_CHARACTERS

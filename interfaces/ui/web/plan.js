@@ -2,7 +2,7 @@
 
 import { changes, destruction } from "./changes.js";
 import { el } from "./dom.js";
-import { count, name, number, displayLabel, time } from "./words.js";
+import { count, name, number, displayLabel, time, resourceName } from "./words.js";
 
 /** @typedef {import("./planning.js").Plan} Plan */
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
@@ -64,7 +64,7 @@ function statefulWarning({ items, stateful }) {
     el(
       "ul",
       {},
-      ...atRisk.slice(0, MAX_NAMED).map((it) => el("li", {}, name(it.name), ` ${destruction(it)?.outcome}`)),
+      ...atRisk.slice(0, MAX_NAMED).map((it) => el("li", {}, resourceName(it.name), ` ${destruction(it)?.outcome}`)),
       stateful > MAX_NAMED ? el("li", {}, `and ${number(stateful - MAX_NAMED)} more`) : null,
     ),
   );

@@ -1,5 +1,6 @@
 // The resource panel: status, blockers, desired and actual properties, log and events.
 
+import { isReserved } from "./address.js";
 import { call, CallError, Code } from "./api.js";
 import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
@@ -10,7 +11,7 @@ import { errorView } from "./notice.js";
 import { badge, PHASE_DESCRIPTIONS } from "./phases.js";
 import { resourceActions } from "./resource_actions.js";
 import { toResource, toStack } from "./route.js";
-import { name, number, parse, displayLabel, secret, time, value } from "./words.js";
+import { name, number, parse, displayLabel, secret, time, value, resourceName } from "./words.js";
 import { blockerChain, renderResourceBlockers } from "./why.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
@@ -44,7 +45,7 @@ export function resourcePanel(stack, resource, differences, signal) {
     el(
       "div",
       { class: "head" },
-      el("h2", { id: "resource", tabindex: "-1" }, name(resource)),
+      el("h2", { id: "resource", tabindex: "-1" }, resourceName(resource)),
       el("a", { class: "close", href: toStack(stack), "aria-label": "Close resource panel" }, "×"),
     ),
     top,
@@ -182,7 +183,8 @@ function propertyTable(details, checked) {
   const declared = details.properties_json ? parse(details.properties_json) : {};
   const found = new Map(details.attributes.map((it) => [it.name, it.json]));
   const secrets = new Set(details.attributes.filter((it) => it.sensitive).map((it) => it.name));
-  const names = [...new Set([...differences.map(propertyOf), ...Object.keys(declared), ...found.keys()])];
+  const all = new Set([...differences.map(propertyOf), ...Object.keys(declared), ...found.keys()]);
+  const names = [...all].filter((it) => !isReserved(it));
   if (names.length === 0) return [];
   const rows = (/** @type {string} */ property) => {
     const own = differences.filter((it) => propertyOf(it) === property);
@@ -252,7 +254,7 @@ const differenceRow = ({ path, desired, found }) =>
 function dependencyLists(stack, details) {
   const list = (/** @type {string} */ title, /** @type {string[]} */ names) => {
     const link = (/** @type {string} */ it) =>
-      el("li", {}, el("a", { href: toResource(stack, it) }, name(it)));
+      el("li", {}, el("a", { href: toResource(stack, it) }, resourceName(it)));
     const rest = names.slice(MAX_LISTED);
     return names.length === 0
       ? []

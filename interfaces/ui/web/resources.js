@@ -1,16 +1,18 @@
 // The Resources tab: a filterable list that loads more rows on demand.
 
+import { moduleOf, withAddresses } from "./address.js";
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
 import { badge, PHASES } from "./phases.js";
-import { setQuery, toResource } from "./route.js";
+import { setQuery, toResource, toStack } from "./route.js";
 import { rows } from "./rows.js";
-import { count, name, number, displayLabel } from "./words.js";
+import { count, number, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
+/** @typedef {Resource | {module: string}} Row a resource, or the heading of a Terraform module */
 
 /** Number of resources loaded initially, and again whenever the user scrolls to the end. */
 const PAGE_SIZE = 300;
@@ -21,6 +23,22 @@ const PAGE_SIZE = 300;
 const [MIN_RELOAD_MS, BACKOFF_FACTOR] = [1000, 5];
 /** Not a phase in the API, but users expect to find it in the phase filter. */
 const DRIFTED = "drifted";
+
+/**
+ * Puts the resources of each Terraform module under a heading. Without modules, the list is unchanged.
+ * @param {Resource[]} resources
+ * @returns {Row[]}
+ */
+function groupByModule(resources) {
+  /** @type {Map<string, Resource[]>} */
+  const groups = new Map();
+  for (const it of resources) {
+    const module = moduleOf(it.name);
+    if (!groups.get(module)?.push(it)) groups.set(module, [it]);
+  }
+  if (![...groups.keys()].some(Boolean)) return resources;
+  return [...groups.keys()].sort().flatMap((module) => [{ module }, ...(groups.get(module) ?? [])]);
+}
 
 /**
  * @param {import("./stack.js").Context} context
@@ -42,7 +60,12 @@ export function resourcesView({ ref, signal }) {
   let hasChanged = false;
 
   const list = rows(
-    { label: "Resources", key: (it) => it.name, row, height: () => (narrow.matches ? 84 : 44) },
+    {
+      label: "Resources",
+      key: (/** @type {Row} */ it) => ("module" in it ? `${it.module}/` : it.name),
+      row: (it) => ("module" in it ? heading(it.module) : row(it)),
+      height: () => (narrow.matches ? 84 : 44),
+    },
     signal,
   );
   const narrow = matchMedia("(max-width: 700px)");
@@ -80,8 +103,19 @@ export function resourcesView({ ref, signal }) {
     reload();
   }
 
+  /** @param {string} module */
+  function heading(module) {
+    const click = (/** @type {Event} */ event) => (event.preventDefault(), setFilters({ in: module }));
+    const href = `${toStack(ref, "resources")}?${new URLSearchParams({ in: module })}`;
+    const label = module ? resourceName(module) : "Root module";
+    return [el("span", { class: "module" }, el("a", { href, click }, label))];
+  }
+
   /** @param {Resource} resource */
   function row(resource) {
+    const module = moduleOf(resource.name);
+    const label = resourceName(module ? resource.name.slice(module.length + 1) : resource.name);
+    const reason = withAddresses(resource.reason);
     return [
       el(
         "span",
@@ -93,13 +127,9 @@ export function resourcesView({ ref, signal }) {
               resource.action && resource.phase === "in_flight" ? resource.action : undefined,
             ),
       ),
-      el("span", { class: "what" }, el("a", { href: toResource(ref, resource.name) }, name(resource.name))),
+      el("span", { class: "what" }, el("a", { href: toResource(ref, resource.name) }, label)),
       el("span", { class: "kind" }, resource.type),
-      el(
-        "span",
-        { class: "last", title: resource.reason },
-        resource.reason || el("bdi", {}, resource.physical_id),
-      ),
+      el("span", { class: "last", title: reason }, reason || el("bdi", {}, resource.physical_id)),
     ];
   }
 
@@ -113,7 +143,7 @@ export function resourcesView({ ref, signal }) {
         ? el(
             "button",
             { type: "button", click: () => setFilters({ type: "", in: "" }) },
-            `Filter: ${filters.type || "resources"}${filters.in ? ` in ${filters.in}` : ""} ×`,
+            `Filter: ${filters.type || "resources"}${filters.in ? ` in ${withAddresses(filters.in)}` : ""} ×`,
           )
         : null,
     );
@@ -161,7 +191,7 @@ export function resourcesView({ ref, signal }) {
     }
     if (readSignal.aborted) return;
     [found, page_token] = [next, token];
-    list.set(found);
+    list.set(groupByModule(found));
     const summary = token
       ? `Showing the first ${number(found.length)}`
       : `${count(found.length, "resource")} found`;

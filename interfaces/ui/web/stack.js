@@ -1,5 +1,6 @@
 // The stack page: header, status and tabs.
 
+import { withAddresses } from "./address.js";
 import { call, CallError, mutate, Code, errorMessage } from "./api.js";
 import { actions, isPaused } from "./actions.js";
 import { changeView } from "./change.js";
@@ -64,6 +65,8 @@ export function stackPage(first, signal) {
   let checked = null;
   /** @type {{content: StackView, controller: AbortController} | null} */
   let view = null;
+  /** The language of a Terraform configuration, which only the CLI can plan. Empty for a template. */
+  let language = "";
   let announced = "";
   let hasWatchFailed = false;
   /** The revision whose author was last requested. */
@@ -101,7 +104,9 @@ export function stackPage(first, signal) {
     render(
       tabs,
       ...VIEWS.map(([key, text]) => link(key, text)),
-      hasRole("operator", ref.namespace) && stack?.status !== "deleted" ? link("change", "Edit") : null,
+      hasRole("operator", ref.namespace) && stack?.status !== "deleted" && !language
+        ? link("change", "Edit")
+        : null,
     );
     const title = el(
       "h1",
@@ -123,7 +128,7 @@ export function stackPage(first, signal) {
         stack.status !== "paused" && isPaused(stack) ? badge("paused") : null,
         stack.drifted > 0 ? badge("drifted", `${number(stack.drifted)} drifted`) : null,
         heldBadge(stack),
-        el("div", { class: "buttons", "data-key": "actions" }, ...actions(stack, check)),
+        el("div", { class: "buttons", "data-key": "actions" }, ...actions({ ...stack, language }, check)),
       ),
       stack.description.trim()
         ? el("p", { class: "description", title: stack.description }, stack.description)
@@ -172,7 +177,7 @@ export function stackPage(first, signal) {
       );
       const { read, drifts, failures } = checked;
       const driftSummary = drifts
-        .map((it) => `${it.resource} ${it.vanished ? "is missing" : "has drifted"}`)
+        .map((it) => `${withAddresses(it.resource)} ${it.vanished ? "is missing" : "has drifted"}`)
         .slice(0, 5)
         .join(", ");
       const failed =
@@ -225,6 +230,11 @@ export function stackPage(first, signal) {
 
   draw();
   open();
+  // The watch reports any error.
+  call("Stacks/Show", ref, signal).then(
+    (shown) => (language = shown.language) && draw(),
+    () => {},
+  );
   watch(ref, signal, (update) => {
     const { event } = update;
     if (event && checked && event.index > checked.index)

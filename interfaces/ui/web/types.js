@@ -33,6 +33,7 @@
  * @property {number} action_ms
  * @property {string[]} tags
  * @property {ParameterValue[]} parameters
+ * @property {string} language set only by `Stacks/Show`, and empty for a template
  */
 
 /** @typedef {{name: string, type: string, folded: boolean, counts: Counts, drifted: number, x: number, y: number}} OverviewNode */

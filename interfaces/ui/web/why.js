@@ -1,10 +1,11 @@
 // Explains why a stack or resource has not converged, with links to its blockers.
 
+import { withAddresses } from "./address.js";
 import { call, CallError, Code } from "./api.js";
 import { el } from "./dom.js";
 import { PHASE_DESCRIPTIONS, PHASES, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
-import { count, name, number, displayLabel } from "./words.js";
+import { count, number, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").Overview} Overview */
@@ -119,7 +120,7 @@ export function renderStackBlockers(stack, explanation, overview) {
     return { phase, named, left: remaining };
   });
   return [
-    ...stackReasons.map((reason) => el("p", { class: "whole" }, reason)),
+    ...stackReasons.map((reason) => el("p", { class: "whole" }, withAddresses(reason))),
     el(
       "ul",
       { class: "reasons" },
@@ -167,7 +168,7 @@ function reasonItem(stack, resources, phase, reason, blockedCount = 0) {
       ...links(stack, resources),
       " ",
       el("span", { class: "unseen" }, displayLabel(phase)),
-      el("p", {}, reason),
+      el("p", {}, withAddresses(reason)),
       blockedCount > 0
         ? el("p", { class: "hint" }, `Blocks ${count(blockedCount, "other resource")}.`)
         : null,
@@ -180,7 +181,7 @@ function reasonItem(stack, resources, phase, reason, blockedCount = 0) {
  * @param {string[]} resources
  */
 const links = (stack, resources) =>
-  resources.flatMap((it, at) => [at > 0 && ", ", el("a", { href: toResource(stack, it) }, name(it))]);
+  resources.flatMap((it, at) => [at > 0 && ", ", el("a", { href: toResource(stack, it) }, resourceName(it))]);
 
 /**
  * Returns whether a resource is only waiting for other resources in the graph.

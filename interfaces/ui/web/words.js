@@ -1,5 +1,6 @@
 // Formats numbers, times, names and values for display.
 
+import { withAddresses } from "./address.js";
 import { now } from "./api.js";
 import { el, escapeInvisible } from "./dom.js";
 
@@ -89,6 +90,12 @@ setInterval(() => {
 export const name = (text, kind = "name") =>
   // Escape sequences must be displayed left to right.
   el("bdi", { class: kind, dir: escapeInvisible(text) === text ? null : "ltr" }, text);
+
+/**
+ * Renders the name of a resource, or its address if the stack was created from a Terraform configuration.
+ * @param {string} text
+ */
+export const resourceName = (text) => name(withAddresses(text));
 
 /**
  * Returns the display label for an API value, such as `in_flight`.

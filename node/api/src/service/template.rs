@@ -1,13 +1,14 @@
 //! Streams a stack's stored template as a single document.
 //!
 //! A template is stored as a head (everything except the resources) and one fragment per resource.
-//! The parts are joined while they are sent, because the whole document may not fit in memory. This
-//! module does not depend on the template language.
+//! The parts are joined while they are sent, because the whole document may not fit in memory. For
+//! a Terraform configuration, the document lists the source files.
 
 use std::collections::VecDeque;
 
+use anneal_definition::head_language;
 use anneal_planner::submit::{StackReader as _, SubmitError, read_fragment, stored_head};
-use anneal_proto::v1;
+use anneal_proto::{stored::v1::Head, v1};
 use anneal_statemachine::{
     id::{Revision, StackId, Text},
     row::DesiredRow,
@@ -41,6 +42,9 @@ pub(crate) fn chunks(
         stack,
         show_secrets: disclosure.shows_derived(),
         redactor: api.redactor(stack, disclosure),
+        hidden_parameters: (disclosure == Disclosure::Generated)
+            .then(|| api.redactor(stack, Disclosure::Redacted))
+            .flatten(),
         as_written: reference.hide_values_only,
         revision: Revision::default(),
         rendering: RenderStage::Head,
@@ -68,6 +72,8 @@ struct TemplateStream {
     stack: StackId,
     show_secrets: bool,
     redactor: Option<Redactor>,
+    /// Masks the values of sensitive variables in a configuration, unless the caller asked for them.
+    hidden_parameters: Option<Redactor>,
     /// Whether to return a CloudFormation template in its original form.
     as_written: bool,
     /// The revision being rendered. The stream fails if the stack's revision changes.
@@ -145,6 +151,10 @@ impl TemplateStream {
         self.revision = revision;
         let head = head.map(|digest| stored_head(&self.replica, digest));
         let mut head = head.transpose()?.unwrap_or_default();
+        if head_language(&head.template).is_some() {
+            self.render_configuration(&head, text);
+            return Ok(None);
+        }
         if let Some(redactor) = &self.redactor {
             redactor.scan_stack(&head, &[])?;
             redactor.document(&mut head.template)?;
@@ -161,6 +171,22 @@ impl TemplateStream {
         };
         let rendering = TemplateRenderer::begin(&head, text);
         rendering.map(Some).map_err(SubmitError::storage)
+    }
+
+    /// Renders the files of a Terraform configuration, each under a heading with its path.
+    fn render_configuration(&self, head: &Head, text: &mut String) {
+        for file in &head.files {
+            let mut content = String::from_utf8_lossy(&file.content).into_owned();
+            if self.redactor.is_some() {
+                // Any literal may be a secret, and this crate cannot parse the language.
+                "# The source is shown only to operators.".clone_into(&mut content);
+            } else if let Some(hidden) = &self.hidden_parameters {
+                hidden.text(&mut content);
+            }
+            let separator = if text.is_empty() { "" } else { "\n" };
+            let (path, content) = (&file.path, content.trim_end());
+            text.push_str(&format!("{separator}# ==> {path}\n{content}\n"));
+        }
     }
 
     fn load_next_page(&mut self) {
