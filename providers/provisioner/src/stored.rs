@@ -42,7 +42,10 @@ struct Input {
 
 impl Block {
     /// Returns the arguments, and whether any argument is sensitive.
-    pub(crate) fn evaluate<T: DeserializeOwned>(&self, own: &ProvisionRequest<'_>) -> Result<(T, bool), Failure> {
+    pub(crate) fn evaluate<T: DeserializeOwned>(
+        &self,
+        own: &ProvisionRequest<'_>,
+    ) -> Result<(T, bool), Failure> {
         let scope = Scope {
             own,
             inputs: &self.inputs,

@@ -139,14 +139,16 @@ impl FailureReport {
             text.push_str(&format!(
                 "\n  check whether the object on hold exists, then run: anneal resource \
                  resolve {} {} --absent or --present[=ID]",
-                stack.name, shell_argument(resource)
+                stack.name,
+                shell_argument(resource)
             ));
         }
         if let Some(resource) = &self.undeleted {
             text.push_str(&format!(
                 "\n  to abandon an object that cannot be deleted, run: anneal resource \
                  resolve {} {} --absent",
-                stack.name, shell_argument(resource)
+                stack.name,
+                shell_argument(resource)
             ));
         }
         if let Some(more @ 1..) = self.causes.len().checked_sub(MAX_LISTED_CAUSES) {

@@ -97,7 +97,10 @@ async fn check_stack(client: &Client, stack: &StackName) -> RefreshResult {
     };
     print_notes(&checked.failures, |failure| {
         let reason = text::indented(&failure.message, 2);
-        format!("cannot refresh {}: {reason}", with_addresses(&failure.resource))
+        format!(
+            "cannot refresh {}: {reason}",
+            with_addresses(&failure.resource)
+        )
     });
     print_notes(&checked.drifts, |drift| match drift.vanished {
         true => format!("{} no longer exists", with_addresses(&drift.resource)),
@@ -105,7 +108,7 @@ async fn check_stack(client: &Client, stack: &StackName) -> RefreshResult {
             let differences = table::differences(drift).join("\n  ");
             format!(
                 "{} differs from the template\n  {differences}",
-with_addresses(&drift.resource)
+                with_addresses(&drift.resource)
             )
         }
     });

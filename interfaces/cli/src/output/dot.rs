@@ -19,7 +19,12 @@ pub(crate) fn write(out: &mut Out, stack: &str, nodes: &[v1::GraphNode]) -> Outc
         out.line(&format!(
             "  {} [label={}, fillcolor={}];",
             quoted(&node.name),
-            quoted(&format!("{}\n{}\n{}", with_addresses(&node.name), node.r#type, node.phase)),
+            quoted(&format!(
+                "{}\n{}\n{}",
+                with_addresses(&node.name),
+                node.r#type,
+                node.phase
+            )),
             colour(&node.phase)
         ))?;
     }

@@ -24,7 +24,9 @@ pub(crate) fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
     for action in actions {
         let heading = format!(
             "{:<7}  {}  ({})",
-            action.action, with_addresses(&action.resource), action.r#type
+            action.action,
+            with_addresses(&action.resource),
+            action.r#type
         );
         let sign = if destroys(action) { '!' } else { '~' };
         rendered.push_str(&format!("  {sign} {}\n", text::one_line(&heading)));
@@ -33,7 +35,10 @@ pub(crate) fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
             rendered.push_str(&format!("{:DETAIL_MARGIN$}object: {object}\n", ""));
         }
         if let Some(reason) = &action.reason {
-            rendered.push_str(&paragraph(&text::one_line(&with_addresses(&reason.text)), DETAIL_MARGIN));
+            rendered.push_str(&paragraph(
+                &text::one_line(&with_addresses(&reason.text)),
+                DETAIL_MARGIN,
+            ));
         }
     }
     let destroyed = actions.iter().filter(|action| destroys(action));

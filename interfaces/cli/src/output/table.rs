@@ -448,7 +448,10 @@ pub(crate) fn check(reply: &v1::CheckReply) -> String {
     let mut text = String::new();
     for drift in &reply.drifts {
         if drift.vanished {
-            text.push_str(&format!("{}: no longer exists\n", with_addresses(&drift.resource)));
+            text.push_str(&format!(
+                "{}: no longer exists\n",
+                with_addresses(&drift.resource)
+            ));
             continue;
         }
         text.push_str(&format!("{}:\n", with_addresses(&drift.resource)));
@@ -482,7 +485,10 @@ pub(crate) fn differences(drift: &v1::Drift) -> Vec<String> {
 pub(crate) fn explanation(subject: &str, reply: &v1::ExplainReply) -> String {
     let mut text = format!("{}: {}\n", with_addresses(subject), reply.status);
     for reason in &reply.reasons {
-        text.push_str(&format!("  {}\n", fit_to_terminal(&with_addresses(reason), 4)));
+        text.push_str(&format!(
+            "  {}\n",
+            fit_to_terminal(&with_addresses(reason), 4)
+        ));
     }
     if !reply.blockers.is_empty() {
         text.push_str(&format!("blocked by: {}\n", addresses(&reply.blockers)));

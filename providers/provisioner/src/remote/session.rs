@@ -137,7 +137,10 @@ fn lost(error: Error) -> String {
 }
 
 /// The error completes a sentence whose subject is the command.
-async fn wait_for_exit(reader: &mut ChannelReadHalf, output: &mut Transcript) -> Result<(), String> {
+async fn wait_for_exit(
+    reader: &mut ChannelReadHalf,
+    output: &mut Transcript,
+) -> Result<(), String> {
     let mut result = Err("ended without an exit status; the connection was lost".to_owned());
     while let Some(message) = reader.wait().await {
         match message {
@@ -186,7 +189,10 @@ async fn log_in(
 }
 
 /// Tries the private key, the password and the agent, in that order.
-async fn authenticate(handle: &mut Handle<HostKeyCheck>, endpoint: &Endpoint) -> Result<bool, Error> {
+async fn authenticate(
+    handle: &mut Handle<HostKeyCheck>,
+    endpoint: &Endpoint,
+) -> Result<bool, Error> {
     let (user, password) = (endpoint.user.as_str(), endpoint.password.as_str());
     let rsa_hash = handle.best_supported_rsa_hash().await?.flatten();
     if let Some(key) = &endpoint.private_key {
@@ -196,7 +202,10 @@ async fn authenticate(handle: &mut Handle<HostKeyCheck>, endpoint: &Endpoint) ->
         }
     }
     if !password.is_empty()
-        && (handle.authenticate_password(user, password).await?.success()
+        && (handle
+            .authenticate_password(user, password)
+            .await?
+            .success()
             || answer_prompts(handle, user, password).await?)
     {
         return Ok(true);

@@ -1,1 +1,165 @@
-//! Provisioners.
+//! Provisioners, and the display of Terraform addresses.
+
+mod addresses;
+mod remote;
+
+use anneal_test_configurations::Project;
+
+/// Returns the events of the project's stack.
+fn events(project: &Project) -> String {
+    project.ok(&["stack", "events", "app"]).out
+}
+
+#[test]
+fn local_exec_runs_once_after_create_and_before_destroy() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "first" { input = { name = "one" } }
+resource "terraform_data" "second" {
+  count = 1
+  input = "two"
+  provisioner "local-exec" {
+    command     = "echo $FIRST ${self.output} ${count.index} >> ../log; echo printed-$((6 * 7))"
+    working_dir = "sub"
+    environment = { FIRST = terraform_data.first.output.name }
+  }
+  provisioner "local-exec" {
+    interpreter = ["sh", "-c", "echo $0 >> log"]
+    command     = "argument"
+    quiet       = true
+  }
+  provisioner "local-exec" {
+    when    = destroy
+    command = "echo destroyed ${self.output} >> log"
+  }
+}"#,
+    );
+    project.write("sub/keep", "");
+    project.apply();
+    assert_eq!(project.read("log"), "one two 0\nargument\n");
+    let events = events(&project);
+    assert!(events.contains("printed-42"), "{events}");
+    assert!(!events.contains("argument"), "{events}");
+
+    project.edit("echo $FIRST", "echo edited $FIRST");
+    project.edit("echo destroyed", "echo deleted");
+    assert_eq!(project.actions(&[]), [""; 0]);
+    project.apply();
+    project.destroy();
+    assert_eq!(project.read("log"), "one two 0\nargument\ndeleted two\n");
+}
+
+#[test]
+fn failed_provisioner_taints_the_object_unless_it_may_continue() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "a" {
+  provisioner "local-exec" {
+    command    = "exit 3"
+    on_failure = continue
+  }
+  provisioner "local-exec" { command = "echo reason-$((6 * 7)); exit 4" }
+  provisioner "local-exec" { command = "echo last >> log" }
+  provisioner "local-exec" {
+    when    = destroy
+    command = "echo destroyed >> log"
+  }
+}"#,
+    );
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("exited with status 4"), "{error}");
+    assert!(error.contains("reason-42"), "{error}");
+    assert!(!project.path("log").exists());
+
+    project.edit("exit 4", "true");
+    assert_eq!(project.actions(&[]), ["terraform_data.a: delete,create"]);
+    project.apply();
+    assert_eq!(project.read("log"), "last\n");
+}
+
+#[test]
+fn failed_destroy_provisioner_keeps_the_object() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "a" {
+  provisioner "local-exec" {
+    when    = destroy
+    command = "exit 5"
+  }
+}"#,
+    );
+    project.apply();
+    let error = project.fails(&["destroy", "--yes"]);
+    assert!(error.contains("exited with status 5"), "{error}");
+    let resources = project.ok(&["stack", "resources", "app"]).out;
+    assert!(resources.contains("terraform_data.a"), "{resources}");
+}
+
+#[test]
+fn destroy_provisioner_does_not_run_once_its_block_is_gone() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "a" {
+  provisioner "local-exec" {
+    when    = destroy
+    command = "touch log"
+  }
+}"#,
+    );
+    project.apply();
+    project.write("main.tf", "resource \"terraform_data\" \"b\" {}");
+    project.apply();
+    assert!(!project.path("log").exists());
+    project.assert_no_changes();
+}
+
+#[test]
+fn output_is_hidden_if_an_argument_is_sensitive() {
+    let project = Project::new(
+        r#"
+variable "password" {
+  default   = "swordfish"
+  sensitive = true
+}
+resource "terraform_data" "holder" { input = { password = var.password } }
+resource "terraform_data" "a" {
+  input = { password = var.password }
+  provisioner "local-exec" {
+    command     = "echo $P | tr a-z A-Z | tee -a log"
+    environment = { P = var.password }
+  }
+  provisioner "local-exec" { command = "echo ${self.input.password} | tr a-z A-Z | tee -a log" }
+  provisioner "local-exec" {
+    command = "echo ${terraform_data.holder.input.password} | tr a-z A-Z | tee -a log; false"
+  }
+}"#,
+    );
+    let shown = project.fails(&["apply", "--yes"]) + &events(&project);
+    assert!(project.read("log").starts_with(&"SWORDFISH\n".repeat(3)));
+    assert!(shown.contains("output hidden"), "{shown}");
+    assert!(!shown.to_lowercase().contains("swordfish"), "{shown}");
+}
+
+#[test]
+fn plan_names_unsupported_provisioner_features() {
+    let remote = |connection: &str| {
+        format!(
+            "resource \"terraform_data\" \"a\" {{\n connection {{\n{connection}\n}}\n\
+             provisioner \"remote-exec\" {{ inline = [] }}\n}}"
+        )
+    };
+    let removed = "removed {\n from = terraform_data.a\n lifecycle { destroy = true }\n\
+                   provisioner \"local-exec\" {\n when = destroy\n command = \"true\"\n}\n}";
+    for (source, expected) in [
+        (remote("host = \"localhost\"\ntype = \"winrm\""), "winrm"),
+        (
+            remote("host = \"localhost\"\nproxy_port = 1"),
+            "`proxy_port`",
+        ),
+        (remote("user = \"root\""), "`host`"),
+        (removed.to_owned(), "`removed` block"),
+    ] {
+        let error = Project::new(&source).fails(&["plan"]);
+        assert!(error.contains(expected), "{error}");
+    }
+}
