@@ -8,9 +8,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// The resource name under which a body references the provisioned object.
-const SELF: &str = "self";
-
 #[derive(Deserialize)]
 pub(crate) struct Provisioner {
     #[serde(rename = "type")]
@@ -28,6 +25,9 @@ pub(crate) struct Provisioner {
 #[derive(Deserialize)]
 pub(crate) struct Block {
     body: String,
+    /// The resource name under which `body` references the provisioned object.
+    #[serde(rename = "self")]
+    own_name: String,
     /// The attributes of other resources that `body` references, as resolved by the engine.
     inputs: Vec<Input>,
 }
@@ -48,7 +48,7 @@ impl Block {
     ) -> Result<(T, bool), Failure> {
         let scope = Scope {
             own,
-            inputs: &self.inputs,
+            block: self,
         };
         let mut evaluated = HclEvaluator
             .evaluate_output(self.body.as_bytes(), &scope)
@@ -69,7 +69,7 @@ impl Block {
 
 struct Scope<'a> {
     own: &'a ProvisionRequest<'a>,
-    inputs: &'a [Input],
+    block: &'a Block,
 }
 
 impl Lookup for Scope<'_> {
@@ -82,14 +82,14 @@ impl Lookup for Scope<'_> {
     }
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        if resource == SELF {
+        if resource == self.block.own_name {
             let value = self.own.attributes.get(attribute);
             return Some(KnownValue {
                 value: value.cloned().unwrap_or_default(),
                 sensitive: self.own.secret_attributes.iter().any(|it| it == attribute),
             });
         }
-        let mut inputs = self.inputs.iter();
+        let mut inputs = self.block.inputs.iter();
         let input = inputs.find(|it| it.resource == resource && it.attribute == attribute)?;
         Some(KnownValue {
             value: input.value.clone(),
