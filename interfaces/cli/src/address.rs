@@ -76,7 +76,9 @@ pub(crate) fn is_within(name: &str, argument: &str) -> bool {
 
 /// Returns the name for an address. A suffix such as `:precondition` is kept.
 fn encode(argument: &str) -> Option<String> {
-    let suffix = argument.rfind(':').filter(|at| !argument[*at..].contains(']'));
+    let suffix = argument
+        .rfind(':')
+        .filter(|at| !argument[*at..].contains(']'));
     let (address, suffix) = argument.split_at(suffix.unwrap_or(argument.len()));
     Some(address.parse::<InstanceAddress>().ok()?.to_resource_name() + suffix)
 }
@@ -106,9 +108,15 @@ mod tests {
     #[test]
     fn names_in_messages_become_addresses() {
         for (name, address) in [
-            (r#"module.a["eu%2Fwest 1"]/x.y[0]"#, r#"module.a["eu/west 1"].x.y[0]"#),
+            (
+                r#"module.a["eu%2Fwest 1"]/x.y[0]"#,
+                r#"module.a["eu/west 1"].x.y[0]"#,
+            ),
             (r#"x.y["%22]"]"#, r#"x.y["\"]"]"#),
-            ("module.a/module.b[1]/data.x.y", "module.a.module.b[1].data.x.y"),
+            (
+                "module.a/module.b[1]/data.x.y",
+                "module.a.module.b[1].data.x.y",
+            ),
             ("module.a/x.y:precondition", "module.a.x.y:precondition"),
         ] {
             let message = |name| format!("waiting for {name}, `{name}` and {name}.");
@@ -119,7 +127,13 @@ mod tests {
 
     #[test]
     fn other_text_is_unchanged() {
-        for text in ["web/0/module.a", "/srv/module.a/main.tf", "module.a/b", "ü[\"%2F", "a[\"é"] {
+        for text in [
+            "web/0/module.a",
+            "/srv/module.a/main.tf",
+            "module.a/b",
+            "ü[\"%2F",
+            "a[\"é",
+        ] {
             assert_eq!(with_addresses(text), text);
         }
     }

@@ -4,6 +4,7 @@
 //! This crate converts arguments into API requests and responses into text. All decisions about
 //! stacks are taken in other crates.
 
+mod address;
 mod author;
 mod certificates;
 mod cli;

@@ -46,10 +46,7 @@ impl Block {
         &self,
         own: &ProvisionRequest<'_>,
     ) -> Result<(T, bool), Failure> {
-        let scope = Scope {
-            own,
-            block: self,
-        };
+        let scope = Scope { own, block: self };
         let mut evaluated = HclEvaluator
             .evaluate_output(self.body.as_bytes(), &scope)
             .map_err(|error| Failure::refused(error.to_string()))?;

@@ -111,6 +111,7 @@ fn compile_stack(
     plan: &Plan,
     options: &CompileOptions,
 ) -> Result<Compilation, Diagnostic> {
+    provisioners::reject_in_removed_blocks(context.config)?;
     let (instances, terms) = instances::collect(context, plan)?;
     let mut compiler = Compiler::new(context, plan, options, &instances, terms);
     let mut resources = compiler.instances(&instances)?;

@@ -1,21 +1,215 @@
 //! Compiles the provisioners of a resource.
+//!
+//! Provisioners can reference their own object, so the engine cannot evaluate them. The arguments
+//! of each block are stored as the text of an output body, which the provisioner evaluates when it
+//! runs. The engine resolves only the `inputs`: the attributes of other resources that the body
+//! references. **The format is stored**, and is read by `anneal-provisioner`:
+//!
+//! ```text
+//! PROVISIONER = {"type", "destroy", "optional", "arguments": BLOCK, "connection"?: BLOCK}
+//! BLOCK       = {"body", "self": NAME, "inputs": [{"resource", "attribute", "value", "sensitive"}]}
+//! ```
 
-use anneal_hcl_config::Resource;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::{Reference, body};
+use anneal_hcl_config::{Config, Connection, OnFailure, Provisioner, ProvisionerWhen};
+use anneal_hcl_plan::{connection_schema, provisioner_schema};
 use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::{Marks, Name, Type, Value};
 
-use crate::symbolic::{Outcome, Site, Symbolic};
-use crate::term::Term;
+use super::check_depth;
+use super::instances::Instance;
+use crate::encode::{encode, with_language};
+use crate::operation::{AttributeRef, Obstacle, Operation};
+use crate::symbolic::{Outcome, Site, Symbolic, not_planned};
+use crate::term::{Kind, Term};
+
+type Arguments = BTreeMap<Name, Term>;
+
+const UNSUPPORTED_CONNECTION_ARGUMENTS: [&str; 8] = [
+    "agent_identity",
+    "bastion_certificate",
+    "certificate",
+    "proxy_host",
+    "proxy_port",
+    "proxy_scheme",
+    "proxy_user_name",
+    "proxy_user_password",
+];
+
+/// Arguments that are masked even if the configuration does not mark them.
+const CREDENTIALS: [&str; 4] = [
+    "bastion_password",
+    "bastion_private_key",
+    "password",
+    "private_key",
+];
 
 /// Returns the value of `provisioners` in the reserved property.
 pub(super) fn compile<'a>(
-    _: &Symbolic<'a>,
-    _: &Site<'a>,
-    block: &Resource,
+    symbolic: &Symbolic<'a>,
+    site: &Site<'a>,
+    instance: &Instance<'a>,
 ) -> Outcome<Option<Term>> {
-    match block.provisioners.first() {
-        Some(provisioner) => Err(Diagnostic::error("a provisioner cannot be applied yet")
-            .at(&provisioner.span)
-            .into()),
-        None => Ok(None),
+    if instance.block.provisioners.is_empty() {
+        return Ok(None);
     }
+    let site = site.bind("self", own_object(instance));
+    let mut steps = Vec::new();
+    for provisioner in &instance.block.provisioners {
+        let name = &provisioner.type_name;
+        let schema = provisioner_schema(name).ok_or_else(|| not_planned(name))?;
+        let store = |arguments| match stored_block(arguments, &instance.name) {
+            Err(Obstacle::Invalid(error)) => Err(error.or_at(&provisioner.span)),
+            stored => Ok(stored.unwrap_or_else(Term::blocked)),
+        };
+        let flag = |flag| Term::from(Value::bool(flag));
+        let arguments = symbolic.body(&site, &provisioner.body, &schema, Marks::NONE)?;
+        let mut step = Arguments::from([
+            ("type".into(), text(name)),
+            (
+                "destroy".into(),
+                flag(provisioner.when == ProvisionerWhen::Destroy),
+            ),
+            (
+                "optional".into(),
+                flag(provisioner.on_failure == OnFailure::Continue),
+            ),
+            ("arguments".into(), store(arguments)?),
+        ]);
+        if &**name != "local-exec" {
+            let shared = instance.block.connection.as_ref();
+            let connection = connection(symbolic, &site, shared, provisioner)?;
+            step.insert("connection".into(), store(connection)?);
+        }
+        steps.push(Term::object(step));
+    }
+    Ok(Some(Term::tuple(steps)))
+}
+
+/// Fails if a `removed` block has provisioners. An object without a definition cannot run them.
+pub(super) fn reject_in_removed_blocks(config: &Config) -> Result<(), Diagnostic> {
+    let removed = config.modules().flat_map(|node| &node.module.removed);
+    match removed.flat_map(|block| &block.provisioners).next() {
+        None => Ok(()),
+        Some(provisioner) => Err(Diagnostic::error(
+            "a provisioner in a `removed` block is not supported",
+        )
+        .with_detail("Keep the `resource` block with its provisioner, and set `count = 0`.")
+        .at(&provisioner.span)),
+    }
+}
+
+fn text(text: &str) -> Term {
+    Value::string(text).into()
+}
+
+/// Returns `self`. An attribute that contains a secret is sensitive as a whole, as the engine
+/// reports it to other resources.
+fn own_object(instance: &Instance<'_>) -> Term {
+    let estimate = instance.term.estimate().map_children(|step, attribute| {
+        let planned = instance.planned.child(&step);
+        (attribute.clone()).with_marks(planned.map_or(Marks::NONE, Value::deep_marks))
+    });
+    Term::resource(instance.name.clone(), estimate)
+}
+
+/// Merges the provisioner's `connection` block over the `shared` block of its resource.
+fn connection<'a>(
+    symbolic: &Symbolic<'a>,
+    site: &Site<'a>,
+    shared: Option<&Connection>,
+    provisioner: &Provisioner,
+) -> Outcome<Arguments> {
+    let (schema, mut arguments) = (connection_schema(), Arguments::new());
+    for block in shared.into_iter().chain(&provisioner.connection) {
+        arguments.extend(symbolic.body(site, &block.body, &schema, Marks::NONE)?);
+    }
+    let known = |name: &str| arguments.get(name)?.known()?.as_str();
+    let is_set = |name: &&str| arguments.contains_key(*name) && known(name) != Some("");
+    let problem = if known("type").is_some_and(|it| !matches!(it, "" | "ssh")) {
+        "only `ssh` connections are supported, not `winrm` or other types".to_owned()
+    } else if known("target_platform").is_some_and(|it| !matches!(it, "" | "unix")) {
+        "only the `target_platform` \"unix\" is supported".to_owned()
+    } else if let Some(name) = UNSUPPORTED_CONNECTION_ARGUMENTS.into_iter().find(is_set) {
+        format!("the connection argument `{name}` is not supported")
+    } else if !arguments.contains_key("host") {
+        "the provisioner needs a `connection` block that sets `host`".to_owned()
+    } else {
+        for name in CREDENTIALS {
+            if let Some(term) = arguments.get_mut(name) {
+                *term = term.clone().marked(Marks::SENSITIVE);
+            }
+        }
+        return Ok(arguments);
+    };
+    Err(Diagnostic::error(problem).at(&provisioner.span).into())
+}
+
+fn stored_block(arguments: Arguments, own_name: &str) -> Result<Term, Obstacle> {
+    let (term, mut references) = (Term::object(arguments), BTreeSet::new());
+    let plain = encode(&term, &mut references)?;
+    check_depth(body::output_depth(&plain))?;
+    let encoded = with_language(&body::encode_output(&plain));
+    let (leaves, marks) = inspect(&term);
+    references.retain(|reference| reference.resource != own_name);
+    let inputs = references.iter().map(|it| input(it, &leaves));
+    let encoded = text(&String::from_utf8_lossy(&encoded));
+    Ok(Term::object(Arguments::from([
+        ("body".into(), encoded.marked(marks)),
+        ("self".into(), text(own_name)),
+        ("inputs".into(), Term::tuple(inputs.collect())),
+    ])))
+}
+
+/// The terms of attributes, by the names of the resource and the attribute.
+type Leaves = BTreeMap<(String, String), Term>;
+
+/// Returns the attributes that `term` reads, and the marks of all its parts and operands.
+fn inspect(term: &Term) -> (Leaves, Marks) {
+    let (mut leaves, mut marks) = (Leaves::new(), Marks::NONE);
+    // Each term is kept, so that its identity is not reused.
+    let mut visited = BTreeMap::new();
+    let mut open = vec![term.clone()];
+    while let Some(term) = open.pop() {
+        if visited.insert(term.identity(), term.clone()).is_some() {
+            continue;
+        }
+        marks |= term.estimate().deep_marks();
+        match term.kind() {
+            Kind::Known => {}
+            Kind::Pending(Operation::Attribute(it), _) => {
+                let key = (it.resource.to_string(), it.attribute.to_string());
+                leaves.insert(key, term.clone());
+            }
+            Kind::Pending(_, operands) => open.extend(operands.iter().cloned()),
+            _ => open.extend(term.parts().unwrap_or_default()),
+        }
+    }
+    (leaves, marks)
+}
+
+fn input(reference: &Reference, leaves: &Leaves) -> Term {
+    let resource = reference.resource.clone();
+    let key = (resource, reference.attribute.clone().unwrap_or_default());
+    // The only attribute without a term is the one that holds the types of the others.
+    let value = leaves.get(&key).cloned().unwrap_or_else(|| {
+        let types = AttributeRef {
+            resource: key.0.as_str().into(),
+            attribute: key.1.as_str().into(),
+            ty: Type::Dynamic,
+            sensitive: false,
+        };
+        Term::leaf(Operation::Attribute(Arc::new(types)), Value::dynamic())
+    });
+    // Only the engine knows whether an attribute has turned out to contain a secret.
+    let is_sensitive = Term::deferred(Operation::call("issensitive"), vec![value.clone()]);
+    Term::object(Arguments::from([
+        ("resource".into(), text(&key.0)),
+        ("attribute".into(), text(&key.1)),
+        ("value".into(), value),
+        ("sensitive".into(), is_sensitive),
+    ]))
 }

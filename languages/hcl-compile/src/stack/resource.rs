@@ -135,7 +135,7 @@ impl<'a> Compiler<'a> {
         reserved.extend(meta.map(|meta| ("provider_meta".into(), meta)));
         let steps = self
             .symbolic
-            .run(|| provisioners::compile(&self.symbolic, site, instance.block))?;
+            .run(|| provisioners::compile(&self.symbolic, site, instance))?;
         reserved.extend(steps.map(|steps| ("provisioners".into(), steps)));
         Ok(reserved)
     }
