@@ -10,6 +10,7 @@ use anneal_client::{Client, Error, Read, RequestId, ResourceName, v1};
 use clap::{Args, Subcommand};
 
 use super::stack::{ReadArgs, show};
+use crate::address;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
 use crate::context::CliContext;

@@ -4,6 +4,7 @@ use anneal_client::{Client, Read, RequestId, StackName, v1};
 use clap::Args;
 
 use super::StackArgs;
+use crate::address;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::confirm::Confirmation;

@@ -6,6 +6,7 @@ use anneal_client::{Cursor, Error, From, WatchItem, v1};
 use clap::Args;
 
 use super::{ReadArgs, StackArgs};
+use crate::address;
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
 use crate::context::CliContext;

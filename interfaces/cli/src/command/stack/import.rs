@@ -6,6 +6,7 @@ use anneal_client::{RequestId, StackName};
 use clap::Args;
 
 use super::tfstate;
+use crate::address;
 use crate::cli::TemplateInputs;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
