@@ -15,6 +15,7 @@ use anneal_hcl_plan::{CheckStatus, ProviderInstance};
 use anneal_hcl_value::{Type, Value};
 
 use super::Compiler;
+use super::dependencies::BARRIER;
 use super::instances::Instance;
 use super::resource::Members;
 use crate::encode::encode;
@@ -45,7 +46,7 @@ pub fn is_auxiliary(name: &str) -> bool {
 
 /// Returns the name of the object that an auxiliary resource checks.
 pub(super) fn owner(name: &str) -> Option<&str> {
-    [PRECONDITION, POSTCONDITION, VALIDATION]
+    [PRECONDITION, POSTCONDITION, VALIDATION, BARRIER]
         .into_iter()
         .find_map(|suffix| name.strip_suffix(suffix))
 }
@@ -196,9 +197,31 @@ impl<'a> Compiler<'a> {
         name: String,
         checks: Vec<Term>,
     ) -> Result<Option<CompiledResource>, Obstacle> {
-        if checks.is_empty() {
-            return Ok(None);
+        (!checks.is_empty())
+            .then(|| self.condition(name, checks, Vec::new()))
+            .transpose()
+    }
+
+    /// Adds the barriers that the compiled resources wait for, as conditions without checks.
+    pub(super) fn barriers(
+        &mut self,
+        resources: &mut BTreeMap<String, CompiledResource>,
+    ) -> Result<(), Obstacle> {
+        let mut barriers = std::mem::take(&mut self.dependencies.barriers);
+        let needed = resources.values().flat_map(needed_names);
+        for (name, members) in Vec::from_iter(needed.filter_map(|name| barriers.remove_entry(name)))
+        {
+            resources.insert(name.clone(), self.condition(name, Vec::new(), members)?);
         }
+        Ok(())
+    }
+
+    fn condition(
+        &mut self,
+        name: String,
+        checks: Vec<Term>,
+        depends_on: Vec<String>,
+    ) -> Result<CompiledResource, Obstacle> {
         let members = [("checks".into(), Term::tuple(checks))].into();
         let meta = Meta {
             stateful: Some(false),
@@ -206,11 +229,14 @@ impl<'a> Compiler<'a> {
         };
         let definition =
             self.definition(TYPE_NAME.into(), &BUILTIN, members, Members::new(), meta)?;
-        Ok(Some(CompiledResource {
+        Ok(CompiledResource {
             name,
             fragment: Fragment::default(),
-            definition: Some(definition),
-        }))
+            definition: Some(Definition {
+                depends_on,
+                ..definition
+            }),
+        })
     }
 }
 

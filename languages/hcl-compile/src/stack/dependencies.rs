@@ -3,12 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::{Reference, budget};
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModulePath};
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModuleInstance, ModulePath};
 use anneal_hcl_config::{Config, Resource};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_syntax::{Diagnostic, Traversal};
+use sha2::{Digest, Sha256};
 
 use super::instances::Instance;
+
+/// The suffix of the name of an auxiliary resource that waits for all instances of a block.
+pub(super) const BARRIER: &str = ":barrier";
+
+/// Maximum number of edges between the instances of two blocks. Above the limit, a barrier takes
+/// their place. Direct edges are preferred, because only they order the deletion of a removed
+/// dependent before the replacement of its dependency.
+const MAX_DIRECT_EDGES: usize = 10_000;
 
 pub(super) struct Dependencies<'a> {
     config: &'a Config,
@@ -16,6 +25,10 @@ pub(super) struct Dependencies<'a> {
     /// The instances of each block that have a definition, sorted by their module instance.
     instances: BTreeMap<ConfigResource, Vec<&'a InstanceAddress>>,
     blocks_by_name: BTreeMap<String, ConfigResource>,
+    /// The name of the barrier for the instances of a block that are below a module instance.
+    barrier_names: BTreeMap<(&'a ConfigResource, ModuleInstance), String>,
+    /// The names of the instances that each barrier waits for.
+    pub(super) barriers: BTreeMap<String, Vec<String>>,
 }
 
 impl<'a> Dependencies<'a> {
@@ -35,6 +48,8 @@ impl<'a> Dependencies<'a> {
             plan,
             instances,
             blocks_by_name,
+            barrier_names: BTreeMap::new(),
+            barriers: BTreeMap::new(),
         }
     }
 
@@ -49,7 +64,7 @@ impl<'a> Dependencies<'a> {
     /// `depends_on` names the dependency. Any other dependency counts with all its instances in the
     /// module instances that both blocks share.
     pub(super) fn unreferenced(
-        &self,
+        &mut self,
         address: &InstanceAddress,
         block: &Resource,
         references: &BTreeSet<Reference>,
@@ -59,12 +74,12 @@ impl<'a> Dependencies<'a> {
         let narrowed = referenced
             .iter()
             .filter_map(|name| self.blocks_by_name.get(*name));
-        let narrowed: BTreeSet<_> = narrowed.collect();
+        let narrowed: BTreeSet<_> = narrowed.cloned().collect();
         let mut names = BTreeSet::new();
         let mut visited = BTreeSet::new();
+        let plan = self.plan;
         let direct = |block| {
-            self.plan
-                .dependencies
+            plan.dependencies
                 .get(block)
                 .into_iter()
                 .flat_map(|it| it.iter())
@@ -76,27 +91,55 @@ impl<'a> Dependencies<'a> {
             {
                 continue;
             }
-            let instances = self.nearby(address, needed);
-            let charge = budget::spend(1 + instances.len());
+            let awaited = self.awaited(address, &own, needed);
+            let charge = budget::spend(1 + awaited.len());
             charge.map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
-            names.extend(instances.iter().map(|instance| instance.to_resource_name()));
             // A block without instances still passes on its own dependencies.
-            if instances.is_empty() {
+            if awaited.is_empty() {
                 open.extend(direct(needed));
             }
+            names.extend(awaited);
         }
         names.retain(|name| !referenced.contains(name.as_str()));
         Ok(names.into_iter().collect())
     }
 
-    /// Returns the instances of `needed` below the innermost module instance that contains both
-    /// `address` and the block `needed`.
-    fn nearby(&self, address: &InstanceAddress, needed: &ConfigResource) -> &[&'a InstanceAddress] {
-        let steps = address.module.steps();
-        let pairs = steps.iter().zip(needed.module.names());
-        let shared = pairs.take_while(|(step, name)| step.name == **name).count();
-        let all = self.instances.get(needed).map_or(&[][..], Vec::as_slice);
-        let order = |other: &&InstanceAddress| other.module.steps()[..shared].cmp(&steps[..shared]);
+    /// Returns the names of the instances of `needed` below the innermost module instance that
+    /// contains both blocks, or the name of their barrier.
+    fn awaited(
+        &mut self,
+        address: &InstanceAddress,
+        own: &ConfigResource,
+        needed: &'a ConfigResource,
+    ) -> Vec<String> {
+        let pairs = address.module.steps().iter().zip(needed.module.names());
+        let shared = pairs.take_while(|(step, name)| step.name == **name);
+        let module: ModuleInstance = shared.map(|(step, _)| step.clone()).collect();
+        let (dependents, instances) = (self.below(own, &module).len(), self.below(needed, &module));
+        let names = || Vec::from_iter(instances.iter().map(|it| it.to_resource_name()));
+        if dependents.min(instances.len()) < 2 || dependents * instances.len() <= MAX_DIRECT_EDGES {
+            return names();
+        }
+        let key = (needed, module);
+        if let Some(name) = self.barrier_names.get(&key) {
+            return vec![name.clone()];
+        }
+        // Other members give another name. The old barrier then outlives the old dependents, and
+        // so a removed member is still deleted after them.
+        let mut members = names();
+        members.sort_unstable();
+        let digest = Sha256::digest(members.join("\n"));
+        let digest = u64::from_be_bytes(std::array::from_fn(|at| digest[at]));
+        let name = format!("{}:{digest:016x}{BARRIER}", needed.resource);
+        self.barriers.insert(name.clone(), members);
+        self.barrier_names.insert(key, name.clone());
+        vec![name]
+    }
+
+    fn below(&self, block: &ConfigResource, module: &ModuleInstance) -> &[&'a InstanceAddress] {
+        let steps = module.steps();
+        let all = self.instances.get(block).map_or(&[][..], Vec::as_slice);
+        let order = |other: &&InstanceAddress| other.module.steps()[..steps.len()].cmp(steps);
         let start = all.partition_point(|other| order(other).is_lt());
         &all[start..all.partition_point(|other| order(other).is_le())]
     }

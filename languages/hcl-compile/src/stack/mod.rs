@@ -21,7 +21,7 @@ use anneal_hcl_syntax::Diagnostic;
 use serde_json::{Value as Json, json};
 
 pub use self::conditions::is_auxiliary;
-use self::dependencies::Dependencies;
+use self::dependencies::{BARRIER, Dependencies};
 use self::instances::Instance;
 use self::providers::ProviderConfigs;
 use crate::data::to_plain;
@@ -118,10 +118,22 @@ fn compile_stack(
     compiler
         .module_conditions(&instances, &mut resources)
         .map_err(rejection)?;
+    compiler.barriers(&mut resources).map_err(rejection)?;
     conditions::await_postconditions(&mut resources);
     let moved = compiler.moved();
     let mut retained = compiler.retained();
-    retained.retain(|name| !resources.contains_key(name) && !moved.contains_key(name));
+    retained.retain(|name| !moved.contains_key(name));
+    if !retained.is_empty() {
+        // A retained definition may wait for any of the barriers.
+        retained.extend(
+            options
+                .declared
+                .iter()
+                .filter(|name| name.ends_with(BARRIER))
+                .cloned(),
+        );
+    }
+    retained.retain(|name| !resources.contains_key(name));
     let (outputs, deferred_outputs) =
         compiler.outputs(&|name| resources.contains_key(name), &retained)?;
     let compiled = Compiled {

@@ -18,7 +18,10 @@ pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
             true => ReplacementPolicy::CreateFirst,
             false => ReplacementPolicy::DeleteFirst,
         },
-        protect: block.lifecycle.prevent_destroy,
+        // The plan enforces `prevent_destroy`, because removing the block must lift the protection.
+        // These settings keep drift repair from replacing the object.
+        stateful: block.lifecycle.prevent_destroy.then_some(true),
+        allow_destructive_repair: block.lifecycle.prevent_destroy.then_some(false),
         ignore_changes: match &block.lifecycle.ignore_changes {
             IgnoreChanges::All => [pointer(&[])].into(),
             IgnoreChanges::Paths(paths) => paths.iter().map(|(steps, _)| pointer(steps)).collect(),

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_value::{Step, Value};
+use anneal_hcl_value::{Step, Type, Value};
 
 use super::{Kind, Term, as_key};
-use crate::operation::Operation;
+use crate::operation::{Obstacle, Operation};
 
 impl Term {
     pub(crate) fn call(name: &str, mut arguments: Vec<Self>, expand_last: bool) -> Self {
@@ -24,6 +24,11 @@ impl Term {
         match (name, arguments.as_slice()) {
             ("try", _) => return Self::first_success(arguments),
             ("can", [argument]) if argument.0.is_total => return Value::bool(true).into(),
+            ("ephemeralasnull", [value])
+                if matches!(value.kind(), Kind::Blocked(Obstacle::Transient(_))) =>
+            {
+                return Value::null(Type::Dynamic).into();
+            }
             // The evaluator would take a marked value of unknown type for a single element.
             ("flatten", [list]) if has_untyped_element(list) => {
                 return Self::deferred(Operation::call(name), arguments);

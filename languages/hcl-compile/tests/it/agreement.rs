@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::{Evaluator, KnownValue, Lookup, Reference};
-use anneal_hcl_compile::{HclEvaluator, compile};
+use anneal_hcl_compile::HclEvaluator;
 use anneal_hcl_plan::{Plan, State};
 use anneal_hcl_value::{Step, Value, json};
 use serde_json::Value as Json;
 
 use crate::harness::Setup;
+use crate::{compile_plan, options};
 
 /// Serves the planned attributes, but only those that the definition declares as references.
 struct Planned<'a> {
@@ -29,6 +30,14 @@ impl Lookup for Planned<'_> {
         let is_it =
             |it: &Reference| it.resource == resource && it.attribute.as_deref() == Some(attribute);
         assert!(self.references.iter().any(is_it));
+        if attribute == "$types" {
+            let attributes = self.objects[resource].entries().iter();
+            let types = attributes.map(|(name, it)| (name.to_string(), json::encode_type(it.ty())));
+            return Some(KnownValue {
+                value: types.collect(),
+                sensitive: false,
+            });
+        }
         let value = self.objects[resource].get(attribute).unwrap();
         Some(KnownValue {
             value: serde_json::from_str(&json::encode(value).ok()?).unwrap(),
@@ -106,7 +115,7 @@ fn agrees(actual: &Leaves, expected: &Leaves) -> bool {
 
 /// Returns a line for each instance or output on which the plan and the bodies differ.
 fn differences(setup: &Setup, plan: &Plan) -> Vec<String> {
-    let compiled = compile(setup.context(), plan).unwrap_or_else(|error| panic!("{error}"));
+    let compiled = compile_plan(setup, plan, &options()).compiled;
     let read = plan
         .prior_state
         .resources
@@ -143,8 +152,11 @@ fn differences(setup: &Setup, plan: &Plan) -> Vec<String> {
                 references,
             },
         );
-        let actual =
-            actual.map(|it| actual_leaves(&it.properties.into(), &it.unknown, &it.sensitive));
+        let actual = actual.map(|it| {
+            let mut leaves = actual_leaves(&it.properties.into(), &it.unknown, &it.sensitive);
+            leaves.retain(|pointer, _| !is_within(pointer, "/$terraform"));
+            leaves
+        });
         compare(&resource.name, actual, &objects[&resource.name]);
     }
     for output in &compiled.outputs {
@@ -171,7 +183,7 @@ fn check(setup: &Setup) {
     }
     let [before, after] = plans
         .each_ref()
-        .map(|plan| compile(setup.context(), plan).unwrap());
+        .map(|plan| compile_plan(setup, plan, &options()));
     assert!(before == after, "the apply changed the definitions");
 }
 

@@ -3,7 +3,7 @@
 use anneal_definition::{Budget, Limits, order::dependency_names};
 
 use crate::harness::Setup;
-use crate::{compiled, definition};
+use crate::{compile_plan, compiled, definition, options};
 
 const NETWORK: &str = r#"
 variable "n" {}
@@ -79,9 +79,9 @@ fn steps_and_edges_are_linear_in_the_number_of_instances() {
         steps: 10_000,
         ..Limits::default()
     };
-    let compiled = Budget::new(&limits).run(|| anneal_hcl_compile::compile(setup.context(), &plan));
+    let compiled = Budget::new(&limits).run(|| compile_plan(&setup, &plan, &options()));
     let definitions = compiled
-        .unwrap()
+        .compiled
         .resources
         .into_iter()
         .flat_map(|it| it.definition);
@@ -125,4 +125,22 @@ fn shared_locals_keep_bodies_small_and_long_chains_fit_the_stack() {
     }
     let compiled = compiled(&Setup::new(&(main + "}")));
     assert!(definition(&compiled, "fake_server.b").body.len() < 4_000);
+}
+
+#[test]
+fn large_blocks_depend_on_each_other_through_a_barrier() {
+    let barrier = |count: usize| {
+        let compiled = compiled(&Setup::new(&format!(
+            "resource \"fake_server\" \"a\" {{ count = {count} }}\n\
+             resource \"fake_server\" \"b\" {{\n count = 200\n depends_on = [fake_server.a]\n}}"
+        )));
+        let [name] = &definition(&compiled, "fake_server.b[7]").depends_on[..] else {
+            panic!("the instance must wait for the barrier only");
+        };
+        assert!(anneal_hcl_compile::is_auxiliary(name));
+        assert_eq!(definition(&compiled, name).depends_on.len(), count);
+        assert_eq!(compiled.resources.len(), count + 201);
+        name.clone()
+    };
+    assert_ne!(barrier(100), barrier(99));
 }

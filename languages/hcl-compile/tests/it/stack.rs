@@ -1,32 +1,13 @@
-//! The stored form of a stack, its settings, and the features that are rejected.
+//! The stored form of a stack, and its settings.
 
-use anneal_definition::{EvaluateError, Evaluator, KnownValue, Lookup, ReplacementPolicy};
-use anneal_hcl_compile::{HclEvaluator, compile};
-use anneal_hcl_functions::{FileKind, Host, NoHost};
-use anneal_hcl_plan::{Context, State};
+use anneal_definition::{EvaluateError, Evaluator, ReplacementPolicy, head_language};
+use anneal_hcl_compile::{CompileOptions, HclEvaluator, InstanceRecord, is_hcl_body, output_value};
+use anneal_hcl_plan::State;
+use anneal_hcl_value::Value;
+use serde_json::json;
 
-use crate::harness::Setup;
-use crate::{compiled, definition};
-
-/// Reports the same value for every attribute.
-struct Attributes(Option<&'static str>);
-
-impl Lookup for Attributes {
-    fn stack_id(&self) -> Option<String> {
-        None
-    }
-
-    fn reference_id(&self, _: &str) -> Option<KnownValue> {
-        None
-    }
-
-    fn attribute(&self, _: &str, _: &str) -> Option<KnownValue> {
-        Some(KnownValue {
-            value: self.0?.into(),
-            sensitive: false,
-        })
-    }
-}
+use crate::harness::{Setup, render};
+use crate::{Attributes, compile_plan, compiled, definition, options, properties};
 
 fn setup(arguments: &str, rest: &str) -> Setup {
     Setup::new(&format!(
@@ -64,7 +45,10 @@ fn formatting_and_the_names_of_locals_do_not_change_a_body() {
 #[test]
 fn evaluation_reports_missing_values_failures_and_damage() {
     let body = body("name = tonumber(fake_server.a.id) + 1", "");
-    let evaluate = |body: &str, value| HclEvaluator.evaluate(body.as_bytes(), &Attributes(value));
+    let evaluate = |body: &str, id: Option<&str>| {
+        let attributes = Attributes(id.map_or(json!({}), |id| json!({ "id": id })));
+        HclEvaluator.evaluate(body.as_bytes(), &attributes)
+    };
     assert_eq!(
         evaluate(&body, Some("41")).unwrap().properties["name"],
         "42"
@@ -82,57 +66,6 @@ fn evaluation_reports_missing_values_failures_and_damage() {
     }
 }
 
-/// A host on which every file holds the same template.
-struct Template;
-
-impl Host for Template {
-    fn read_file(&self, _: &str) -> Result<Option<Vec<u8>>, String> {
-        Ok(Some(b"host=${id}".to_vec()))
-    }
-
-    fn file_kind(&self, _: &str) -> Result<Option<FileKind>, String> {
-        Ok(Some(FileKind::File))
-    }
-
-    fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
-        NoHost.list_directory(path)
-    }
-
-    fn working_directory(&self) -> Result<String, String> {
-        NoHost.working_directory()
-    }
-
-    fn home_directory(&self) -> Result<String, String> {
-        NoHost.home_directory()
-    }
-
-    fn now(&self) -> Option<i64> {
-        None
-    }
-
-    fn plan_time(&self) -> Option<i64> {
-        None
-    }
-
-    fn random_bytes(&self) -> Option<[u8; 16]> {
-        None
-    }
-}
-
-#[test]
-fn template_file_is_stored_in_the_body() {
-    let setup = setup("name = templatefile(\"t\", { id = fake_server.a.id })", "");
-    let context = Context {
-        host: &Template,
-        ..setup.context()
-    };
-    let plan = anneal_hcl_plan::plan(context, &setup.options, &State::default());
-    let compiled = compile(context, &plan.0.unwrap()).unwrap();
-    let body = &definition(&compiled, "fake_server.b").body;
-    let evaluated = HclEvaluator.evaluate(body, &Attributes(Some("x"))).unwrap();
-    assert_eq!(evaluated.properties["name"], "host=x");
-}
-
 #[test]
 fn stack_holds_settings_sources_and_variables() {
     let lifecycle = "name = fake_server.a.id\nlifecycle {\n create_before_destroy = true\n \
@@ -143,41 +76,83 @@ fn stack_holds_settings_sources_and_variables() {
     ));
     let [a, b] = ["fake_server.a", "fake_server.b"].map(|name| &definition(&compiled, name).meta);
     assert_eq!(a.replacement_policy, ReplacementPolicy::CreateFirst);
-    assert!(b.protect && !a.protect);
+    assert_eq!(
+        [a, b].map(|it| it.allow_destructive_repair),
+        [None, Some(false)]
+    );
     assert_eq!(b.ignore_changes, ["/disk/0/tag/a~1b".into()].into());
     let head = r#"{"language":"opentofu-1.11","modules":{"":"."},"workspace":"default"}"#;
     assert_eq!(compiled.head.text, head);
+    assert_eq!(head_language(head).as_deref(), Some("opentofu-1.11"));
+    assert_eq!(head_language(r#"{"description":{"language":"x"}}"#), None);
     assert_eq!(compiled.head.files[0].path, "main.tf");
     assert!(compiled.parameters["v"].hidden && !compiled.parameters["v"].given);
 }
 
 #[test]
-fn features_that_a_stack_lacks_are_named() {
-    let condition =
-        "lifecycle {\n postcondition {\n condition = self.id != \"\"\n error_message = \"x\"\n}\n}";
-    for (arguments, rest, feature) in [
-        ("name = uuid()", "", "the result of `uuid`"),
-        ("name = file(fake_server.a.id)", "", "a call of `file`"),
-        ("token = \"t\"", "", "a write-only argument"),
-        (
-            "provisioner \"local-exec\" { command = \"x\" }",
-            "",
-            "a provisioner",
-        ),
-        (
-            "lifecycle { replace_triggered_by = [fake_server.a] }",
-            "",
-            "replace_triggered_by",
-        ),
-        (condition, "", "a condition"),
-        (
-            "",
-            "provider \"fake\" { region = sensitive(\"x\") }",
-            "a secret in a provider",
-        ),
-    ] {
-        let setup = setup(arguments, rest);
-        let error = compile(setup.context(), &setup.plan(&State::default())).unwrap_err();
-        assert!(error.summary.contains(feature), "{error}");
+fn options_pin_resources_and_add_the_lock_file() {
+    let setup = setup("", "");
+    let options = CompileOptions {
+        host: Some("h".to_owned()),
+        lock_file: Some("lock".to_owned()),
+        ..options()
+    };
+    let compiled = compile_plan(&setup, &setup.plan(&State::default()), &options).compiled;
+    assert_eq!(
+        definition(&compiled, "fake_server.a")
+            .meta
+            .placement
+            .host
+            .as_deref(),
+        Some("h")
+    );
+    let files = Vec::from_iter(compiled.head.files.iter().map(|it| &*it.path));
+    assert_eq!(files, [".terraform.lock.hcl", "main.tf"]);
+}
+
+#[test]
+fn fragment_records_the_provider_dependencies_and_marks() {
+    let compiled = compiled(&setup("name = sensitive(fake_server.a.id)", ""));
+    let record = InstanceRecord::parse(&compiled.resources[1].fragment.text).unwrap();
+    assert_eq!(
+        record.provider_instance().unwrap().to_string(),
+        record.provider
+    );
+    let blocks = Vec::from_iter(record.dependency_blocks().iter().map(ToString::to_string));
+    assert_eq!(blocks, ["fake_server.a"]);
+    assert_eq!((&*record.file, record.line), ("main.tf", 2));
+    let object = Value::object([("id", "i".into()), ("name", "n".into())]);
+    assert_eq!(render(&record.mark(&object)), r#"{id="i",name=!"n"}"#);
+}
+
+#[test]
+fn dynamic_attributes_and_outputs_keep_their_types() {
+    let compiled = compiled(&Setup::new(
+        r#"
+        resource "terraform_data" "a" { input = toset(["x"]) }
+        resource "terraform_data" "b" { input = terraform_data.a.output }
+        output "o" {
+          value     = { read = terraform_data.a.output, constant = tomap({ k = 1 }) }
+          sensitive = true
+        }"#,
+    ));
+    let set = json!(["set", "string"]);
+    let attributes = json!({ "output": ["x"], "$types": { "output": set } });
+    for name in ["terraform_data.a", "terraform_data.b"] {
+        let properties = properties(&compiled, name, attributes.clone());
+        assert_eq!(properties["$terraform"]["types"], json!({ "input": set }));
     }
+    let (body, attributes) = (&compiled.outputs[0].body, Attributes(attributes));
+    assert!(is_hcl_body(body));
+    let value = output_value(body, &attributes).unwrap();
+    let expected = json!(["object", { "constant": ["map", "number"], "read": set }]);
+    assert_eq!(anneal_hcl_value::json::encode_type(value.ty()), expected);
+    assert!(value.marks().sensitive);
+    assert_eq!(
+        HclEvaluator
+            .evaluate_output(body, &attributes)
+            .unwrap()
+            .sensitive,
+        [""]
+    );
 }
