@@ -3,7 +3,6 @@
 use anneal_definition::Compiled;
 use anneal_definition::provider::ProviderConfig;
 use anneal_hcl_compile::compile_destroy;
-use anneal_hcl_plan::State;
 use serde_json::{Value as Json, json};
 
 use crate::harness::Setup;
