@@ -222,18 +222,18 @@ pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
     }
 }
 
-/// Removes the instance keys from a resource instance's address.
-fn block_of(address: &str) -> String {
+/// Returns the address of the block for a resource name, in which `/` ends a module and keys contain
+/// no quotes.
+fn block_of(name: &str) -> String {
     let mut block = String::new();
     let (mut in_key, mut in_string) = (false, false);
-    let mut characters = address.chars();
-    while let Some(character) = characters.next() {
+    for character in name.chars() {
         match character {
-            '\\' if in_string => drop(characters.next()),
             '"' => in_string = !in_string,
             _ if in_string => {}
             '[' | ']' => in_key = character == '[',
             _ if in_key => {}
+            '/' => block.push('.'),
             _ => block.push(character),
         }
     }
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn block_address_has_no_instance_keys() {
         assert_eq!(block_of("a.b"), "a.b");
-        assert_eq!(block_of("module.m[0].a.b[12]"), "module.m.a.b");
-        assert_eq!(block_of(r#"module.m["x].\"y\\"].a.b["["]"#), "module.m.a.b");
+        assert_eq!(block_of("module.m[0]/a.b[12]"), "module.m.a.b");
+        assert_eq!(block_of(r#"module.m["x].%22y"]/a.b["["]"#), "module.m.a.b");
     }
 }

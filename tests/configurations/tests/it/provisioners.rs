@@ -114,6 +114,24 @@ resource "terraform_data" "a" {
 }
 
 #[test]
+fn destroy_provisioner_runs_when_a_module_instance_is_removed() {
+    let project = Project::new("module \"m\" {\n source = \"./m\"\n count = 2\n}");
+    let child = r#"
+resource "terraform_data" "a" {
+  for_each = toset(["x/y"])
+  provisioner "local-exec" {
+    when    = destroy
+    command = "echo ${each.key} ${path.module} >> log"
+  }
+}"#;
+    project.write("m/main.tf", child);
+    project.apply();
+    project.edit("count = 2", "count = 1");
+    project.apply();
+    assert_eq!(project.read("log"), "x/y m\n");
+}
+
+#[test]
 fn output_is_hidden_if_an_argument_is_sensitive() {
     let project = Project::new(
         r#"
