@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Deploys examples/aws.yaml with the Terraform AWS provider against a local AWS mock. The demo
+# Applies the Terraform configuration in examples/aws to a local AWS mock. The demo
 # updates the stack, repairs drift, kills the engine during a server update, and deletes the stack.
 # DIRECTORY caches the downloaded provider and the mock between runs.
 #
 # Usage: demo-aws.sh DIRECTORY-OF-BINARIES DIRECTORY
 set -euo pipefail
-bin=$1
+bin=$(cd "$1" && pwd)
 mkdir -p "$2"
 kept=$(cd "$2" && pwd)
 here=$(cd "$(dirname "$0")" && pwd)
@@ -104,26 +104,28 @@ start_member() {
   member=$!
   until_true "the member to start" "$bin/anneal" cluster status
 }
-has_begun() { "$bin/anneal" resource show aws server -o json | grep -q '"phase": *"in_flight"'; }
+has_begun() { "$bin/anneal" resource show aws aws_instance.server -o json | grep -q '"phase": *"in_flight"'; }
 has_converged() { "$bin/anneal" stack show aws -o json | grep -q '"status": *"converged"'; }
 
-cp "$here/../examples/aws.yaml" "$work/"
+mkdir "$work/aws"
+cp "$here"/../examples/aws/*.tf "$work/aws/"
+cd "$work/aws"
 until_true "the AWS mock to start" "$python" -c "import socket; socket.create_connection(('127.0.0.1', $port))"
 
 say "Start a single-member cluster, with an AWS mock at $AWS_ENDPOINT_URL"
 start_member
 echo "pid $member"
 
-say "Create a bucket, a network, a security group and a server with the Terraform AWS provider"
-run up aws -f "$work/aws.yaml" --observe-interval 2s
+say "Create a bucket, a network, a security group and a server from a directory of .tf files"
+run apply -auto-approve --drift heal --observe-interval 2s
 by_hand show
 
-say "Apply the same template again: no changes are needed"
-run up aws -f "$work/aws.yaml"
+say "Plan again: no changes are needed"
+run plan -detailed-exitcode
 
 say "Open port 443: only the security group is updated"
-sed -i 's/^\( *\)- { protocol: tcp, from_port: 80.*/&\n\1- { protocol: tcp, from_port: 443, to_port: 443, cidr_blocks: [0.0.0.0\/0] }/' "$work/aws.yaml"
-run up aws -f "$work/aws.yaml"
+echo 'ports = [80, 443]' >terraform.tfvars
+run apply -auto-approve
 by_hand show
 
 say "Close all ports outside Anneal: the drift is detected and repaired"
@@ -133,7 +135,9 @@ until_true "the security group to be repaired" by_hand is-open
 by_hand show
 
 say "Resize the server, and kill the engine (kill -9) during the update"
-run stack update aws -f "$work/aws.yaml" -p size=t3.large
+echo 'size = "t3.large"' >>terraform.tfvars
+# Exit code 4 means that the command stopped waiting. The cluster continues the change.
+run apply -auto-approve --wait=1ms || [ $? = 4 ]
 until_true "the update to start" has_begun
 kill -9 "$member"; wait "$member" 2>/dev/null || true
 echo "    killed pid $member; the provider plugin keeps running"
@@ -145,5 +149,5 @@ run stack show aws
 by_hand show
 
 say "Delete the stack"
-run down aws
+run destroy -auto-approve
 by_hand show

@@ -147,7 +147,7 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
         ("-replace=module.a", "--replace"),
         ("-var missing=1", "undeclared variable"),
         ("-var-file=missing.tfvars", "missing.tfvars"),
-        ("-out=saved", "cannot apply"),
+        ("-out=main.tf", "is not a plan file"),
         ("-json", "-o terraform-json"),
         ("--adopt", "--adopt"),
         ("main.tf", "pass its directory `.`"),
@@ -205,7 +205,8 @@ fn workspace_follows_the_selection_of_terraform() {
 
 #[test]
 fn plan_and_console_name_the_state_that_they_do_not_use() {
-    let project = Project::new(&[("main.tf", ""), ("terraform.tfstate", "{}")]);
+    let state = r#"{"resources": [{"mode": "managed", "instances": [{}]}]}"#;
+    let project = Project::new(&[("main.tf", ""), ("terraform.tfstate", state)]);
     let note = "does not use the state in terraform.tfstate";
     let text = project.run("plan", 0).stdout;
     assert_contains(&text, note);
@@ -220,19 +221,10 @@ fn plan_and_console_name_the_state_that_they_do_not_use() {
 }
 
 #[test]
-fn apply_and_up_reject_a_configuration() {
+fn up_points_to_apply() {
     let project = Project::new(&[("main.tf", MAIN), ("site/main.tf", MAIN)]);
-    for (arguments, code) in [
-        ("apply -auto-approve", 1),
-        ("apply site", 1),
-        ("apply -input=false -var name=a", 1),
-        ("destroy -auto-approve", 1),
-        ("up", 2),
-        ("up -f site", 2),
-    ] {
-        let result = project.run(arguments, code);
-        assert_contains(&result.stderr, "cannot apply a Terraform configuration");
-    }
+    assert_contains(&project.run("up", 2).stderr, "anneal apply .");
+    assert_contains(&project.run("up -f site", 2).stderr, "anneal apply site");
     assert!(!project.0.path().join(".anneal").exists());
 }
 

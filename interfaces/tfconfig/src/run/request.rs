@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use anneal_hcl_config::address::{InstanceAddress, Target};
 use anneal_hcl_config::{Config, InputSource};
 use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_plan::Options;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_proto::v1::{self, variable_source::Kind};
 
@@ -42,11 +42,8 @@ pub(super) fn prepare(
     options: &RequestOptions<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Result<Prepared, Diagnostics> {
-    let _valid = Options {
-        targets: parse_addresses("--target", options.targets)?,
-        replace: parse_addresses("--replace", options.replace)?,
-        ..Options::default()
-    };
+    check_addresses::<Target>("--target", options.targets)?;
+    check_addresses::<InstanceAddress>("--replace", options.replace)?;
     let host = LocalHost::new(ROOT, Phase::Plan);
     let (loaded, inputs, _) = session.load(&host, false, diagnostics)?;
     check(diagnostics)?;
@@ -99,11 +96,11 @@ fn encode(source: InputSource, config: &Config) -> Option<v1::VariableSource> {
     Some(v1::VariableSource { kind, name, text })
 }
 
-fn parse_addresses<T: FromStr<Err: Display>>(
+fn check_addresses<T: FromStr<Err: Display>>(
     flag: &str,
     arguments: &[String],
-) -> Result<Vec<T>, Diagnostic> {
+) -> Result<(), Diagnostic> {
     let invalid = |error| Diagnostic::error(format!("invalid value for {flag}: {error}"));
-    let addresses = arguments.iter().map(|text| text.parse().map_err(invalid));
-    addresses.collect()
+    let mut arguments = arguments.iter();
+    arguments.try_for_each(|text| text.parse::<T>().map(drop).map_err(invalid))
 }

@@ -1,1 +1,303 @@
 //! The commands and their flags.
+
+use std::fs::{self, File};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+use anneal_test_configurations::Project;
+use serde_json::{Value, json};
+
+const MAIN: &str = r#"
+variable "name" { default = "default" }
+resource "terraform_data" "first" { input = var.name }
+resource "terraform_data" "second" { input = "${terraform_data.first.output}!" }
+output "name" { value = terraform_data.second.output }
+"#;
+
+const STATE: &str = r#"{
+  "version": 4, "terraform_version": "1.11.5", "serial": 1, "lineage": "a", "outputs": {},
+  "resources": [{
+    "mode": "managed", "type": "terraform_data", "name": "old",
+    "provider": "provider[\"terraform.io/builtin/terraform\"]",
+    "instances": [{
+      "schema_version": 0,
+      "attributes": {"id": "old-id", "input": null, "output": null, "triggers_replace": null}
+    }]
+  }]
+}"#;
+
+const OLD: &str = r#"
+resource "terraform_data" "old" {}
+output "id" { value = terraform_data.old.id }
+"#;
+
+const DEFERRED: &str = r#"
+resource "terraform_data" "source" {}
+resource "terraform_data" "each" { for_each = toset([terraform_data.source.id]) }
+"#;
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+fn ok(project: &Project, line: &str) -> String {
+    project.ok(&words(line)).out
+}
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in:\n{text}");
+}
+
+#[track_caller]
+fn assert_fails(project: &Project, line: &str, message: &str) {
+    assert_contains(&project.fails(&words(line)), message);
+}
+
+#[test]
+fn apply_plan_and_destroy_accept_the_flags_of_terraform() {
+    for project in [Project::new(MAIN), Project::new(MAIN).served()] {
+        let flags = "-input=false -no-color -lock-timeout=1m -parallelism=2 -var name=a";
+        let text = ok(&project, &format!("apply -auto-approve {flags}"));
+        assert_contains(&text, "Plan: 2 to add");
+        assert_contains(&text, "name = \"a!\"");
+        ok(&project, &format!("plan -detailed-exitcode {flags}"));
+        let text = ok(&project, "apply -var name=a");
+        assert_contains(&text, "No changes");
+        assert_contains(&text, "name = \"a!\"");
+
+        let text = ok(&project, &format!("destroy -auto-approve=true {flags}"));
+        assert_contains(&text, "2 to destroy");
+        assert_fails(&project, "destroy -auto-approve", "does not exist");
+    }
+}
+
+#[test]
+fn nothing_changes_without_confirmation() {
+    let project = Project::new(MAIN);
+    assert_fails(&project, "apply", "pass --yes");
+    assert_eq!(project.actions(&[]).len(), 2);
+    project.apply();
+    assert_fails(&project, "apply -var name=a", "pass --yes");
+    assert_fails(&project, "apply --drift heal", "pass --yes");
+    assert_fails(&project, "destroy", "pass --yes");
+    project.assert_no_changes();
+}
+
+#[test]
+fn target_and_replace_limit_and_extend_an_apply() {
+    let project = Project::new(MAIN);
+    ok(&project, "apply -auto-approve -target=terraform_data.first");
+    assert_eq!(project.actions(&[]), ["terraform_data.second: create"]);
+    project.apply();
+    let text = ok(
+        &project,
+        "apply -auto-approve -replace=terraform_data.second",
+    );
+    assert_contains(&text, "1 to add, 0 to change, 1 to destroy");
+    ok(
+        &project,
+        "destroy -auto-approve -target=terraform_data.second",
+    );
+    assert_eq!(project.actions(&[]), ["terraform_data.second: create"]);
+}
+
+#[test]
+fn output_masks_sensitive_values_only_in_the_list() {
+    let project = Project::new(
+        r#"
+        output "list" { value = [1, "a"] }
+        output "absent" { value = null }
+        output "secret" {
+          value     = join("-", ["top", "secret"])
+          sensitive = true
+        }"#,
+    );
+    assert_fails(&project, "output", "anneal apply");
+    assert!(!project.apply().out.contains("top-secret"));
+    let listing = "list = [\n  1,\n  \"a\",\n]\nsecret = <sensitive>\n";
+    assert_eq!(ok(&project, "output"), listing);
+    assert_eq!(ok(&project, "output secret"), "\"top-secret\"\n");
+    assert_eq!(ok(&project, "output -raw secret"), "top-secret");
+    let all: Value = serde_json::from_str(&ok(&project, "output -json")).unwrap();
+    let secret = json!({"sensitive": true, "type": "string", "value": "top-secret"});
+    assert_eq!(all["secret"], secret);
+    assert_fails(&project, "output -raw list", "-json");
+    assert_fails(&project, "output absent", "absent");
+}
+
+#[test]
+fn local_state_stays_with_its_directory() {
+    let project = Project::new("");
+    project.write("site/main.tf", MAIN);
+    ok(&project, "apply site --yes");
+    assert!(project.path("site/.anneal").exists() && !project.path(".anneal").exists());
+    fs::rename(project.path("site"), project.path("renamed")).unwrap();
+    ok(&project, "plan renamed -detailed-exitcode");
+    assert_eq!(ok(&project, "-chdir=renamed output -raw name"), "default!");
+}
+
+#[test]
+fn workspaces_have_separate_stacks() {
+    let project = Project::new("output \"w\" { value = terraform.workspace }");
+    project.apply();
+    project.write(".terraform/environment", "staging");
+    project.apply();
+    assert_eq!(ok(&project, "output -raw w --stack app"), "default");
+    assert_eq!(ok(&project, "output -raw w --stack app-staging"), "staging");
+}
+
+#[test]
+fn directories_with_the_same_name_do_not_share_a_stack_unnoticed() {
+    let project = Project::new("").served();
+    for clone in ["one", "two"] {
+        let remote = "[remote \"origin\"]\n\turl = git@example.test:team/infra.git\n";
+        project.write(&format!("{clone}/.git/config"), remote);
+        project.write(&format!("{clone}/prod/web/main.tf"), MAIN);
+    }
+    project.write("one/test/web/main.tf", MAIN);
+    ok(&project, "apply one/prod/web --yes");
+    ok(&project, "plan two/prod/web -detailed-exitcode");
+    for command in ["apply", "destroy"] {
+        let line = format!("{command} one/test/web --yes");
+        assert_fails(&project, &line, "was created from infra/prod/web");
+    }
+    ok(&project, "plan one/test/web --stack web -detailed-exitcode");
+    let text = ok(&project, "apply one/test/web --stack web-test --yes");
+    assert_contains(&text, "2 to add");
+}
+
+#[test]
+fn saved_plan_applies_once_and_contains_its_files() {
+    let project = Project::new(MAIN).served();
+    ok(&project, "plan -out=saved -var name=a");
+    let mode = project
+        .path("saved")
+        .metadata()
+        .unwrap()
+        .permissions()
+        .mode();
+    assert_eq!(mode & 0o777, 0o600);
+    project.write("main.tf", "not valid");
+    assert_fails(&project, "apply --yes -var name=b saved", "saved plan");
+    assert_contains(&ok(&project, "apply --yes saved"), "2 to add");
+    assert_eq!(project.output("name"), "a!");
+    assert_fails(&project, "apply --yes saved", "stale");
+}
+
+#[test]
+fn saved_plan_of_local_state_is_stale_after_an_edit() {
+    let project = Project::new("");
+    project.write("site/main.tf", MAIN);
+    ok(&project, "plan site -out=saved");
+    project.write("site/main.tf", &MAIN.replace('!', "?"));
+    assert_fails(&project, "apply --yes saved", "stale");
+    project.write("site/main.tf", MAIN);
+    assert_contains(&ok(&project, "apply --yes saved"), "name = \"default!\"");
+}
+
+#[test]
+fn apply_does_not_duplicate_the_objects_of_a_terraform_state() {
+    let project = Project::new(OLD);
+    project.write("terraform.tfstate", STATE);
+    assert_fails(&project, "apply --yes", "--import-state");
+    assert!(!project.path(".anneal").exists());
+    assert_contains(&ok(&project, "plan -out=saved"), "does not use the state");
+    assert_fails(&project, "apply --yes saved", "--import-state");
+
+    let mut import = project
+        .anneal()
+        .command(&words("apply --yes --import-state -"));
+    let state = File::open(project.path("terraform.tfstate")).unwrap();
+    let result = import.stdin(state).output().unwrap();
+    assert!(result.status.success(), "{result:?}");
+    assert_eq!(project.output("id"), "old-id");
+    assert!(!project.apply().out.contains("does not use the state"));
+}
+
+#[test]
+fn backend_requires_a_decision_only_for_a_new_stack() {
+    let project = Project::new(OLD).served();
+    project.write("backend.tf", "terraform {\n  backend \"s3\" {}\n}\n");
+    assert_fails(&project, "apply --yes", "--start-empty");
+    ok(&project, "apply --yes --start-empty");
+    project.apply();
+}
+
+#[test]
+fn yes_covers_deferred_creations_but_no_deferred_deletion() {
+    let project = Project::new(DEFERRED);
+    project.apply();
+    project.assert_no_changes();
+    let line = "apply --yes -replace=terraform_data.source";
+    assert_fails(&project, line, "--yes does not cover");
+    let actions = project.actions(&[]);
+    assert_eq!(actions.len(), 2, "{actions:?}");
+    project.apply();
+    project.assert_no_changes();
+}
+
+#[test]
+fn upload_omits_private_and_ignored_files() {
+    let main = r#"
+        module "shared" { source = "../shared" }
+        output "files" { value = sort(fileset(path.module, "**")) }
+        output "shared" { value = module.shared.text }
+    "#;
+    let project = Project::new(main).served();
+    let shared = "output \"text\" { value = file(\"${path.module}/text\") }";
+    project.write("../shared/main.tf", shared);
+    project.write("../shared/text", "shared");
+    project.write(".terraformignore", "*.log\nbuild/\n!build/kept\n");
+    let omitted = "a.log build/a .git/HEAD .terraform/providers/a terraform.tfstate.backup \
+                   terraform.tfvars values";
+    for name in omitted.split_whitespace().chain(["build/kept"]) {
+        project.write(name, "");
+    }
+    symlink("../shared/text", project.path("link")).unwrap();
+    symlink(".", project.path("loop")).unwrap();
+    ok(&project, "plan -out=saved -var-file=values");
+    ok(&project, "apply --yes -var-file=values");
+    let files = json!([".terraformignore", "build/kept", "link", "main.tf"]);
+    assert_eq!(project.output("files"), files);
+    assert_eq!(project.output("shared"), "shared");
+}
+
+#[test]
+fn upload_rejects_large_files_and_links_that_leave_the_project() {
+    let project = Project::new(MAIN).served();
+    project.write("../key", "secret");
+    symlink("../key", project.path("link")).unwrap();
+    assert_fails(&project, "plan", "leads out of the configuration");
+    project.write(".terraformignore", "link");
+    let large = File::create(project.path("large")).unwrap();
+    large.set_len(1 << 30).unwrap();
+    assert_fails(&project, "plan", "cannot upload app/large");
+    project.write(".terraformignore", "link\nlarge");
+    ok(&project, "plan");
+}
+
+#[test]
+fn upload_includes_a_state_file_that_a_data_source_reads() {
+    let main = r#"
+        data "terraform_remote_state" "network" {
+          backend = "local"
+          config  = { path = "${path.module}/../network/terraform.tfstate" }
+        }
+        output "zone" { value = data.terraform_remote_state.network.outputs.zone }
+    "#;
+    let project = Project::new(main).served();
+    let outputs = r#""outputs": {"zone": {"value": "a", "type": "string"}}"#;
+    let state = STATE.replace("\"outputs\": {}", outputs);
+    project.write("../network/terraform.tfstate", &state);
+    project.apply();
+    assert_eq!(project.output("zone"), "a");
+}
+
+#[test]
+fn errors_of_a_member_show_the_source() {
+    let project = Project::new("output \"a\" { value = [][0] }").served();
+    let text = project.fails(&["apply", "--yes"]);
+    assert_contains(&text, "main.tf:1:");
+    assert_contains(&text, "value = [][0]");
+}
