@@ -2,6 +2,8 @@
 //! hints, and JSON output is the stack itself.
 
 use anneal_client::{Error, Goal, Read, StackName, v1};
+use anneal_tfconfig::identity::SOURCE_TAG;
+use anneal_tfconfig::outputs;
 
 use super::failures::FailureReport;
 use super::summary::ChangeSummary;
@@ -224,7 +226,11 @@ pub(crate) async fn report_reached(
             print_summary(&mut out, summary)?;
             if !stack.outputs.is_empty() {
                 out.line("\nOutputs:")?;
-                out.text(&table::outputs(&stack.outputs, false))?;
+                let is_configuration = stack.tags.iter().any(|tag| tag.starts_with(SOURCE_TAG));
+                out.text(&match is_configuration {
+                    true => outputs::listing(&stack.outputs),
+                    false => table::outputs(&stack.outputs, false),
+                })?;
             }
             // A converged stack has a reason only if it has unrepaired drift or held repairs.
             if stack.status == "converged" && !stack.reason.is_empty() {
