@@ -302,7 +302,10 @@ fn stored_instance(name: &str, known: &PortableState) -> Result<Instance, Error>
         raw(text.to_owned())
             .map_err(|error| Error::new(format!("cannot parse the state of {name}: {error}")))
     };
+    let identity = Some(known.identity.as_str()).filter(|it| !it.is_empty());
     Ok(Instance {
+        identity_schema_version: identity.map(|_| known.identity_schema_version),
+        identity: identity.map(parse).transpose()?,
         schema_version: known.schema_version,
         attributes: Some(parse(&known.attributes)?),
         private: Some(known.private.clone()).filter(|it| !it.is_empty()),

@@ -30,6 +30,16 @@ pub struct PortableState {
     /// Whether the object is tainted because its create failed partway.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub half_made: bool,
+    /// The resource identity in state file JSON, or empty if the object has none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub identity: String,
+    /// The version of the identity schema that `identity` conforms to.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub identity_schema_version: i64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl PortableState {
@@ -57,6 +67,8 @@ impl PortableState {
             state: known.attributes,
             private: private.into(),
             is_tainted: known.half_made,
+            identity: known.identity,
+            identity_schema_version: known.identity_schema_version,
             ..StoredObject::default()
         }))
     }
@@ -90,6 +102,8 @@ impl PortableState {
             attributes: stored.state.clone(),
             private: STANDARD.encode(&stored.private),
             half_made: stored.is_tainted,
+            identity: stored.identity.clone(),
+            identity_schema_version: stored.identity_schema_version,
         }
     }
 }
@@ -132,8 +146,8 @@ mod tests {
             realm: String::new(),
             unconfirmed: String::new(),
             guard: None,
-            identity: String::new(),
-            identity_schema_version: 0,
+            identity: r#"{"name":"a"}"#.to_owned(),
+            identity_schema_version: 2,
         };
         let text = serde_json::to_vec(&PortableState::from_stored(&stored)).expect("JSON");
         let read = PortableState::read(&text)

@@ -1,6 +1,9 @@
 //! The built-in types, and the values, metadata and working directory that plugins receive.
 
+use std::process::Stdio;
+
 use anneal_test_configurations::Project;
+use anneal_test_support::{TEST_TIMEOUT, eventually, wait_for_path};
 use serde_json::json;
 
 #[test]
@@ -206,4 +209,44 @@ fn changed_region_replaces_nothing_that_the_plan_does_not_show() {
     assert_eq!(project.actions(&[]), ["rehearsal_thing.a: update"]);
     project.apply();
     assert_eq!(project.cloud.take_changes(), ["update a"]);
+}
+
+#[test]
+fn interrupted_provisioner_is_not_repeated_until_the_next_apply() {
+    let mut project = Project::new("").served();
+    let [log, go] = ["../log", "../go"].map(|name| project.path(name).display().to_string());
+    let source = format!(
+        r#"resource "rehearsal_thing" "a" {{
+             name = "a"
+             provisioner "local-exec" {{
+               command = "echo run >> {log}; while [ -e {log} -a ! -e {go} ]; do sleep 0.1; done"
+             }}
+           }}"#
+    );
+    project.write("main.tf", &source);
+    project = project.with_provider();
+    let mut apply = project.anneal().command(&["apply", "--yes"]);
+    let apply = apply.stdout(Stdio::null()).stderr(Stdio::null());
+    let mut apply = apply.spawn().unwrap();
+    wait_for_path(&project.path("../log"));
+    apply.kill().unwrap();
+    apply.wait().unwrap();
+    let member = project.member.as_mut().unwrap();
+    member.restart();
+    member.wait_until_serving();
+    project.write("../go", "");
+
+    eventually("the resource fails", TEST_TIMEOUT, || {
+        let explained = project.anneal().run(&["stack", "explain", "app"]);
+        let has_failed = explained.out.contains("a provisioner was interrupted");
+        has_failed
+            .then_some(())
+            .ok_or(explained.out + &explained.err)
+    });
+    assert_eq!(project.read("../log"), "run\n");
+    assert_eq!(project.cloud.take_changes(), ["create a"]);
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete,create"]);
+    project.apply();
+    assert_eq!(project.read("../log"), "run\nrun\n");
+    assert_eq!(project.cloud.take_changes(), ["delete a", "create a"]);
 }
