@@ -65,7 +65,8 @@ impl Show {
      from this output. Hidden parameters are omitted unless --show-secrets is given.\n\nWith \
      --tfstate, writes a state file with which Terraform can manage the same objects. State \
      files contain secrets in plain text, so --show-secrets is required. An existing state \
-     file is copied to FILE.backup, and the new file continues its lineage."
+     file is copied to FILE.backup, and the new file continues its lineage. A stack that \
+     was applied from a Terraform configuration can only be exported with --tfstate."
 )]
 pub(crate) struct Export {
     #[command(flatten)]
@@ -96,6 +97,7 @@ impl Export {
                 let outputs = client.outputs(&stack, &[], self.read.options()).await;
                 return to_tfstate::export(&text, outputs.map_err(failure)?, file);
             }
+            to_tfstate::require_template(&text, &self.target.stack)?;
             let mut out = Out::new();
             out.bytes(&text)?;
             out.finish()

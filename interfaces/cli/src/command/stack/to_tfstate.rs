@@ -39,6 +39,17 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
     Ok(())
 }
 
+/// Fails if the export of the stack `name` can only be written as a state file.
+pub(super) fn require_template(exported: &[u8], name: &str) -> Outcome {
+    if is_configuration(exported) {
+        return Err(Failure::with_hint(
+            format!("stack {name} was applied from a Terraform configuration and has no template"),
+            "add --tfstate to export its state",
+        ));
+    }
+    Ok(())
+}
+
 /// Like [`export`], for a stack that was applied from a Terraform configuration.
 fn export_configuration(exported: &[u8], to: &Path) -> Outcome {
     let mut stack = ExportedConfiguration::read(exported)?;
