@@ -88,7 +88,12 @@ pub(crate) struct Embedded {
 impl Embedded {
     /// Returns `true` if the working directory has local state.
     pub(crate) fn exists() -> bool {
-        Path::new(DIRECTORY).join(VERSION_FILE).exists()
+        Self::exists_in(Path::new("."))
+    }
+
+    /// Returns `true` if `directory` has local state.
+    pub(crate) fn exists_in(directory: &Path) -> bool {
+        directory.join(DIRECTORY).join(VERSION_FILE).exists()
     }
 
     /// Opens the embedded cluster, or returns `None` if no local state exists.

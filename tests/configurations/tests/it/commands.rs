@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::thread;
 
 use anneal_test_configurations::Project;
 use serde_json::{Value, json};
@@ -222,6 +223,38 @@ fn backend_requires_a_decision_only_for_a_new_stack() {
     assert_fails(&project, "apply --yes", "--start-empty");
     ok(&project, "apply --yes --start-empty");
     project.apply();
+}
+
+#[test]
+fn local_state_moves_to_a_cluster_through_an_export() {
+    let project = Project::new(OLD);
+    project.apply();
+    let id = project.output("id");
+    ok(
+        &project,
+        "stack export app --tfstate moved.tfstate --show-secrets",
+    );
+    let project = project.served();
+    assert_fails(&project, "apply --yes", "the local state in .anneal");
+    ok(&project, "apply --yes --import-state moved.tfstate");
+    assert_eq!(project.output("id"), id);
+}
+
+#[test]
+fn concurrent_applies_need_no_lock() {
+    let project = Project::new(MAIN).served();
+    project.apply();
+    let codes = thread::scope(|scope| {
+        let applies = ["name=a", "name=b"].map(|variable| {
+            let anneal = project.anneal();
+            scope.spawn(move || anneal.run(&["apply", "--yes", "-var", variable]))
+        });
+        applies.map(|apply| apply.join().unwrap().code)
+    });
+    // Exit code 5 means that the other apply superseded a committed change.
+    assert!(matches!(codes, [0, 0] | [0, 5] | [5, 0]), "{codes:?}");
+    let name = project.output("name");
+    assert!(name == "a!" || name == "b!", "{name}");
 }
 
 #[test]

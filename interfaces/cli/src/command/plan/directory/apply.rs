@@ -90,7 +90,7 @@ pub(in crate::command::plan) async fn apply_saved(
     outcome
 }
 
-/// Fails if a new stack would create the objects of a Terraform state again.
+/// Fails if a new stack would create the objects of another state again.
 fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
     let Some(state) = unused_state else {
         return Ok(());
@@ -99,8 +99,8 @@ fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
         format!(
             "the stack does not exist yet, and would duplicate any objects of {state}; nothing was changed"
         ),
-        "to import the objects, run: terraform state pull > state.json && anneal apply \
-         --import-state state.json\n  to create new objects instead, pass --start-empty",
+        "to import the objects, pass --import-state FILE, with a file from `terraform state pull` or \
+         `anneal stack export --tfstate`\n  to create new objects instead, pass --start-empty",
     ))
 }
 

@@ -12,6 +12,7 @@ use crate::command::change::Imports;
 use crate::command::configuration::{self, PlanFlags};
 use crate::command::plan::args::ChangeArgs;
 use crate::context::{CliContext, Session};
+use crate::embedded::Embedded;
 use crate::exit::{Failure, Outcome};
 use crate::submission::read_document;
 
@@ -22,8 +23,8 @@ pub(super) struct Change {
     is_name_derived: bool,
     /// The arguments of `--tag`, if any.
     tags: Option<Vec<String>>,
-    /// Describes a Terraform state whose objects a new stack would duplicate.
-    terraform_state: Option<String>,
+    /// Describes a Terraform state or local state whose objects a new stack would duplicate.
+    other_state: Option<String>,
     pub(super) stack_exists: bool,
 }
 
@@ -66,13 +67,17 @@ impl Change {
         request.header.replace.clone_from(&args.replace);
         // No member checks local state for drift between commands.
         request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
+        let has_local_state = ctx.has_endpoints() && Embedded::exists_in(directory);
+        let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
         let is_decided = state_file.is_some() || args.state.start_empty;
         Ok(Self {
             request,
             identity,
             is_name_derived: args.selection.stack.is_none(),
             tags: args.options.tags(),
-            terraform_state: prepared.terraform_state.filter(|_| !is_decided),
+            other_state: local_state
+                .or(prepared.terraform_state)
+                .filter(|_| !is_decided),
             stack_exists: false,
         })
     }
@@ -98,11 +103,9 @@ impl Change {
         Ok(())
     }
 
-    /// Describes the Terraform state that the plan ignores, unless the stack has replaced that state.
+    /// Describes the state that the plan ignores, unless the stack has replaced that state.
     pub(super) fn unused_state(&self) -> Option<&str> {
-        self.terraform_state
-            .as_deref()
-            .filter(|_| !self.stack_exists)
+        self.other_state.as_deref().filter(|_| !self.stack_exists)
     }
 
     /// Requests the plan, and prints any errors.

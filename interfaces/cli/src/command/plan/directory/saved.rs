@@ -19,7 +19,7 @@ pub(super) struct SavedPlan {
     pub(super) plan: ConfigurationPlan,
     /// The directory of the local state. `None` for a plan of a cluster.
     pub(super) directory: Option<PathBuf>,
-    /// Describes a Terraform state whose objects the plan would duplicate.
+    /// Describes another state whose objects the plan would duplicate.
     pub(super) unused_state: Option<String>,
 }
 
