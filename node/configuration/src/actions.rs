@@ -94,7 +94,8 @@ pub(crate) fn managed(
         }
     }
     // An undeclared object that has vanished has no change, but its instance must be removed.
-    for change in drift.into_values().filter(|it| it.action == Action::Delete) {
+    let vanished = drift.into_values().filter(|it| it.action == Action::Delete);
+    for change in vanished.filter(|change| plan.covers_instance(&change.address)) {
         let mut planned = existing(change, stored, InstanceAction::Delete);
         planned.drift = Some(RecordedDrift::Vanished);
         instances.extend(planned.instance.is_some().then_some(planned));

@@ -1,29 +1,31 @@
 //! The steps of a preview or an apply.
 
+mod changes;
+
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use anneal_definition::{Compiled, budget};
-use anneal_hcl_compile::{Compilation, CompileOptions};
+use anneal_definition::budget;
 use anneal_hcl_config::Config;
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::{LOCK_FILE, PluginOptions, PluginPool, Plugins};
-use anneal_hcl_plan::{AppliedConfigs, Context, DeferralReason, Options, Plan, Providers, State};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity, has_errors};
+use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_planner::configuration::{
-    ConfigurationPlan, ConfigurationRequest, PlannedInstance, Purpose, StoredStack,
+    ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
 };
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
 use prost::Message as _;
 use serde_json::Value as Json;
 
+use self::changes::Changes;
 use crate::applied::Applied;
 use crate::data_sources::{Recorder, Results};
 use crate::directory::WorkingDirectory;
@@ -31,7 +33,7 @@ use crate::files::TrackingHost;
 use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
 use crate::stored::{self, Stored};
-use crate::{actions, document, load, partial_destroy, pin, remote_state, state_import};
+use crate::{document, load, pin, state_import};
 
 /// The `$program` of each provider.
 type Programs = BTreeMap<ProviderAddress, Json>;
@@ -52,15 +54,6 @@ struct Session<'a> {
     stored: &'a Stored<'a>,
     programs: Programs,
     lock_file: Option<String>,
-}
-
-/// The declaration and the actions that carry out a plan.
-#[derive(Default)]
-struct Changes {
-    compiled: Option<Compiled>,
-    retained: BTreeSet<String>,
-    instances: Vec<PlannedInstance>,
-    deferred_outputs: BTreeSet<String>,
 }
 
 impl Run<'_> {
@@ -210,149 +203,6 @@ impl Run<'_> {
             applied: record.trusts_observations.then(applied),
             ..Options::default()
         })
-    }
-
-    /// Returns `None` for a plan that is only displayed. A preview also displays a plan that uses an
-    /// unsupported feature, and warns that the plan cannot be applied.
-    fn compile_if_possible(
-        &self,
-        session: &Session<'_>,
-        plan: &mut Plan,
-        record: &Record,
-        diagnostics: &mut Diagnostics,
-    ) -> Result<Option<Changes>, Diagnostics> {
-        let compiled = (!self.is_display_only).then(|| self.compile(session, plan, record));
-        if self.request.terraform_state.is_some() {
-            state_import::check_complete(plan)?;
-        }
-        match compiled.transpose() {
-            Err(error) if matches!(self.request.purpose, Purpose::Preview) => {
-                diagnostics.push(Diagnostic {
-                    severity: Severity::Warning,
-                    summary: format!("the plan cannot be applied: {}", error.summary).into(),
-                    ..error
-                });
-                Ok(None)
-            }
-            result => Ok(result?),
-        }
-    }
-
-    /// Derives the new declaration and the actions from a plan.
-    fn compile(
-        &self,
-        session: &Session<'_>,
-        plan: &mut Plan,
-        record: &Record,
-    ) -> Result<Changes, Diagnostic> {
-        let Session {
-            context, stored, ..
-        } = *session;
-        let Compilation {
-            mut compiled,
-            retained,
-            deferred_outputs,
-            ..
-        } = self.declare(session, plan, record)?;
-        let imports_all = self.request.terraform_state.is_some();
-        let resources = compiled.resources.iter();
-        let declared: BTreeSet<_> = resources.map(|resource| &*resource.name).collect();
-        let survives = |name: &str| declared.contains(name) || retained.contains(name);
-        actions::add_unfinished_deletions(plan, stored, context.providers, survives);
-        plan.deposed = document::deposed(stored.stack);
-        let mut instances = actions::managed(plan, stored, imports_all)?;
-        actions::retain_renames(&mut compiled, &instances);
-        instances.extend(actions::outdated_data_sources(plan, stored, &compiled));
-        Ok(Changes {
-            compiled: Some(compiled),
-            retained,
-            instances,
-            deferred_outputs,
-        })
-    }
-
-    /// Compiles the configuration, and defers the blocks that cannot be compiled yet.
-    fn declare(
-        &self,
-        session: &Session<'_>,
-        plan: &mut Plan,
-        record: &Record,
-    ) -> Result<Compilation, Diagnostic> {
-        let (context, options) = (session.context, self.compile_options(session, plan, record));
-        let mut compilation = match self.configuration.destroy {
-            true => self.declare_destroy(session, plan, &options)?,
-            false => anneal_hcl_compile::compile(context, plan, &options)?,
-        };
-        // Deferring a block also postpones the deletions that must wait for the block.
-        if !compilation.deferred.is_empty() {
-            for block in compilation.deferred.into_keys() {
-                plan.defer(block, DeferralReason::UnknownValue);
-            }
-            compilation = anneal_hcl_compile::compile(context, plan, &options)?;
-        }
-        remote_state::reject_pending(&compilation.compiled)?;
-        if let Some(host) = &options.host {
-            pin::store(&mut compilation.compiled.head.text, host);
-        }
-        Ok(compilation)
-    }
-
-    fn declare_destroy(
-        &self,
-        session: &Session<'_>,
-        plan: &Plan,
-        options: &CompileOptions,
-    ) -> Result<Compilation, Diagnostic> {
-        let Session {
-            context, stored, ..
-        } = *session;
-        let mut compiled = anneal_hcl_compile::compile_destroy(context, plan, options)?;
-        let retained = match self.configuration.targets.is_empty() {
-            true => BTreeSet::new(),
-            false => partial_destroy::keep_remainder(&mut compiled, context.config, plan, stored),
-        };
-        Ok(Compilation {
-            compiled,
-            retained,
-            deferred: BTreeMap::new(),
-            deferred_outputs: BTreeSet::new(),
-        })
-    }
-
-    fn compile_options(
-        &self,
-        session: &Session<'_>,
-        plan: &Plan,
-        record: &Record,
-    ) -> CompileOptions {
-        let (stack, config) = (session.stored.stack, session.context.config);
-        let WorkingDirectory {
-            plan_root,
-            apply_root,
-            ..
-        } = self.directory;
-        let pinned = pin::stored(&stack.head);
-        let (host, directory) = match self.directory.copies() {
-            None => (None, Some(apply_root.clone())),
-            // A destroy runs the stored definitions, in the directory that they were applied in.
-            Some(_) if self.configuration.destroy => (pinned, session.stored.directory()),
-            // A pin stays, because deleting an object may need the directory too.
-            Some((_, top)) if pinned.is_some() || pin::is_needed(config, plan, plan_root, top) => {
-                (Some(self.request.host.to_owned()), Some(apply_root.clone()))
-            }
-            Some(_) => (None, None),
-        };
-        let outputs = stack.outputs.iter();
-        CompileOptions {
-            plugins: session.programs.clone(),
-            directory: directory.unwrap_or_else(|| "/".to_owned()),
-            host,
-            lock_file: session.lock_file.clone(),
-            time: record.time,
-            seed: record.seed(),
-            declared: stack.declared.clone(),
-            outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
-        }
     }
 
     /// Checks a plan against the reviewed plan, and publishes the files that its actions need.

@@ -1,0 +1,168 @@
+//! Compiles a plan to a declaration, and to actions on the stored instances.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_definition::Compiled;
+use anneal_hcl_compile::{Compilation, CompileOptions};
+use anneal_hcl_plan::{DeferralReason, Plan};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
+use anneal_planner::configuration::{PlannedInstance, Purpose};
+
+use super::{Run, Session};
+use crate::directory::WorkingDirectory;
+use crate::record::Record;
+use crate::{actions, document, partial_destroy, pin, remote_state, state_import};
+
+/// The declaration and the actions that carry out a plan.
+#[derive(Default)]
+pub(super) struct Changes {
+    pub(super) compiled: Option<Compiled>,
+    pub(super) retained: BTreeSet<String>,
+    pub(super) instances: Vec<PlannedInstance>,
+    pub(super) deferred_outputs: BTreeSet<String>,
+}
+
+impl Run<'_> {
+    /// Returns `None` for a plan that is only displayed. A preview also displays a plan that uses an
+    /// unsupported feature, and warns that the plan cannot be applied.
+    pub(super) fn compile_if_possible(
+        &self,
+        session: &Session<'_>,
+        plan: &mut Plan,
+        record: &Record,
+        diagnostics: &mut Diagnostics,
+    ) -> Result<Option<Changes>, Diagnostics> {
+        let compiled = (!self.is_display_only).then(|| self.compile(session, plan, record));
+        if self.request.terraform_state.is_some() {
+            state_import::check_complete(plan)?;
+        }
+        match compiled.transpose() {
+            Err(error) if matches!(self.request.purpose, Purpose::Preview) => {
+                diagnostics.push(Diagnostic {
+                    severity: Severity::Warning,
+                    summary: format!("the plan cannot be applied: {}", error.summary).into(),
+                    ..error
+                });
+                Ok(None)
+            }
+            result => Ok(result?),
+        }
+    }
+
+    /// Derives the new declaration and the actions from a plan.
+    fn compile(
+        &self,
+        session: &Session<'_>,
+        plan: &mut Plan,
+        record: &Record,
+    ) -> Result<Changes, Diagnostic> {
+        let Session {
+            context, stored, ..
+        } = *session;
+        let Compilation {
+            mut compiled,
+            retained,
+            deferred_outputs,
+            ..
+        } = self.declare(session, plan, record)?;
+        let imports_all = self.request.terraform_state.is_some();
+        let resources = compiled.resources.iter();
+        let declared: BTreeSet<_> = resources.map(|resource| &*resource.name).collect();
+        let survives = |name: &str| declared.contains(name) || retained.contains(name);
+        actions::add_unfinished_deletions(plan, stored, context.providers, survives);
+        plan.deposed = document::deposed(stored.stack);
+        let mut instances = actions::managed(plan, stored, imports_all)?;
+        actions::retain_renames(&mut compiled, &instances);
+        instances.extend(actions::outdated_data_sources(plan, stored, &compiled));
+        Ok(Changes {
+            compiled: Some(compiled),
+            retained,
+            instances,
+            deferred_outputs,
+        })
+    }
+
+    /// Compiles the configuration, and defers the blocks that cannot be compiled yet.
+    fn declare(
+        &self,
+        session: &Session<'_>,
+        plan: &mut Plan,
+        record: &Record,
+    ) -> Result<Compilation, Diagnostic> {
+        let (context, options) = (session.context, self.compile_options(session, plan, record));
+        let mut compilation = match self.configuration.destroy {
+            true => self.declare_destroy(session, plan, &options)?,
+            false => anneal_hcl_compile::compile(context, plan, &options)?,
+        };
+        // Deferring a block also postpones the deletions that must wait for the block.
+        if !compilation.deferred.is_empty() {
+            for block in compilation.deferred.into_keys() {
+                plan.defer(block, DeferralReason::UnknownValue);
+            }
+            compilation = anneal_hcl_compile::compile(context, plan, &options)?;
+        }
+        remote_state::reject_pending(&compilation.compiled)?;
+        if let Some(host) = &options.host {
+            pin::store(&mut compilation.compiled.head.text, host);
+        }
+        Ok(compilation)
+    }
+
+    fn declare_destroy(
+        &self,
+        session: &Session<'_>,
+        plan: &Plan,
+        options: &CompileOptions,
+    ) -> Result<Compilation, Diagnostic> {
+        let Session {
+            context, stored, ..
+        } = *session;
+        let mut compiled = anneal_hcl_compile::compile_destroy(context, plan, options)?;
+        let retained = match self.configuration.targets.is_empty() {
+            true => BTreeSet::new(),
+            false => partial_destroy::keep_remainder(&mut compiled, context.config, plan, stored),
+        };
+        Ok(Compilation {
+            compiled,
+            retained,
+            deferred: BTreeMap::new(),
+            deferred_outputs: BTreeSet::new(),
+        })
+    }
+
+    fn compile_options(
+        &self,
+        session: &Session<'_>,
+        plan: &Plan,
+        record: &Record,
+    ) -> CompileOptions {
+        let (stack, config) = (session.stored.stack, session.context.config);
+        let WorkingDirectory {
+            plan_root,
+            apply_root,
+            ..
+        } = self.directory;
+        let pinned = pin::stored(&stack.head);
+        let (host, directory) = match self.directory.copies() {
+            None => (None, Some(apply_root.clone())),
+            // A destroy runs the stored definitions, in the directory that they were applied in.
+            Some(_) if self.configuration.destroy => (pinned, session.stored.directory()),
+            // A pin stays, because deleting an object may need the directory too.
+            Some((_, top)) if pinned.is_some() || pin::is_needed(config, plan, plan_root, top) => {
+                (Some(self.request.host.to_owned()), Some(apply_root.clone()))
+            }
+            Some(_) => (None, None),
+        };
+        let outputs = stack.outputs.iter();
+        CompileOptions {
+            plugins: session.programs.clone(),
+            directory: directory.unwrap_or_else(|| "/".to_owned()),
+            host,
+            lock_file: session.lock_file.clone(),
+            time: record.time,
+            seed: record.seed(),
+            declared: stack.declared.clone(),
+            outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
+        }
+    }
+}
