@@ -1,6 +1,7 @@
 //! Plans against an existing stack.
 
 use anneal_test_configurations::Project;
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 use serde_json::json;
 
 const CHAIN: &str = r#"
@@ -20,7 +21,7 @@ output "b" {
 const THING: &str = r#"
 resource "rehearsal_thing" "a" {
   name  = "a"
-  value = "one"
+  value = 1
 }
 "#;
 
@@ -86,7 +87,7 @@ fn saved_plan_is_stale_after_another_apply() {
 fn saved_plan_is_stale_if_an_object_has_vanished() {
     let project = Project::new(THING).with_provider();
     project.apply();
-    project.edit("one", "two");
+    project.edit("value = 1", "value = 2");
     project.ok(&["plan", "--refresh", "--out", "../saved"]);
     project.cloud.remove("a");
     project.cloud.take_changes();
@@ -142,4 +143,88 @@ fn targeted_destroy_keeps_the_other_objects() {
         ["terraform_data.a: create", "terraform_data.b: create"]
     );
     assert_eq!(project.cloud.take_changes(), ["create a"]);
+}
+
+#[test]
+fn data_source_that_depends_on_a_resource_is_read_again() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "name" { input = "outside" }
+        data "rehearsal_thing" "found" { name = terraform_data.name.output }
+        resource "rehearsal_thing" "copy" {
+          name  = "copy"
+          value = data.rehearsal_thing.found.value
+        }
+        "#,
+    );
+    let project = project.with_provider();
+    project.cloud.insert("outside", 1);
+    project.apply();
+    project.assert_no_changes();
+    project.cloud.set_value("outside", 2);
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.copy: update"]);
+    project.apply();
+    assert_eq!(project.cloud.object("copy")["value"], 2);
+    project.assert_no_changes();
+}
+
+#[test]
+fn recently_observed_objects_are_skipped_unless_they_change() {
+    let other = THING.replace("\"a\"", "\"b\"");
+    let project = Project::new(&format!("{THING}{other}"));
+    let project = project.with_provider().served();
+    project.ok(&["apply", "--yes", "--observe-interval", "1h"]);
+    project.ok(&["stack", "check", "app"]);
+    let planned = |args: &[&str]| {
+        project.take_calls();
+        let actions = project.actions(args);
+        (
+            actions.len(),
+            project.take_calls().get("ReadResource").copied(),
+        )
+    };
+    eventually("the check is recorded", TEST_TIMEOUT, || {
+        match planned(&[]) {
+            (0, None) => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+    assert_eq!(planned(&["--refresh"]), (0, Some(2)));
+    project.edit("value = 1", "value = 2");
+    assert_eq!(planned(&[]), (1, Some(1)));
+}
+
+#[test]
+fn state_import_refuses_to_change_or_lose_objects() {
+    let project = Project::new(r#"resource "terraform_data" "a" { input = "new" }"#);
+    let import = ["apply", "--yes", "--import-state", "../state"];
+    project.write("../state", &state_file(&[("a", "new"), ("b", "old")]));
+    let error = project.fails(&import);
+    assert!(error.contains("cannot import terraform_data.b"), "{error}");
+
+    let tainted = r#""status":"tainted","schema_version""#;
+    let state = state_file(&[("a", "old")]);
+    project.write("../state", &state.replace("\"schema_version\"", tainted));
+    let error = project.fails(&import);
+    assert!(error.contains("the object is tainted"), "{error}");
+
+    project.write("../state", &state);
+    let error = project.fails(&import);
+    assert!(error.contains("would change terraform_data.a"), "{error}");
+    project.ok(&[&import[..], &["--accept-changes"]].concat());
+    let plan = project.plan_json(&[]);
+    let object = &plan["resource_changes"][0]["change"]["before"];
+    assert_eq!(object["id"], "id-of-a");
+    assert_eq!(object["output"], "new");
+}
+
+#[test]
+fn import_block_adopts_the_object_and_then_updates_it() {
+    let project = Project::new(THING).with_provider();
+    let id = project.cloud.insert("a", 7);
+    let block = format!("import {{\n to = rehearsal_thing.a\n id = {id:?}\n}}\n");
+    project.write("import.tf", &block);
+    project.apply();
+    assert_eq!(project.cloud.take_changes(), ["update a"]);
+    project.assert_no_changes();
 }
