@@ -6,6 +6,7 @@ use anneal_hcl_config::Config;
 use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_value::Value;
+use anneal_planner::configuration::ConfigurationRequest;
 use serde_json::Value as Json;
 
 /// The key of the pinned host in the head of a stack.
@@ -50,6 +51,13 @@ fn names_file(value: &Value, root: &Path, apply_top: &str) -> bool {
 pub(crate) fn stored(head: &str) -> Option<String> {
     let head: Json = serde_json::from_str(head).ok()?;
     head.get(HOST_KEY)?.as_str().map(str::to_owned)
+}
+
+/// Returns the pinned host, if the apply moves the working directory away from that host.
+pub(crate) fn abandoned(request: &ConfigurationRequest<'_>) -> Option<String> {
+    let configuration = request.header.configuration.as_ref()?;
+    let pinned = stored(&request.stack?.head)?;
+    (!configuration.destroy && pinned != request.host).then_some(pinned)
 }
 
 /// Adds the pinned host to the text of a stack's head.

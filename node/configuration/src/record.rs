@@ -18,6 +18,7 @@ use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
 use prost::Message;
 
+use crate::pin;
 use crate::stored::Stored;
 
 /// The version of the record's format and meaning. Records of other versions are stale.
@@ -98,7 +99,9 @@ impl Record {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |elapsed| elapsed.as_secs().cast_signed());
         let is_observed = request.stack.is_some_and(|it| it.observed_ms.is_some());
-        let trusts = is_observed && !request.header.refresh;
+        // Drift detection has read the files of another host.
+        let is_moved = pin::abandoned(request).is_some();
+        let trusts = is_observed && !is_moved && !request.header.refresh;
         Self {
             version: VERSION,
             stack_id,

@@ -239,9 +239,7 @@ impl Run<'_> {
             notes.push(note.to_owned());
         }
         let host = self.request.host;
-        if let Some(old) = pin::stored(&stack.head).filter(|old| old != host)
-            && !self.configuration.destroy
-        {
+        if let Some(old) = pin::abandoned(self.request) {
             notes.push(format!(
                 "the working directory moves from host {old} to host {host}, where the leader \
                  runs.\nFiles that earlier applies generated are not carried along."
@@ -278,7 +276,8 @@ impl Run<'_> {
         };
         let outputs = changes.deferred_outputs.iter();
         (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
-        summary.has_changes |= !summary.deferred.is_empty();
+        summary.has_changes |=
+            !summary.deferred.is_empty() || pin::abandoned(self.request).is_some();
         ConfigurationPlan {
             compiled: changes.compiled,
             retained: changes.retained,

@@ -67,7 +67,8 @@ fn values_keep_their_types_and_marks_between_plans() {
     project.write("main.tf", "");
     let plan = project.ok(&["plan"]).out;
     assert!(plan.contains("1 to destroy"), "{plan}");
-    assert!(!plan.contains("input = \"hunter22"), "{plan}");
+    // As in OpenTofu, only `input` is sensitive, and not its copy in `output`.
+    assert_eq!(plan.matches("hunter22").count(), 1, "{plan}");
 }
 
 #[test]
