@@ -6,7 +6,7 @@ import { el, render, svg } from "./dom.js";
 import { BOX_HEIGHT, layout, transitiveReduction, edgeRouter } from "./layout.js";
 import { bar, describeCounts, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
-import { number, displayLabel, resourceName } from "./words.js";
+import { name, number, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {import("./types.js").OverviewNode} OverviewNode */
@@ -211,10 +211,12 @@ const shortType = (type) => type.split("::").pop() || "multiple types";
 /** @param {OverviewNode} node */
 function content(node) {
   if (!node.folded) {
-    // An address already contains the type, so the second line shows the module instead.
+    // A Terraform address is too long for a box, so the second line shows its module or its type.
     const module = moduleOf(node.name);
+    const local = withAddresses(module ? node.name.slice(module.length + 1) : node.name);
+    const title = local.startsWith(`${node.type}.`) ? local.slice(node.type.length + 1) : local;
     return [
-      el("span", { class: "title" }, resourceName(module ? node.name.slice(module.length + 1) : node.name)),
+      el("span", { class: "title" }, name(title)),
       el("span", { class: "kind" }, module ? resourceName(module) : shortType(node.type)),
     ];
   }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anneal_client::{Goal, v1};
 
+use crate::address::with_addresses;
 use crate::output::classify;
 
 /// Maximum number of resources tracked by name. Further resources are summarized as "and more".
@@ -135,7 +136,7 @@ impl ChangeSummary {
         if self.truncated {
             parts.push("and more".into());
         }
-        parts.join("; ")
+        with_addresses(&parts.join("; ")).into_owned()
     }
 }
 
