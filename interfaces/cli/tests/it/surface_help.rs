@@ -36,7 +36,7 @@ fn all_expected_subcommands_exist() {
     for (group, subcommands) in [
         (
             None,
-            "plan apply destroy up down serve config validate init console stack resource cluster ui engine provider heat token whoami tls completion version",
+            "plan apply destroy output up down serve config validate init console stack resource cluster ui engine provider heat token whoami tls completion version",
         ),
         (
             Some("stack"),
