@@ -12,7 +12,6 @@ local mirror (see TF_CLI_CONFIG_FILE), and registry modules from --registry.
 """
 
 import argparse
-import json
 import shutil
 import sys
 import tempfile

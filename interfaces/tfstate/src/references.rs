@@ -119,8 +119,8 @@ impl<'a> References<'a> {
             .then_some((at, reference))
     }
 
-    /// Returns the generated identifiers of dependencies, as `ADDRESS.ATTRIBUTE`, that appear in the
-    /// strings of `properties`, which belong to object `at`.
+    /// Returns the generated identifiers of dependencies, as `ADDRESS.ATTRIBUTE`, that appear in
+    /// the strings of `properties`, which belong to object `at`.
     pub(crate) fn copied_into<'p>(
         &self,
         at: usize,

@@ -71,7 +71,7 @@ fn export(project: &Project) -> Value {
 fn moved_out() -> (Project, Value) {
     let project = applied();
     let state = export(&project);
-    project.ok(&["stack", "abandon", "app", "--yes", "--wait"]);
+    project.ok(&["stack", "abandon", "app", "--wait"]);
     (project, state)
 }
 
