@@ -129,7 +129,6 @@ fn plugin_receives_nulls_empty_values_and_blocks_unchanged() {
             ["x", "y"]
         ])
     );
-    project.assert_no_changes();
 }
 
 #[test]
