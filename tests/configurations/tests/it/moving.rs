@@ -13,6 +13,8 @@ const EXPORT: [&str; 6] = [
     STATE,
 ];
 const IMPORT: [&str; 4] = ["apply", "--yes", "--import-state", STATE];
+/// The `size` in [`MAIN`], which no 64-bit number holds exactly.
+const LARGE_NUMBER: &str = "12345678901234567890123";
 
 const MAIN: &str = r#"
 variable "token" {
@@ -107,7 +109,7 @@ fn export_records_addresses_dependencies_marks_and_output_types() {
     ]);
     let marks = &settings["instances"][0]["sensitive_attributes"];
     assert_eq!(marks, &json!([token]));
-    assert!(project.read(STATE).contains(":12345678901234567890123"));
+    assert!(project.read(STATE).contains(&format!(":{LARGE_NUMBER}")));
 
     let id = resource(&mut state, "base")["instances"][0]["attributes"]["id"].clone();
     let outputs = json!({
@@ -173,7 +175,10 @@ fn import_upgrades_objects_of_an_older_schema() {
     let attributes = base["attributes"].as_object_mut().expect("an object");
     let name = attributes.remove("name").expect("a name");
     attributes.insert("title".to_owned(), name);
-    project.write(STATE, &state.to_string());
+    // `serde_json` has rounded the large number.
+    let rounded: Value = LARGE_NUMBER.parse().expect("a number");
+    let text = state.to_string();
+    project.write(STATE, &text.replace(&rounded.to_string(), LARGE_NUMBER));
     project.ok(&IMPORT);
     assert_eq!(project.cloud.take_changes(), [""; 0]);
     project.assert_no_changes();
