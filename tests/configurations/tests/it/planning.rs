@@ -79,8 +79,8 @@ fn saved_plan_is_stale_after_another_apply() {
     project.ok(&["plan", "--out", "../saved"]);
     project.edit("two", "three");
     project.apply();
-    let error = project.fails(&["apply", "../saved"]);
-    assert!(error.contains("the stack has changed"), "{error}");
+    let error = project.fails(&["apply", "--yes", "../saved"]);
+    assert!(error.contains("the plan is stale"), "{error}");
     assert_eq!(project.output("b"), "three");
 }
 
@@ -92,8 +92,8 @@ fn saved_plan_is_stale_if_an_object_has_vanished() {
     project.ok(&["plan", "--refresh", "--out", "../saved"]);
     project.cloud.remove("a");
     project.cloud.take_changes();
-    let error = project.fails(&["apply", "../saved"]);
-    assert!(error.contains("change of rehearsal_thing.a"), "{error}");
+    let error = project.fails(&["apply", "--yes", "../saved"]);
+    assert!(error.contains("the plan is stale"), "{error}");
     assert_eq!(project.cloud.take_changes(), [""; 0]);
 }
 
@@ -111,7 +111,7 @@ fn apply_uses_the_reviewed_results_of_data_sources() {
     project.write("other.json", &state_file(&[]));
     project.ok(&["plan", "--out", "../saved"]);
     project.write("other.json", &state_file(&[]).replace("\"y\"", "\"z\""));
-    project.ok(&["apply", "../saved"]);
+    project.ok(&["apply", "--yes", "../saved"]);
     assert_eq!(project.output("zones"), json!(["x", "y"]));
     project.apply();
     assert_eq!(project.output("zones"), json!(["x", "z"]));
@@ -174,25 +174,22 @@ fn recently_observed_objects_are_skipped_unless_they_change() {
     let other = THING.replace("\"a\"", "\"b\"");
     let project = Project::new(&format!("{THING}{other}"));
     let project = project.with_provider().served();
-    project.ok(&["apply", "--yes", "--observe-interval", "1h"]);
-    project.ok(&["stack", "check", "app"]);
-    let planned = |args: &[&str]| {
-        project.take_calls();
-        let actions = project.actions(args);
-        (
-            actions.len(),
-            project.take_calls().get("ReadResource").copied(),
-        )
+    project.ok(&["apply", "--yes", "--observe-interval", "3s"]);
+    // Drift detection reads the objects too, so a count may need several attempts.
+    let assert_plans = |args: &[&str], expected: (usize, Option<usize>)| {
+        eventually("a plan has the expected reads", TEST_TIMEOUT, || {
+            project.take_calls();
+            let actions = project.actions(args).len();
+            let found = (actions, project.take_calls().get("ReadResource").copied());
+            (found == expected)
+                .then_some(())
+                .ok_or(format!("{found:?}"))
+        });
     };
-    eventually("the check is recorded", TEST_TIMEOUT, || {
-        match planned(&[]) {
-            (0, None) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    });
-    assert_eq!(planned(&["--refresh"]), (0, Some(2)));
+    assert_plans(&[], (0, None));
+    assert_plans(&["--refresh"], (0, Some(2)));
     project.edit("value = 1", "value = 2");
-    assert_eq!(planned(&[]), (1, Some(1)));
+    assert_plans(&[], (1, Some(1)));
 }
 
 #[test]
