@@ -27,6 +27,7 @@ pub(super) fn planned_actions(
     let removed: HashSet<&str> = difference.remove.iter().map(|name| &**name).collect();
     let mut actions = PlannedActions::default();
     let mut forgotten = HashSet::new();
+    let (mut deleted, mut deleted_first) = (HashSet::new(), Vec::new());
     for planned in instances {
         let Some(id) = planned.instance.map(InstanceId) else {
             continue;
@@ -34,6 +35,12 @@ pub(super) fn planned_actions(
         let name = planned.name.as_str();
         let (is_redefined, creates_first) =
             compare(replica, StackId(stack.id), name, set.get(name).copied());
+        match planned.action {
+            _ if creates_first || planned.drift == Some(RecordedDrift::Vanished) => {}
+            InstanceAction::Replace { .. } => deleted_first.push(id),
+            InstanceAction::Delete if removed.contains(name) => drop(deleted.insert(id)),
+            _ => {}
+        }
         match planned.action {
             _ if planned.drift == Some(RecordedDrift::Vanished) => actions.vanished.push(id),
             InstanceAction::Forget => drop(forgotten.insert(name)),
@@ -59,6 +66,9 @@ pub(super) fn planned_actions(
         .iter()
         .filter(|it| forgotten.contains(&*it.name));
     actions.forget.extend(forget.map(|it| InstanceId(it.id)));
+    actions
+        .taint
+        .extend(removed_dependents(replica, deleted_first, deleted));
     if actions.count() > MAX_PLANNED_ACTIONS {
         return Err(SubmitError::Argument(format!(
             "the plan replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects: apply \
@@ -66,6 +76,32 @@ pub(super) fn planned_actions(
         )));
     }
     Ok(actions)
+}
+
+/// Returns the `deleted` instances that depend on the `replaced` instances, directly or through each
+/// other. Tainting them makes the replacements wait for their deletion.
+fn removed_dependents(
+    replica: &Replica,
+    mut replaced: Vec<InstanceId>,
+    mut deleted: HashSet<InstanceId>,
+) -> Vec<InstanceId> {
+    let mut found = Vec::new();
+    while let Some(id) = replaced.pop() {
+        replica.read(|state| {
+            let dependents = state
+                .dependent_instances(id)
+                .filter(|it| deleted.remove(it));
+            // The state machine rejects a plan that taints a busy instance.
+            let idle = dependents
+                .filter_map(|it| state.instance(it))
+                .filter(|it| it.row.is_restorable());
+            for dependent in idle {
+                found.push(dependent.id);
+                replaced.push(dependent.id);
+            }
+        });
+    }
+    found
 }
 
 /// Returns whether the resource's body changes, and whether its replacement is created first.

@@ -1,1 +1,312 @@
-//! Lifecycle settings, drift and consent.
+//! The lifecycle of objects: drift, replacements, moves, other commands, concurrency and crashes.
+
+use std::process::{Child, Stdio};
+
+use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
+
+/// Returns a `rehearsal_thing` block whose object has the name of the resource.
+fn thing(name: &str, body: &str) -> String {
+    format!("resource \"rehearsal_thing\" \"{name}\" {{\n  name = \"{name}\"\n{body}\n}}\n")
+}
+
+/// Applies `blocks` on a running member, and discards the record of the creates.
+fn applied(blocks: &[String]) -> Project {
+    let project = Project::new(&blocks.concat()).with_provider().served();
+    project.apply();
+    project.cloud.take_changes();
+    project
+}
+
+#[track_caller]
+fn assert_applies(project: &Project, args: &[&str], changes: &[&str]) {
+    project.ok(&[&["apply", "--yes"], args].concat());
+    assert_eq!(project.cloud.take_changes(), changes);
+    project.assert_no_changes();
+}
+
+#[test]
+fn drift_is_reported_and_then_repaired_by_apply() {
+    let project = applied(&[thing("a", "value = 1")]);
+    project.cloud.set_value("a", 9);
+    let check = project.anneal().run(&["stack", "check", ROOT]);
+    assert!(check.out.contains("rehearsal_thing.a"), "{check:#?}");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: update"]);
+    assert_eq!(project.cloud.object("a")["value"], 9);
+    assert_applies(&project, &[], &["update a"]);
+    assert_eq!(project.cloud.object("a")["value"], 1);
+}
+
+#[test]
+fn apply_recreates_many_vanished_objects() {
+    let names = ["a", "b", "c", "d", "e", "f"];
+    let project = applied(&names.map(|name| thing(name, "")));
+    names.iter().for_each(|name| project.cloud.remove(name));
+    project.ok(&["apply", "--yes", "--refresh"]);
+    assert_eq!(project.cloud.names(), names);
+    project.assert_no_changes();
+}
+
+#[test]
+fn ignored_drift_is_not_repaired_but_reaches_dependents() {
+    let project = applied(&[
+        thing("a", "value = 1\nlifecycle { ignore_changes = [value] }"),
+        thing("b", "value = rehearsal_thing.a.value"),
+    ]);
+    project.edit("value = 1", "value = 2");
+    assert_applies(&project, &[], &[]);
+    project.cloud.set_value("a", 9);
+    assert_applies(&project, &["--refresh"], &["update b"]);
+    assert_eq!(project.cloud.object("b")["value"], 9);
+}
+
+#[test]
+fn prevent_destroy_holds_only_while_the_block_exists() {
+    let kept = thing("kept", "");
+    let project = applied(&[
+        kept.clone(),
+        thing("a", "place = \"x\"\nlifecycle { prevent_destroy = true }"),
+    ]);
+    assert!(
+        project
+            .fails(&["destroy", "--yes"])
+            .contains("prevent_destroy")
+    );
+    project.edit("\"x\"", "\"y\"");
+    assert!(
+        project
+            .fails(&["apply", "--yes"])
+            .contains("prevent_destroy")
+    );
+    project.write("main.tf", &kept);
+    assert_applies(&project, &[], &["delete a"]);
+}
+
+#[test]
+fn destroy_follows_a_prevent_destroy_that_was_lifted_but_not_applied() {
+    let project = applied(&[thing("a", "lifecycle { prevent_destroy = true }")]);
+    project.edit("true", "false");
+    project.destroy();
+    assert_eq!(project.cloud.take_changes(), ["delete a"]);
+}
+
+#[test]
+fn replacement_deletes_replaced_dependents_first() {
+    let project = applied(&[
+        thing("a", "place = \"x\""),
+        thing("b", "place = rehearsal_thing.a.id"),
+    ]);
+    project.edit("\"x\"", "\"y\"");
+    assert_applies(
+        &project,
+        &[],
+        &["delete b", "delete a", "create a", "create b"],
+    );
+}
+
+#[test]
+fn replacement_waits_for_a_chain_of_removed_dependents() {
+    let project = applied(&[
+        thing("a", "place = \"x\""),
+        thing("b", "refs = [rehearsal_thing.a.id]"),
+        thing("c", "refs = [rehearsal_thing.b.id]"),
+    ]);
+    project.write("main.tf", &thing("a", "place = \"y\""));
+    assert_applies(
+        &project,
+        &[],
+        &["delete c", "delete b", "delete a", "create a"],
+    );
+}
+
+#[test]
+fn create_before_destroy_deletes_after_dependents_are_updated() {
+    let project = applied(&[
+        thing(
+            "a",
+            "place = \"x\"\nlifecycle { create_before_destroy = true }",
+        ),
+        thing("b", "refs = [rehearsal_thing.a.id]"),
+    ]);
+    project.edit("\"x\"", "\"y\"");
+    assert_applies(&project, &[], &["create a", "update b", "delete a"]);
+}
+
+#[test]
+fn replace_flag_also_replaces_triggered_dependents() {
+    let project = applied(&[
+        thing("a", "value = 1"),
+        thing(
+            "b",
+            "lifecycle { replace_triggered_by = [rehearsal_thing.a] }",
+        ),
+    ]);
+    let changes = ["delete b", "delete a", "create a", "create b"];
+    assert_applies(&project, &["-replace=rehearsal_thing.a"], &changes);
+    project.edit("value = 1", "value = 2");
+    assert_applies(&project, &[], &["update a", "delete b", "create b"]);
+}
+
+#[test]
+fn reverting_a_failed_change_cancels_its_pending_replacement() {
+    let database = thing("database", "place = \"x\"");
+    let project = applied(std::slice::from_ref(&database));
+    let network = thing("network", "fault = \"fail_before\"");
+    let moved = thing("database", "place = rehearsal_thing.network.id");
+    project.write("main.tf", &(network + &moved));
+    project.fails(&["apply", "--yes"]);
+    project.write("main.tf", &database);
+    assert_applies(&project, &[], &[]);
+}
+
+#[test]
+fn marked_object_is_replaced_only_by_a_plan_that_shows_it() {
+    let project = applied(&[thing("a", ""), thing("b", "value = 1")]);
+    project.ok(&["resource", "mark", ROOT, "rehearsal_thing.a"]);
+    project.edit("value = 1", "value = 2");
+    project.ok(&["apply", "--yes", "-target=rehearsal_thing.b"]);
+    assert_eq!(project.cloud.take_changes(), ["update b"]);
+    assert_applies(&project, &[], &["delete a", "create a"]);
+}
+
+#[test]
+fn moved_block_keeps_the_object() {
+    let project = applied(&[thing("a", "")]);
+    let id = project.cloud.object("a")["id"].clone();
+    project.write("child/main.tf", &thing("a", ""));
+    let source = "module \"child\" { source = \"./child\" }\n\
+                  moved {\n from = rehearsal_thing.a\n to = module.child.rehearsal_thing.a\n}\n";
+    project.write("main.tf", source);
+    assert_applies(&project, &[], &[]);
+    assert_eq!(project.cloud.object("a")["id"], id);
+    project.destroy();
+    assert_eq!(project.cloud.take_changes(), ["delete a"]);
+}
+
+#[test]
+fn removed_block_never_deletes_the_object() {
+    let removed = |name: &str| {
+        format!(
+            "removed {{\n from = rehearsal_thing.{name}\n lifecycle {{ destroy = false }}\n}}\n"
+        )
+    };
+    let project = applied(&[thing("a", ""), thing("b", ""), thing("c", "")]);
+    project.write(
+        "main.tf",
+        &[removed("a"), thing("b", ""), thing("c", "")].concat(),
+    );
+    assert_applies(&project, &[], &[]);
+    project.destroy();
+    assert_eq!(project.cloud.names(), ["a"]);
+}
+
+#[test]
+fn stack_never_changes_its_language() {
+    let project = applied(&[thing("a", "")]);
+    let template = "heat_template_version: 2021-04-16\nresources:\n  n: {type: OS::Heat::None}\n";
+    project.write("../hot.yaml", template);
+    for args in [
+        &["stack", "update", ROOT, "-f", "../hot.yaml"][..],
+        &["stack", "suspend", ROOT],
+        &["stack", "import", ROOT, "rehearsal_thing.a", "o0009"],
+    ] {
+        let error = project.fails(args);
+        assert!(
+            error.contains("declared by a Terraform configuration"),
+            "{args:?}: {error}"
+        );
+    }
+    project.assert_no_changes();
+    project.ok(&["stack", "create", "hot", "-f", "../hot.yaml"]);
+    let error = project.fails(&["apply", ".", "--yes", "--stack", "hot"]);
+    assert!(error.contains("declared by a template"), "{error}");
+    assert!(project.cloud.take_changes().is_empty());
+}
+
+#[test]
+fn stack_commands_roll_back_and_delete_a_configuration() {
+    let project = applied(&[thing("a", "value = 1")]);
+    project.write("main.tf", &(thing("a", "value = 2") + &thing("b", "")));
+    project.apply();
+    project.ok(&["stack", "show", ROOT]);
+    project.ok(&["stack", "rollback", ROOT, "--to", "1", "--wait"]);
+    assert_eq!(project.cloud.names(), ["a"]);
+    assert_eq!(project.cloud.object("a")["value"], 1);
+    project.ok(&["stack", "delete", ROOT, "--wait"]);
+    assert!(project.cloud.names().is_empty());
+}
+
+/// Starts an apply of `a` and its dependent `b`. Returns once the provider has created `a`, and
+/// withholds its response until `../hang` is removed.
+fn start_hanging_apply() -> (Project, Child) {
+    let project = Project::new("").with_provider().served();
+    project.write("../hang", "");
+    let fault = format!(
+        "fault = \"hang@create\"\nwhile_file = {:?}",
+        project.path("../hang")
+    );
+    project.write(
+        "main.tf",
+        &(thing("a", &fault) + &thing("b", "refs = [rehearsal_thing.a.id]")),
+    );
+    let apply = spawn_apply(&project);
+    eventually("a is created", TEST_TIMEOUT, || {
+        match project.cloud.names() {
+            names if names == ["a"] => Ok(()),
+            names => Err(format!("{names:?}")),
+        }
+    });
+    (project, apply)
+}
+
+fn spawn_apply(project: &Project) -> Child {
+    let mut command = project.anneal().command(&["apply", "--yes"]);
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap()
+}
+
+fn release(project: &Project) {
+    std::fs::remove_file(project.path("../hang")).unwrap();
+}
+
+#[test]
+fn second_apply_is_accepted_while_the_first_is_running() {
+    let (project, mut first) = start_hanging_apply();
+    project.write("more.tf", &thing("c", ""));
+    let mut second = spawn_apply(&project);
+    eventually("c is created", TEST_TIMEOUT, || {
+        match project.cloud.names() {
+            names if names == ["a", "c"] => Ok(()),
+            names => Err(format!("{names:?}")),
+        }
+    });
+    release(&project);
+    assert!(second.wait().unwrap().success());
+    first.wait().unwrap();
+    assert_eq!(
+        project.cloud.take_changes(),
+        ["create a", "create c", "create b"]
+    );
+    project.assert_no_changes();
+}
+
+#[test]
+fn killing_the_cli_and_the_member_loses_and_duplicates_nothing() {
+    let (mut project, mut apply) = start_hanging_apply();
+    apply.kill().unwrap();
+    apply.wait().unwrap();
+    let member = project.member.as_mut().unwrap();
+    member.restart();
+    member.wait_until_serving();
+    release(&project);
+    eventually("the stack converges", TEST_TIMEOUT, || {
+        let stack = project.anneal().json(&["stack", "show", ROOT])?;
+        (stack["status"] == "converged")
+            .then_some(())
+            .ok_or_else(|| stack.to_string())
+    });
+    assert_applies(&project, &[], &["create a", "create b"]);
+}
