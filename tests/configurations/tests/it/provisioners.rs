@@ -159,7 +159,7 @@ resource "terraform_data" "a" {
 }
 
 #[test]
-fn plan_names_unsupported_provisioner_features() {
+fn unsupported_features_are_rejected_before_any_change() {
     let remote = |connection: &str| {
         format!(
             "resource \"terraform_data\" \"a\" {{\n connection {{\n{connection}\n}}\n\
@@ -177,7 +177,8 @@ fn plan_names_unsupported_provisioner_features() {
         (remote("user = \"root\""), "`host`"),
         (removed.to_owned(), "`removed` block"),
     ] {
-        let error = Project::new(&source).fails(&["plan"]);
+        let error = Project::new(&source).fails(&["apply", "--yes"]);
         assert!(error.contains(expected), "{error}");
+        assert!(!error.contains("will be created"), "{error}");
     }
 }
