@@ -179,6 +179,6 @@ fn unsupported_features_are_rejected_before_any_change() {
     ] {
         let error = Project::new(&source).fails(&["apply", "--yes"]);
         assert!(error.contains(expected), "{error}");
-        assert!(!error.contains("will be created"), "{error}");
+        assert!(error.contains("nothing was changed"), "{error}");
     }
 }
