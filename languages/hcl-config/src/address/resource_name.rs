@@ -37,6 +37,10 @@ impl InstanceAddress {
     pub fn from_resource_name(name: &str) -> Option<Self> {
         let mut levels = name.split('/');
         let (resource, key) = split_key(levels.next_back()?)?;
+        // No identifier contains a colon, so that character can mark resources without an address.
+        if resource.contains(':') {
+            return None;
+        }
         let module = levels.map(decode_module_step).collect::<Option<_>>()?;
         let resource = match resource.split('.').collect::<Vec<_>>()[..] {
             [type_name, name] => ResourceAddress::new(ResourceMode::Managed, type_name, name),
