@@ -16,6 +16,7 @@ use anneal_planner::submit::{
 };
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
 use anneal_provider::{Logs, LogsRequest, Values as Properties};
+use anneal_resource::config::hidden_texts;
 use anneal_resource::secrets::{masked, texts_at, texts_of};
 use anneal_statemachine::{
     StateMachine,
@@ -321,7 +322,7 @@ fn hidden_parameters(rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<
         // Skip parameters that cannot be decoded, because no definition can have used them.
         let parameters = read_parameters(&stored).unwrap_or_default();
         let hidden = parameters.values().filter(|parameter| parameter.hidden);
-        secrets.extend(hidden.flat_map(|parameter| texts_of(&parameter.value)));
+        secrets.extend(hidden.flat_map(|parameter| hidden_texts(&parameter.value)));
     }
     Ok(secrets)
 }
