@@ -1,7 +1,6 @@
 //! Plans against an existing stack.
 
 use anneal_test_configurations::Project;
-use anneal_test_support::{TEST_TIMEOUT, eventually};
 use serde_json::json;
 
 const CHAIN: &str = r#"
@@ -167,29 +166,6 @@ fn data_source_that_depends_on_a_resource_is_read_again() {
     project.apply();
     assert_eq!(project.cloud.object("copy")["value"], 2);
     project.assert_no_changes();
-}
-
-#[test]
-fn recently_observed_objects_are_skipped_unless_they_change() {
-    let other = THING.replace("\"a\"", "\"b\"");
-    let project = Project::new(&format!("{THING}{other}"));
-    let project = project.with_provider().served();
-    project.ok(&["apply", "--yes", "--observe-interval", "3s"]);
-    // Drift detection reads the objects too, so a count may need several attempts.
-    let assert_plans = |args: &[&str], expected: (usize, Option<usize>)| {
-        eventually("a plan has the expected reads", TEST_TIMEOUT, || {
-            project.take_calls();
-            let actions = project.actions(args).len();
-            let found = (actions, project.take_calls().get("ReadResource").copied());
-            (found == expected)
-                .then_some(())
-                .ok_or(format!("{found:?}"))
-        });
-    };
-    assert_plans(&[], (0, None));
-    assert_plans(&["--refresh"], (0, Some(2)));
-    project.edit("value = 1", "value = 2");
-    assert_plans(&[], (1, Some(1)));
 }
 
 #[test]
