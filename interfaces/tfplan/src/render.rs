@@ -58,7 +58,7 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
             resource::change(&mut printer, change);
             printer.flush(out)?;
         }
-        printer.heading(&summary(&changes));
+        printer.heading(&summary(&changes, plan.deposed.len()));
     } else if plan.has_changes() {
         printer.heading("No resources will change.");
     } else if !plan.deferred.is_empty() {
@@ -108,7 +108,7 @@ fn legend(printer: &mut Printer, changes: &[&ResourceChange]) {
     printer.blank();
 }
 
-fn summary(changes: &[&ResourceChange]) -> String {
+fn summary(changes: &[&ResourceChange], deposed: usize) -> String {
     let count = |action: Action| {
         changes
             .iter()
@@ -132,7 +132,7 @@ fn summary(changes: &[&ResourceChange]) -> String {
         "Plan: {imported}{} to add, {} to change, {} to destroy{forgotten}.",
         count(Action::Create) + replaced,
         count(Action::Update),
-        count(Action::Delete) + replaced,
+        count(Action::Delete) + replaced + deposed,
     )
 }
 

@@ -44,7 +44,7 @@ export function actions(stack, check) {
       isPaused(stack) ? "Resume" : "Pause",
     ),
     status === "converging" ? button("Cancel…", () => confirmCancel(stack, send)) : null,
-    status === "failed" && stack.settled_revision !== stack.revision
+    status === "failed" && !stack.language && stack.settled_revision !== stack.revision
       ? button("Roll back…", () => planRollback(stack, stack.settled_revision))
       : null,
     !isInProgress && status !== "deleting" ? button("Check drift", check) : null,
@@ -91,7 +91,7 @@ function confirmCancel(stack, send) {
       ? `revision ${settled_revision}, the last settled revision`
       : "an empty stack, deleting all resources";
   // A stack that is repairing drift has no change to roll back.
-  const canRollBack = settled_revision !== revision;
+  const canRollBack = settled_revision !== revision && !stack.language;
   const rollbackOption = el("input", {
     type: "radio",
     name: "then",

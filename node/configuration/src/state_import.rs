@@ -17,7 +17,10 @@ pub(crate) fn read(
 ) -> Result<State, Diagnostics> {
     if !stored.stack.instances.is_empty() {
         let error = Diagnostic::error("cannot import a state file into a stack that has objects")
-            .with_detail("Import into a new stack, or add `import` blocks for single objects.");
+            .with_detail(
+                "To continue an earlier import, omit --import-state. Otherwise, import into a new \
+             stack, or add `import` blocks for single objects.",
+            );
         return Err(error.into());
     }
     if configuration.destroy || !configuration.targets.is_empty() {

@@ -63,7 +63,8 @@ pub(crate) struct StackOptions {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
 
-    /// Policy when drift is detected: heal (repair the drift) or report [default: heal]
+    /// Policy when drift is detected: heal (repair the drift) or report [default: heal, or report
+    /// for a Terraform configuration]
     #[arg(long, value_name = "POLICY", value_enum, hide_possible_values = true)]
     pub(crate) drift: Option<Drift>,
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::{Goal, RequestId};
+use anneal_client::{Goal, Read, RequestId, StackName};
 use clap::Args;
 
 use super::change::BaseRevision;
@@ -13,7 +13,7 @@ use crate::client_error::failure;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::Outcome;
+use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 
 /// Arguments of `anneal down`.
@@ -59,6 +59,7 @@ impl Down {
         let outcome = async {
             let name = self.stack_name(ctx, &session).await?;
             let stack = ctx.stack(&name);
+            reject_configuration(&session, &stack).await?;
             let wait_mode = self.wait.mode();
             let watch = watch_before_delete(&session.client, &stack, wait_mode).await?;
             let reply = session
@@ -95,5 +96,17 @@ impl Down {
                 Ok(name)
             }
         }
+    }
+}
+
+/// Fails for the stack of a Terraform configuration, because `down` shows no plan and does not know
+/// the workspace. If the stack cannot be read, the deletion reports the error.
+async fn reject_configuration(session: &Session, stack: &StackName) -> Outcome {
+    match session.client.show_stack(stack, Read::default()).await {
+        Ok(shown) if !shown.language.is_empty() => Err(Failure::with_hint(
+            format!("stack {stack} is declared by a Terraform configuration; nothing was deleted"),
+            "run `anneal destroy` in the configuration's directory",
+        )),
+        _ => Ok(()),
     }
 }

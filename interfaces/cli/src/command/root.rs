@@ -12,7 +12,8 @@ use crate::duration;
 /// Deploy infrastructure from a template and keep it in the declared state.
 ///
 /// Without --endpoints, commands use the embedded single-member cluster in ./.anneal, which `anneal
-/// plan`, `apply` or `up` creates. If ./.anneal does not exist, commands connect to the member at 127.0.0.1:7400.
+/// plan`, `apply` or `up` creates. If ./.anneal does not exist, commands connect to the member at
+/// 127.0.0.1:7400. A directory of .tf files uses a member only with --endpoints.
 #[derive(Debug, Parser)]
 #[command(
     name = "anneal",

@@ -28,7 +28,7 @@ use crate::interrupt::Interrupts;
 use crate::output::progress::Progress;
 
 pub(crate) use notes::{inspect_stack, note_held_actions};
-pub(crate) use other_stacks::warn_about_other_stacks;
+pub(crate) use other_stacks::{reject_unfinished_stacks, warn_about_other_stacks};
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, report_reached};

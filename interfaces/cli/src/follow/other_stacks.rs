@@ -1,4 +1,4 @@
-//! Warns about the unfinished work of other stacks in the local state.
+//! Reports the unfinished work of other stacks in the local state.
 //!
 //! The embedded member executes the actions of every stack, so a command that changes one stack
 //! also continues the others.
@@ -6,6 +6,7 @@
 use anneal_client::{StackName, v1};
 
 use crate::context::Session;
+use crate::exit::{Failure, Outcome};
 use crate::output::{self, text};
 
 /// Names each stack other than `stack` whose actions run as soon as the embedded member executes
@@ -14,19 +15,47 @@ pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName
     if !session.owns_member() || session.other_stacks_checked.set(()).is_err() {
         return;
     }
+    for (name, work) in unfinished_stacks(session, stack).await {
+        output::note(&format!(
+            "warning: stack {name} {work}\n  \
+             with local state, that work continues while {stack} is changed\n  \
+             to prevent this, first run: anneal stack pause {}",
+            text::stack_arguments(&name)
+        ));
+    }
+}
+
+/// Fails if changing `stack` would also continue the work of another stack. The workspaces of a
+/// configuration share their local state, but usually need different credentials.
+pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackName) -> Outcome {
+    if !session.owns_member() {
+        return Ok(());
+    }
+    let Some((name, work)) = unfinished_stacks(session, stack).await.into_iter().next() else {
+        return Ok(());
+    };
+    Err(Failure::with_hint(
+        format!(
+            "stack {name} {work}, which would continue with this command's environment; nothing \
+             was changed"
+        ),
+        format!(
+            "finish that change first, or run: anneal stack pause {}",
+            text::stack_arguments(&name)
+        ),
+    ))
+}
+
+/// Returns each stack other than `stack` that has pending work, with a description of the work.
+async fn unfinished_stacks(session: &Session, stack: &StackName) -> Vec<(StackName, String)> {
     // If the member is unavailable, the command's own requests report the error.
     let stacks = session.client.list_stacks(None, true).all().await;
-    for other in stacks.unwrap_or_default() {
+    let unfinished = stacks.unwrap_or_default().into_iter().filter_map(|other| {
         let name = StackName::within(&other.namespace, &other.name);
-        if let Some(work) = pending_work(&other).filter(|_| name != *stack) {
-            output::note(&format!(
-                "warning: stack {name} {work}\n  \
-                 with local state, that work continues while {stack} is changed\n  \
-                 to prevent this, first run: anneal stack pause {}",
-                text::stack_arguments(&name)
-            ));
-        }
-    }
+        let work = pending_work(&other).filter(|_| name != *stack)?;
+        Some((name, work))
+    });
+    unfinished.collect()
 }
 
 /// Describes the work that `stack` would start, or returns `None` if the stack is idle.

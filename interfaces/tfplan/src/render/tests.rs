@@ -237,7 +237,7 @@ fn deferred_blocks_and_deposed_objects_follow_the_summary() {
     let key = "7".to_owned();
     (plan.deposed).push(anneal_hcl_plan::DeposedObject { address, key });
     let text = text_with(&plan, Options::default());
-    let (_, notes) = text.split_once("0 to destroy.").unwrap();
+    let (_, notes) = text.split_once("1 to destroy.").unwrap();
     assert!(
         notes.contains("x_server.b: `count` is not known yet"),
         "{text}"

@@ -22,7 +22,6 @@ use crate::{
     submit::{
         Compiler, CurrentStack, ReceivedSubmission, StackReader as _, SubmitError,
         difference::{merge_options, merge_tags},
-        import::rollback_disabled,
         language::is_configuration,
         prepare::resolve_base,
         stage,
@@ -138,16 +137,9 @@ impl ConfigurationSources<'_> {
         &self,
         plan: &mut ConfigurationPlan,
         base: Option<(&CurrentStack, &StoredStack)>,
-        mut options: StackOptions,
+        options: StackOptions,
     ) -> Result<Difference, SubmitError> {
         let replica = self.replica;
-        let imports = plan.instances.iter().any(|it| it.import.is_some());
-        if imports && options.on_failure == OnFailure::Rollback {
-            options.on_failure = OnFailure::Halt;
-            plan.summary
-                .warnings
-                .push(rollback_disabled("the imported objects"));
-        }
         let declarer = Declarer {
             compiler: self.compiler,
             stored: replica,
@@ -187,6 +179,11 @@ fn stack_options(
     };
     let before = base.map_or_else(defaults, |current| current.options.clone());
     let mut options = merge_options(header.options, before);
+    if options.on_failure == OnFailure::Rollback {
+        let message = "a Terraform configuration cannot be rolled back on failure, because no plan \
+                       would show the rollback: use --on-failure halt or continue";
+        return Err(SubmitError::Argument(message.to_owned()));
+    }
     options.tags = merge_tags(header.tags.as_ref(), options.tags)?;
     Ok(options)
 }

@@ -63,7 +63,7 @@ pub(super) fn disable_rollback(
 }
 
 /// Returns the warning that `on_failure` was changed to protect `objects`.
-pub(crate) fn rollback_disabled(objects: &str) -> v1::Problem {
+pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
     v1::Problem {
         severity: "warning".to_owned(),
         code: anneal_template::ProblemCode::RollbackDisabled.to_string(),

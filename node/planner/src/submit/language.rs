@@ -5,7 +5,7 @@ use anneal_definition::head_language;
 use super::{
     blobs::stored_head,
     error::SubmitError,
-    reader::{CurrentStack, StackReader},
+    reader::{CurrentStack, StackReader, each_desired},
 };
 
 /// Returns whether a Terraform configuration declares the stack.
@@ -37,4 +37,31 @@ pub fn require_template(
         }
         _ => Ok(()),
     }
+}
+
+/// Rejects deleting a configuration's stack without a plan if a resource has `prevent_destroy`.
+pub(crate) fn check_prevent_destroy(
+    stored: &dyn StackReader,
+    (namespace, name): (&str, &str),
+) -> Result<(), SubmitError> {
+    let Some(current) = stored.stack(namespace, name) else {
+        return Ok(());
+    };
+    if !is_configuration(stored, &current)? {
+        return Ok(());
+    }
+    let mut protected = None;
+    each_desired(stored, current.id, |resource, desired| {
+        // In a configuration, only `prevent_destroy` compiles to this policy.
+        let policy = desired.policy.as_deref();
+        if policy.is_some_and(|it| it.allow_destructive_repair == Some(false)) {
+            protected.get_or_insert(resource);
+        }
+    });
+    protected.map_or(Ok(()), |resource| {
+        Err(SubmitError::Argument(format!(
+            "cannot delete stack {name}: {resource} has `prevent_destroy`; remove that setting and \
+             run `anneal destroy` in the configuration's directory"
+        )))
+    })
 }

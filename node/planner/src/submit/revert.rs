@@ -7,6 +7,7 @@ use anneal_statemachine::{command::Difference, id::Revision, outcome::Rejection}
 use super::{
     constraints::ConstraintChecks,
     error::SubmitError,
+    language::{check_prevent_destroy, require_template},
     prepare::{Compiler, PreparedChange},
     reader::{CurrentStack, StackReader, each_desired},
     receive::is_by_cluster,
@@ -23,9 +24,16 @@ impl Compiler {
         stored: &dyn StackReader,
         current: CurrentStack,
     ) -> Result<PreparedChange, SubmitError> {
+        let stack = (&*header.namespace, &*header.name);
         let to = match header.verb() {
-            v1::Verb::Delete => Revision(0),
-            _ => rollback_target(stored, &current, header.to_revision.map(Revision))?,
+            v1::Verb::Delete => {
+                check_prevent_destroy(stored, stack)?;
+                Revision(0)
+            }
+            _ => {
+                require_template(stored, stack, "roll back")?;
+                rollback_target(stored, &current, header.to_revision.map(Revision))?
+            }
         };
         if to == Revision(0) {
             check_deletable(stored, &current, &header.name)?;

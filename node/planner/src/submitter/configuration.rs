@@ -95,7 +95,8 @@ impl Submitter {
             base,
             ..context.clone()
         };
-        self.change(&context, Change::Delete { base }).await
+        // The plan has enforced `prevent_destroy` as the configuration now declares the setting.
+        self.commit_change(&context, Change::Delete { base }).await
     }
 
     async fn prepare_configuration(

@@ -36,6 +36,7 @@ use crate::{
     submit::{
         constraints::ConstraintChecks,
         error::{SubmitError, Unavailable, from_propose_error, from_read_error},
+        language::check_prevent_destroy,
         memory::Pool,
         prepare::Compiler,
         reader::{CurrentStack, StackReader},
@@ -388,6 +389,17 @@ impl Submitter {
         change: Change,
     ) -> Result<SubmitOutcome, SubmitError> {
         self.linearize().await?;
+        if matches!(change, Change::Delete { .. }) {
+            check_prevent_destroy(&self.replica, (&context.namespace, &context.name))?;
+        }
+        self.commit_change(context, change).await
+    }
+
+    async fn commit_change(
+        &self,
+        context: &ChangeContext,
+        change: Change,
+    ) -> Result<SubmitOutcome, SubmitError> {
         self.deduplicated(context.request, async {
             if context.base.is_some() {
                 self.stack(context)?;

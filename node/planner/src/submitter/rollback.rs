@@ -8,6 +8,7 @@ use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
 use crate::preview::check_removals;
 use crate::submit::error::SubmitError;
+use crate::submit::language::require_template;
 use crate::submit::prepare::Compiler;
 use crate::submit::reader::CurrentStack;
 use crate::submit::revert::rollback_target;
@@ -66,6 +67,9 @@ impl Submitter {
         to: Option<Revision>,
         action: Option<StackAction>,
     ) -> Result<SubmitOutcome, SubmitError> {
+        // An earlier revision knows nothing of later imports, `removed` blocks or `prevent_destroy`.
+        let stack = (&*context.namespace, &*context.name);
+        require_template(&self.replica, stack, "roll back")?;
         for _ in 0..MAX_ATTEMPTS {
             self.wait_for_pending_change(&context.namespace, &context.name)
                 .await?;

@@ -224,16 +224,49 @@ fn stack_never_changes_its_language() {
 }
 
 #[test]
-fn stack_commands_roll_back_and_delete_a_configuration() {
+fn rollbacks_and_down_are_refused() {
     let project = applied(&[thing("a", "value = 1")]);
     project.write("main.tf", &(thing("a", "value = 2") + &thing("b", "")));
     project.apply();
-    project.ok(&["stack", "show", ROOT]);
-    project.ok(&["stack", "rollback", ROOT, "--to", "1", "--wait"]);
-    assert_eq!(project.cloud.names(), ["a"]);
-    assert_eq!(project.cloud.object("a")["value"], 1);
+    project.cloud.take_changes();
+    for args in [
+        &["stack", "rollback", ROOT, "--to", "1", "--wait"][..],
+        &["apply", "--yes", "--on-failure", "rollback"],
+        &["down", "--yes"],
+    ] {
+        let error = project.fails(args);
+        assert!(error.contains("Terraform configuration"), "{error}");
+    }
+    assert!(project.cloud.take_changes().is_empty());
     project.ok(&["stack", "delete", ROOT, "--wait"]);
     assert!(project.cloud.names().is_empty());
+}
+
+#[test]
+fn stack_delete_honours_prevent_destroy() {
+    let project = applied(&[thing("a", "lifecycle { prevent_destroy = true }")]);
+    let error = project.fails(&["stack", "delete", ROOT, "--wait"]);
+    assert!(error.contains("has `prevent_destroy`"), "{error}");
+    assert_eq!(project.cloud.names(), ["a"]);
+    project.edit("prevent_destroy = true", "");
+    project.destroy();
+    assert!(project.cloud.names().is_empty());
+}
+
+#[test]
+fn local_apply_does_not_continue_the_work_of_another_stack() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" {
+  provisioner "local-exec" { command = "test -e go" }
+}"#,
+    );
+    project.fails(&["apply", "--yes"]);
+    project.write("go", "");
+    let other = ["apply", ".", "--yes", "--stack", "other"];
+    let error = project.fails(&other);
+    assert!(error.contains("anneal stack pause"), "{error}");
+    project.ok(&["stack", "pause", ROOT]);
+    project.ok(&other);
 }
 
 /// Starts an apply of `a` and its dependent `b`. Returns once the provider has created `a`, and

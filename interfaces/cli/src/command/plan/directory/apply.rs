@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId};
+use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
 
 use super::change::{Change, has_setting};
 use super::{print, saved};
@@ -14,7 +14,9 @@ use crate::command::plan::request::stale_plan;
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
-use crate::follow::{CommittedChange, finish_with_goal, wait_quietly, watch_before_delete};
+use crate::follow::{
+    CommittedChange, finish_with_goal, reject_unfinished_stacks, wait_quietly, watch_before_delete,
+};
 use crate::output::{self, Out};
 
 /// Maximum number of plans that `--yes` computes while other changes keep making them stale.
@@ -82,7 +84,7 @@ pub(in crate::command::plan) async fn apply_saved(
         applier.review(&saved.request, &saved.plan).await?;
         match applier.submit(&saved.request, &saved.plan).await? {
             Submitted::Applied => applier.apply_deferred(saved.request, saved.plan).await,
-            Submitted::Stale => Err(stale_plan(&stack)),
+            Submitted::Stale(failure) => Err(failure),
         }
     }
     .await;
@@ -120,16 +122,20 @@ fn destroys_stack(request: &ConfigurationRequest) -> bool {
     has_setting(request, |it| it.destroy && it.targets.is_empty())
 }
 
-fn is_stale(error: &Error) -> bool {
-    matches!(error, Error::BaseMoved(_) | Error::AlreadyExists(_))
-        || error.refusal().is_some_and(|it| it.reason == "plan_stale")
+/// Returns the failure to report if `error` means that the plan is stale.
+fn staleness(error: &Error, stack: &StackName) -> Option<Failure> {
+    if matches!(error, Error::BaseMoved(_) | Error::AlreadyExists(_)) {
+        return Some(stale_plan(stack));
+    }
+    let refusal = error.refusal().filter(|it| it.reason == "plan_stale")?;
+    let hint = "nothing was changed; create and review a new plan";
+    Some(Failure::with_hint(refusal.message.clone(), hint))
 }
 
-#[derive(PartialEq)]
 enum Submitted {
     Applied,
-    /// The stack changed after the plan was computed, so the plan was rejected.
-    Stale,
+    /// The stack or the inputs changed after the plan was computed, so the plan was rejected.
+    Stale(Failure),
 }
 
 impl<'a> Applier<'a> {
@@ -153,10 +159,8 @@ impl<'a> Applier<'a> {
             true => MAX_ATTEMPTS,
             false => 1,
         };
-        for attempt in 0..attempts {
-            if attempt > 0 {
-                output::note("note: the stack has changed since this plan; planning again\n");
-            }
+        let mut attempt = 1;
+        loop {
             change.select_stack(self.session).await?;
             if !change.stack_exists && has_setting(&change.request, |it| it.destroy) {
                 return Err(no_stack(change));
@@ -164,11 +168,13 @@ impl<'a> Applier<'a> {
             refuse_duplicates(change.unused_state())?;
             let plan = change.plan(self.session).await?;
             self.review(&change.request, &plan).await?;
-            if self.submit(&change.request, &plan).await? == Submitted::Applied {
-                return Ok(plan);
+            match self.submit(&change.request, &plan).await? {
+                Submitted::Applied => return Ok(plan),
+                Submitted::Stale(failure) if attempt == attempts => return Err(failure),
+                Submitted::Stale(_) => attempt += 1,
             }
+            output::note("note: the stack has changed since this plan; planning again\n");
         }
-        Err(stale_plan(&change.request.stack()))
     }
 
     /// Plans and applies the blocks that `applied` deferred, until none remains.
@@ -204,7 +210,7 @@ impl<'a> Applier<'a> {
             let plan = self.session.unless_interrupted(plan).await?;
             let plan = plan.map_err(print::rejection)?;
             self.review_deferred(&request, &plan).await?;
-            if self.submit(&request, &plan).await? == Submitted::Stale {
+            if let Submitted::Stale(_) = self.submit(&request, &plan).await? {
                 return Err(incomplete(
                     "the stack changed before the deferred blocks were applied",
                 ));
@@ -235,8 +241,9 @@ impl<'a> Applier<'a> {
     /// Shows `plan`, and asks for confirmation unless the plan changes nothing.
     async fn review(&self, request: &ConfigurationRequest, plan: &ConfigurationPlan) -> Outcome {
         print::require_applicable(plan)?;
-        self.show(plan)?;
         let stack = request.stack();
+        reject_unfinished_stacks(self.session, &stack).await?;
+        self.show(plan)?;
         let question = if destroys_stack(request) {
             format!("Destroy stack {stack} and all its resources?")
         } else if plan.summary.has_changes {
@@ -283,8 +290,11 @@ impl<'a> Applier<'a> {
             .client
             .apply_configuration(&request_id, request, plan);
         let reply = match session.unless_interrupted(reply).await? {
-            Err(error) if is_stale(&error) => return Ok(Submitted::Stale),
-            reply => reply.map_err(print::rejection)?,
+            Ok(reply) => reply,
+            Err(error) => {
+                let stale = staleness(&error, stack).map(Submitted::Stale);
+                return stale.ok_or_else(|| print::rejection(error));
+            }
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
         // A refresh could start repairs that the plan did not list.
