@@ -63,7 +63,8 @@ const TIPS: &[(&[&str], &str)] = &[
     ),
     (
         &["workspace"],
-        "to keep environments apart, give their stacks different names or pass --namespace NAME",
+        "to keep environments apart, set TF_WORKSPACE for .tf files, give the stacks different \
+         names, or pass --namespace NAME",
     ),
     (
         &["ps", "ls", "list", "status", "get"],

@@ -1,6 +1,6 @@
 //! Plans against an existing stack.
 
-use anneal_test_configurations::Project;
+use anneal_test_configurations::{Project, ROOT};
 use serde_json::json;
 
 const CHAIN: &str = r#"
@@ -201,4 +201,22 @@ fn import_block_adopts_the_object_and_then_updates_it() {
     project.apply();
     assert_eq!(project.cloud.take_changes(), ["update a"]);
     project.assert_no_changes();
+}
+
+#[test]
+fn recently_checked_objects_are_read_only_if_they_change() {
+    let other = THING.replace("\"a\"", "\"b\"").replace("= 1", "= 5");
+    let project = Project::new(&format!("{THING}{other}"));
+    let project = project.with_provider().served();
+    project.ok(&["apply", "--yes", "--observe-interval", "1000h"]);
+    project.ok(&["stack", "check", ROOT]);
+    let reads = |args: &[&str], actions: &[&str]| {
+        project.take_calls();
+        assert_eq!(project.actions(args), actions);
+        project.take_calls().get("ReadResource").copied()
+    };
+    assert_eq!(reads(&[], &[]), None);
+    assert_eq!(reads(&["--refresh"], &[]), Some(2));
+    project.edit("value = 1", "value = 2");
+    assert_eq!(reads(&[], &["rehearsal_thing.a: update"]), Some(1));
 }
