@@ -65,6 +65,10 @@ pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Bloc
         let nested = block.and_then(|block| block.blocks.get(&**name));
         match (stored.get(&**name), nested) {
             (None, _) if value.is_null() => true,
+            // An absent group is an object whose members are all absent.
+            (None, Some(nested)) if nested.nesting == Nesting::Group => {
+                members_equal(value, &Values::new(), Some(&nested.block))
+            }
             (None, _) => (block.is_none() || nested.is_some()) && value.known_length() == Some(0),
             (Some(Json::Object(json)), Some(nested)) if nested.nesting != Nesting::Map => {
                 members_equal(value, json, Some(&nested.block))
