@@ -16,10 +16,6 @@ use crate::provider::Provider;
 /// [`is_hosted`]).
 pub const HOSTS: &str = "hosted";
 
-/// The reserved property in which a Terraform configuration passes information to the plugin host.
-/// The property is not part of any schema, and `ignore_changes` never applies to it.
-pub const TERRAFORM_PROPERTY: &str = "$terraform";
-
 /// Returns `true` if the type comes from a provider plugin. All other type names contain `::`.
 pub fn is_hosted(type_name: &str) -> bool {
     !type_name.contains("::")

@@ -4,10 +4,9 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::hosts::TERRAFORM_PROPERTY;
 use crate::path::{PropertyPath, Step};
 use crate::request::{Prior, Values};
-use crate::schema::SUSPENDED;
+use crate::schema::{SUSPENDED, TERRAFORM_PROPERTY};
 
 /// A set of property paths whose changes are ignored after the object is created.
 ///

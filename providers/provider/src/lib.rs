@@ -66,8 +66,8 @@ pub use heat::{
 pub use hidden_modes::companion_main;
 pub use host_lock::HostLock;
 pub use hosts::{
-    DownloadOutcome, HOSTS, Hosts, PluginDownload, PluginPeers, TERRAFORM_PROPERTY, hosted_id,
-    is_hosted, own_id, shown_id,
+    DownloadOutcome, HOSTS, Hosts, PluginDownload, PluginPeers, hosted_id, is_hosted, own_id,
+    shown_id,
 };
 pub use http::{HttpProvider, choose_tls, client_for};
 pub use identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
@@ -86,7 +86,8 @@ pub use request::{
 };
 pub use schema::{
     AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,
-    PropertySchema, ReadOnly, Reference, SUSPENDED, Scope, TypeSchema, When, nearest,
+    PropertySchema, ReadOnly, Reference, SUSPENDED, Scope, TERRAFORM_PROPERTY, TypeSchema, When,
+    nearest,
 };
 pub use shell::{ShellCommand, ShellExit};
 pub use signal_token::{

@@ -114,6 +114,10 @@ pub struct TypeSchema {
 /// The property that is set on resources while their stack is suspended.
 pub const SUSPENDED: &str = "suspended";
 
+/// The reserved property in which a Terraform configuration passes information to the plugin host.
+/// The property is not part of any schema, and `ignore_changes` never applies to it.
+pub const TERRAFORM_PROPERTY: &str = "$terraform";
+
 /// An implicit dependency on every resource of `type_name` whose value at `others` equals this
 /// resource's value at `own`. For example, a port waits for the subnets of its network.
 ///
