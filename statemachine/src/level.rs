@@ -136,8 +136,7 @@ pub enum Feature {
     /// If a resource changes back to an earlier type, the replaced objects of that type are deleted
     /// before the new object is created.
     EarlierTypeDeletedFirst,
-    /// Stacks can be declared by Terraform configurations, whose plans dictate actions. An instance
-    /// that is due for replacement is deleted before a replaced dependency even without a reference.
+    /// Stacks can be declared by Terraform configurations, whose plans dictate actions.
     Configurations,
 }
 

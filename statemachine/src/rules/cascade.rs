@@ -6,8 +6,7 @@
 use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
-use crate::level::Feature;
-use crate::row::{Action, ReportedDrift};
+use crate::row::Action;
 use crate::rules::delete::deletes_before_create;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
@@ -36,8 +35,7 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     let is_first = row.in_flight().is_some_and(|flight| flight.first_delete);
     let is_broken = row.tainted || (row.delete_begun && !is_first);
     let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
-    let is_due = row.drift == Some(ReportedDrift::Replaced) && state.has(Feature::Configurations);
-    let first = match is_obsolete || is_due {
+    let first = match is_obsolete {
         true => required.next(),
         false => required.find(|required| refers_to(state, id, owner_of(*required))),
     }?;
