@@ -141,7 +141,8 @@ fn replace_flag_also_replaces_triggered_dependents() {
             "lifecycle { replace_triggered_by = [rehearsal_thing.a] }",
         ),
     ]);
-    let changes = ["delete b", "delete a", "create a", "create b"];
+    // Unlike OpenTofu, Anneal deletes `b` last, because `b` references no attribute of `a`.
+    let changes = ["delete a", "create a", "delete b", "create b"];
     assert_applies(&project, &["-replace=rehearsal_thing.a"], &changes);
     project.edit("value = 1", "value = 2");
     assert_applies(&project, &[], &["update a", "delete b", "create b"]);
