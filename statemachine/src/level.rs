@@ -138,6 +138,9 @@ pub enum Feature {
     EarlierTypeDeletedFirst,
     /// Stacks can be declared by Terraform configurations, whose plans dictate actions.
     Configurations,
+    /// Stacks can read the outputs of other stacks. Older members would forward such a submission
+    /// without the caller's roles.
+    StackOutputs,
 }
 
 impl Feature {
@@ -188,6 +191,7 @@ impl Feature {
             | Self::RolloutsDelayDeletion
             | Self::EarlierTypeDeletedFirst
             | Self::Configurations
+            | Self::StackOutputs
             | Self::NamedGroupMembers => 2,
         }
     }

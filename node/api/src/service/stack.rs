@@ -62,6 +62,7 @@ pub(crate) fn snapshot_stack(
         paused: view.row.paused,
         drifted: view.drifted as u64,
         held: view.held as u64,
+        out_of_date: Vec::new(),
     };
     Some(StackSnapshot {
         stack,
