@@ -167,6 +167,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         "anneal.peer.v1.Programs",
         &[("Offered", Member), ("Send", Member)],
     ),
+    ("anneal.peer.v1.LateInputs", &[("Evaluate", Member)]),
     (
         "anneal.engine.v1.Engines",
         &[("Register", Member), ("Attach", Member)],

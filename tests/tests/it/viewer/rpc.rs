@@ -21,7 +21,7 @@ static PROTOCOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(anneal_proto::DESCRIPTORS).expect("descriptors"));
 
 /// The methods of each service that a viewer may not call.
-const DENIED: [(&str, &str); 10] = [
+const DENIED: [(&str, &str); 11] = [
     (
         "anneal.v1.Stacks",
         "Submit Preview Validate Delete Pause Resume Cancel Rollback Check Suspend BeginCheck \
@@ -51,6 +51,7 @@ const DENIED: [(&str, &str); 10] = [
         "Admit Enlist Identify Meet TakeBack",
     ),
     ("anneal.peer.v1.Programs", "Offered Send"),
+    ("anneal.peer.v1.LateInputs", "Evaluate"),
     ("anneal.engine.v1.Engines", "Register Attach"),
 ];
 
