@@ -42,7 +42,7 @@ COST_release = A release build takes about 12 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -208,10 +208,11 @@ bench-calls: setup ## Measure call concurrency against the simulated cloud, and 
 	@$(CARGO) build --release --locked -p anneal-tests --bin cloud
 	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- calls
 
-bench-beside: setup ## Compare with Terraform or OpenTofu, if installed, on the same graphs and AWS resources
-	@$(CARGO) build --release --locked -p anneal --bin anneal
-	@moto=$$(scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto") && \
-		$(CARGO) run --release --locked -p anneal-tests --bin bench -- beside --moto "$$moto"
+bench-beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
+	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
+
+bench-beside-graphs: build ## Compare templates with Terraform or OpenTofu, if installed, on the same dependency graphs
+	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- beside
 
 bench-hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
 	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)

@@ -53,6 +53,7 @@ class Moto:
         self.program = program
         self.process: subprocess.Popen[bytes] | None = None
         self.port = 0
+        self.request_count = 0
         self.lock = threading.Lock()
 
     def start(self) -> None:
@@ -73,17 +74,19 @@ class Moto:
         raise RuntimeError(f"{self.program} did not start")
 
     def request(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> Response:
+        # Moto is not thread-safe: a listing fails if another request adds an object meanwhile.
         with self.lock:
             if self.process is None:
                 self.start()
-        connection = http.client.HTTPConnection("127.0.0.1", self.port)
-        connection.request(method, path, body, headers)
-        reply = connection.getresponse()
+            self.request_count += 1
+            connection = http.client.HTTPConnection("127.0.0.1", self.port)
+            connection.request(method, path, body, headers)
+            reply = connection.getresponse()
+            content = reply.read()
+            connection.close()
         copied = {k: v for k, v in reply.getheaders() if k.lower() not in TRANSPORT_HEADERS}
         # Moto reports unimplemented operations as 500, which the AWS SDK retries for minutes.
-        result = response(min(reply.status, 499), reply.read(), copied)
-        connection.close()
-        return result
+        return response(min(reply.status, 499), content, copied)
 
     def stop(self) -> None:
         if self.process is not None:

@@ -4,7 +4,7 @@
 use std::{
     fmt::Write as _,
     fs,
-    path::{Path, PathBuf},
+    path::Path,
     process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
@@ -14,13 +14,11 @@ use clap::Args;
 use tempfile::TempDir;
 
 use super::{
-    aws,
     markdown::{figure, head, row},
     operation::STACK,
     shape::{Change, Shape},
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{Testbed, at_least_one},
 };
-use crate::Variables;
 
 /// Interval between checks for whether the Terraform process has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -45,13 +43,6 @@ pub struct Flags {
     /// Timeout for each measurement, in seconds
     #[arg(long, default_value_t = 900)]
     time_limit: u64,
-    /// Path to a fake AWS server (`moto_server`). If set, also benchmark both tools with the
-    /// Terraform AWS provider
-    #[arg(long, value_name = "PROGRAM")]
-    moto: Option<PathBuf>,
-    /// Number of AWS objects to create with `--moto`
-    #[arg(long, default_value_t = 200, value_parser = at_least_one())]
-    objects: usize,
 }
 
 /// The duration in seconds of each operation that completed, and the error, if any, that aborted
@@ -117,13 +108,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     for reason in reasons {
         println!("\n{reason}");
     }
-    match (&flags.moto, peer) {
-        (Some(moto), Some(peer)) => {
-            let members = ClusterFlags::new(flags.members, flags.time_limit);
-            aws::run(moto, peer, flags.objects, &members)
-        }
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 fn find_peer() -> Option<&'static str> {
@@ -162,7 +147,7 @@ fn measure_peer(program: &str, shape: Shape, size: usize, timeout: Duration) -> 
             fs::write(&path, configuration(shape, size, change)).map_err(|error| error.to_string())
         };
         put(Change::Nothing)?;
-        let run = |args: &[&str]| run_timed(program, dir.path(), args, &Variables::new(), timeout);
+        let run = |args: &[&str]| run_timed(program, dir.path(), args, timeout);
         run(&["init", "-input=false"])?;
         let apply = ["apply", "-auto-approve", "-input=false"];
         seconds.push(run(&apply)?);
@@ -179,20 +164,13 @@ fn measure_peer(program: &str, shape: Shape, size: usize, timeout: Duration) -> 
 }
 
 /// Runs `program` to completion and returns the elapsed seconds. Kills the process after `timeout`.
-pub(super) fn run_timed(
-    program: &str,
-    dir: &Path,
-    args: &[&str],
-    variables: &Variables,
-    timeout: Duration,
-) -> Result<f64, String> {
+fn run_timed(program: &str, dir: &Path, args: &[&str], timeout: Duration) -> Result<f64, String> {
     let description = format!("{program} {}", args[0]);
     let start = Instant::now();
     let mut child = Command::new(program)
         .args(args)
         .arg("-no-color")
         .current_dir(dir)
-        .envs(variables.iter().cloned())
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())

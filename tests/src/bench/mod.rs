@@ -4,7 +4,6 @@
 //! indexes and phases, and read the members' `/proc` entries. Because they do not depend on member
 //! internals, they would work with any implementation of the same CLI.
 
-mod aws;
 pub mod beside;
 pub mod browser;
 pub mod calls;

@@ -56,10 +56,6 @@ impl ClusterFlags {
     pub(super) fn count(&self) -> usize {
         self.members
     }
-
-    pub(super) fn time_limit(&self) -> Duration {
-        Duration::from_secs(self.time_limit)
-    }
 }
 
 /// A running cluster and a CLI connected to all its members. Dropping the testbed stops the members
