@@ -39,14 +39,23 @@ pub struct Options {
     /// Defers the blocks whose instances or providers are unknown until other changes are applied.
     /// See [`Plan::deferred`](crate::Plan::deferred).
     pub allow_deferral: bool,
-    /// Identifies the instances that are planned as unchanged without any provider call.
+    /// Identifies the instances that are planned as unchanged without any provider call, and the
+    /// objects whose deletion is planned without a refresh.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
 }
 
 /// The configurations with which the stored objects were last applied.
 pub trait AppliedConfigs: Send + Sync {
-    /// Returns whether the object is known to match its stored state, and was applied with this
-    /// configuration, this provider configuration and the current provider version.
+    /// Returns whether the object at `address` in the prior state is known to match that state, and
+    /// was applied with this provider configuration and the current provider version.
+    fn is_current(
+        &self,
+        address: &InstanceAddress,
+        provider: &ProviderInstance,
+        provider_config: &Value,
+    ) -> bool;
+
+    /// Returns whether a [current](Self::is_current) object was applied with this configuration.
     ///
     /// The planner itself accounts for taints, forced replacements and changes of sensitivity.
     fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool;
@@ -66,6 +75,4 @@ pub struct ConfiguredInstance<'a> {
     pub schema: &'a Schema,
     /// The wholly known body with its marks, before `ignore_changes`.
     pub config: &'a Value,
-    pub provider: &'a ProviderInstance,
-    pub provider_config: &'a Value,
 }

@@ -47,13 +47,22 @@ impl Applied {
 }
 
 impl AppliedConfigs for Applied {
-    fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool {
-        self.0.get(instance.address).is_some_and(|applied| {
-            let block = Some(&instance.schema.block);
-            applied.provider == *instance.provider
-                && members_equal(instance.config, &applied.properties, block)
-                && members_equal(instance.provider_config, &applied.provider_config, None)
+    fn is_current(
+        &self,
+        address: &InstanceAddress,
+        provider: &ProviderInstance,
+        provider_config: &Value,
+    ) -> bool {
+        self.0.get(address).is_some_and(|applied| {
+            applied.provider == *provider
+                && members_equal(provider_config, &applied.provider_config, None)
         })
+    }
+
+    fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool {
+        let block = Some(&instance.schema.block);
+        let applied = self.0.get(instance.address);
+        applied.is_some_and(|applied| members_equal(instance.config, &applied.properties, block))
     }
 }
 

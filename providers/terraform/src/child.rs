@@ -1,7 +1,6 @@
 //! Runs a plugin as a child of this process, for commands that apply no changes and therefore need
 //! no supervisor.
 
-use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
@@ -24,8 +23,7 @@ pub struct ChildPlugin {
 }
 
 impl ChildPlugin {
-    /// Starts `executable` in `directory`, with `variables` added to the environment. `name`
-    /// identifies the provider in messages.
+    /// Starts `executable` in `directory`. `name` identifies the provider in messages.
     ///
     /// The plugin is killed when the thread that polls this future exits, so run the future on a
     /// long-lived thread.
@@ -38,7 +36,6 @@ impl ChildPlugin {
         name: &str,
         executable: &Path,
         directory: &Path,
-        variables: &[(OsString, OsString)],
     ) -> Result<Self, StartError> {
         let spec = PluginSpec {
             executable: executable.to_owned(),
@@ -55,7 +52,6 @@ impl ChildPlugin {
         })?;
         let mut command = command(&companion.program, &spec, sockets.path());
         without_credentials(&mut command)
-            .envs(variables.iter().cloned())
             .current_dir(directory)
             .kill_on_drop(true);
         let process = PluginProcess::spawn(&spec, command).await?;

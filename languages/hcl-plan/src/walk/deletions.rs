@@ -62,6 +62,7 @@ impl<'a> Walk<'a> {
         let orphans = orphans.into_iter();
         let tasks = orphans.filter_map(|(address, moved)| self.deletion(address, moved));
         let mut tasks: Vec<_> = tasks.collect();
+        self.skip_refresh_of_current(&mut tasks);
         self.load_prior(&mut tasks);
         tasks.retain(|task| task.prior.is_some());
         let refreshed =
@@ -76,6 +77,8 @@ impl<'a> Walk<'a> {
             .map(|task| self.removal(task, Action::Forget))
             .collect();
         for task in &mut tasks {
+            // The provider plans every deletion, because the provider may reject the deletion.
+            task.is_settled = false;
             if (task.resource).is_some_and(|it| it.block.lifecycle.prevent_destroy) {
                 self.report_for(task, [prevented_destroy("deletes")]);
             }

@@ -1,19 +1,22 @@
-//! Plans the instances that the caller knows to be unchanged, without any provider call.
+//! Spares the provider calls for the objects that the caller knows to match their stored state.
 
 use anneal_hcl_value::{Value, convert};
 
-use super::task::InstanceTask;
+use super::task::{InstanceTask, Task};
 use super::{Mode, Walk};
 use crate::changes::{Action, ResourceChange};
-use crate::options::{AppliedConfigs, ConfiguredInstance};
+use crate::options::ConfiguredInstance;
 
 impl<'a> Walk<'a> {
+    /// Plans the unchanged instances. A destroy plan only needs their stored values.
     pub(super) fn skip_unchanged(&self, tasks: &mut [InstanceTask<'a>]) {
-        let (Some(applied), Mode::Plan) = (&self.options.applied, self.mode) else {
-            return;
-        };
+        match self.mode {
+            Mode::Plan => {}
+            Mode::Destroy => return self.skip_refresh_of_current(tasks),
+            Mode::Validate | Mode::Console => return,
+        }
         for task in tasks.iter_mut().filter(|task| !task.failed) {
-            let Some(value) = self.unchanged_value(task, &**applied) else {
+            let Some(value) = self.unchanged_value(task) else {
                 continue;
             };
             let Some(prior) = &mut task.prior else {
@@ -29,32 +32,49 @@ impl<'a> Walk<'a> {
         }
     }
 
+    /// Settles the tasks whose stored objects need neither an upgrade nor a refresh.
+    pub(super) fn skip_refresh_of_current<D>(&self, tasks: &mut [Task<'a, D>]) {
+        for task in tasks.iter_mut().filter(|task| !task.failed) {
+            if let (Some(value), Some(prior)) = (self.current_value(task), &mut task.prior) {
+                prior.value = value;
+                task.is_settled = true;
+            }
+        }
+    }
+
     /// Returns the stored value with the schema's type and marks, if the instance is unchanged.
-    fn unchanged_value(
-        &self,
-        task: &InstanceTask<'a>,
-        applied: &dyn AppliedConfigs,
-    ) -> Option<Value> {
-        let (prior, resource_type) = (task.prior.as_ref()?, &task.resource_type);
-        let address = task.previous_address.as_ref().unwrap_or(&task.address);
-        let is_candidate = address.resource.type_name == task.address.resource.type_name
-            && prior.provider == task.provider
-            && prior.schema_version == resource_type.schema.version
-            && task.config.is_wholly_known()
-            && matches!(self.requested_replacement(task), Ok(None));
+    fn unchanged_value(&self, task: &InstanceTask<'a>) -> Option<Value> {
+        let (applied, resource_type) = (self.options.applied.as_ref()?, &task.resource_type);
         let instance = ConfiguredInstance {
-            address,
+            address: task.previous_address.as_ref().unwrap_or(&task.address),
             schema: &resource_type.schema,
             config: &task.config,
-            provider: &task.provider,
-            provider_config: self.plan.provider_configs.get(&task.provider)?,
         };
-        if !is_candidate || !applied.is_unchanged(&instance) {
+        let before = self.current_value(task)?;
+        let is_unchanged = task.config.is_wholly_known()
+            && matches!(self.requested_replacement(task), Ok(None))
+            && applied.is_unchanged(&instance);
+        if !is_unchanged {
+            return None;
+        }
+        let after = resource_type.mark(&before.unmark_deep().0, &task.config);
+        (before.marked_paths() == after.marked_paths()).then_some(before)
+    }
+
+    /// Returns the stored value with the schema's type and marks, if the object matches that value.
+    fn current_value<D>(&self, task: &Task<'a, D>) -> Option<Value> {
+        let applied = self.options.applied.as_ref()?;
+        let (prior, resource_type) = (task.prior.as_ref()?, &task.resource_type);
+        let address = task.previous_address.as_ref().unwrap_or(&task.address);
+        let provider_config = self.plan.provider_configs.get(&task.provider)?;
+        let is_current = address.resource.type_name == task.address.resource.type_name
+            && prior.provider == task.provider
+            && prior.schema_version == resource_type.schema.version
+            && applied.is_current(address, &task.provider, provider_config);
+        if !is_current {
             return None;
         }
         let value = convert(&prior.value.unmark_deep().0, resource_type.ty()).ok()?;
-        let before = resource_type.mark(&value, &prior.value);
-        let after = resource_type.mark(&value, &task.config);
-        (before.marked_paths() == after.marked_paths()).then_some(before)
+        Some(resource_type.mark(&value, &prior.value))
     }
 }

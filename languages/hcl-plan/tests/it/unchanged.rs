@@ -2,14 +2,20 @@
 
 use std::sync::Arc;
 
-use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance};
+use anneal_hcl_config::address::InstanceAddress;
+use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
+use anneal_hcl_value::Value;
 
 use crate::harness::{Setup, actions};
 
-/// Declares every instance unchanged whose `name` is `same`.
+/// Declares `fake_server.a` current, and unchanged if its `name` is `same`.
 struct SameName;
 
 impl AppliedConfigs for SameName {
+    fn is_current(&self, address: &InstanceAddress, _: &ProviderInstance, _: &Value) -> bool {
+        address.to_string() == "fake_server.a"
+    }
+
     fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool {
         instance.config.get("name").and_then(|it| it.as_str()) == Some("same")
     }
@@ -39,6 +45,22 @@ fn an_unchanged_instance_is_neither_refreshed_nor_planned() {
         log.contains("plan fake_server.b") && !log.contains("fake_server.a"),
         "{log}"
     );
+}
+
+#[test]
+fn deletion_of_a_current_object_is_planned_without_a_refresh() {
+    let state = Setup::new(SERVERS).apply();
+    for (source, destroy) in [(SERVERS, true), ("", false)] {
+        let mut setup = Setup::new(source);
+        setup.options.applied = Some(Arc::new(SameName));
+        setup.options.destroy = destroy;
+        // A refresh finds either object gone, and then plans no deletion.
+        setup.fake.drift.insert("fake_server.a", None);
+        setup.fake.drift.insert("fake_server.b", None);
+        assert_eq!(actions(&setup.plan(&state)), ["fake_server.a delete"]);
+        let log = setup.fake.log.take().join("\n");
+        assert!(log.contains("plan fake_server.a"), "{log}");
+    }
 }
 
 #[test]

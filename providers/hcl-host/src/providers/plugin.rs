@@ -1,7 +1,6 @@
 //! The package, schemas and processes of a provider, each obtained once.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::sync::{Arc, Mutex};
 
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
@@ -128,7 +127,7 @@ impl Plugin {
     }
 
     async fn start(&self, package: Arc<ProviderPackage>) -> Result<ChildPlugin, String> {
-        let (options, variables) = (self.options.clone(), self.variables());
+        let options = self.options.clone();
         let name = self.requirement.source.to_string();
         // A separate task runs on the runtime's worker thread, which outlives the calling thread.
         let process = tokio::spawn(async move {
@@ -137,28 +136,10 @@ impl Plugin {
                 directory,
                 ..
             } = &options;
-            ChildPlugin::start(companion, &name, &package.program, directory, &variables).await
+            ChildPlugin::start(companion, &name, &package.program, directory).await
         });
         let process = process.await.map_err(|error| error.to_string())?;
         process.map_err(|error| error.to_string())
-    }
-
-    /// Returns defaults for the plugin's environment. Without them, the plugin SDKs format a trace
-    /// of every call, which nothing reads.
-    fn variables(&self) -> Vec<(OsString, OsString)> {
-        let kind = self
-            .requirement
-            .source
-            .kind()
-            .to_uppercase()
-            .replace('-', "_");
-        let defaults = [
-            ("TF_LOG_SDK".to_owned(), "error"),
-            (format!("TF_LOG_PROVIDER_{kind}"), "error"),
-        ];
-        let defaults = defaults.map(|(name, value)| (OsString::from(name), OsString::from(value)));
-        let is_unset = |(name, _): &(OsString, _)| !self.options.variables.contains_key(name);
-        defaults.into_iter().filter(is_unset).collect()
     }
 }
 

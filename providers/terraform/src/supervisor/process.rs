@@ -45,6 +45,9 @@ const REMOVED_VARIABLES: [&str; 4] = [
     "PLUGIN_UNIX_SOCKET_GROUP",
     "TF_REATTACH_PROVIDERS",
 ];
+/// The default log level of plugins. Without a level, the plugin SDKs format a trace of every call
+/// and HTTP request, which nothing reads.
+const LOG_LEVEL: &str = "warn";
 /// Prefix of the line printed instead of a handshake when the plugin cannot be executed. The errno
 /// follows.
 const EXEC_FAILED_PREFIX: &str = "anneal-not-run|";
@@ -262,10 +265,24 @@ pub(crate) fn command(
     for name in REMOVED_VARIABLES {
         command.env_remove(name);
     }
+    for name in log_level_variables(&spec.executable) {
+        if std::env::var_os(&name).is_none() {
+            command.env(name, LOG_LEVEL);
+        }
+    }
     if let Some(directory) = &spec.directory {
         command.current_dir(directory).env("PWD", directory);
     }
     command
+}
+
+/// Returns the names of the variables that set the log levels of the SDK and of the provider.
+fn log_level_variables(executable: &Path) -> impl Iterator<Item = String> {
+    let file = executable.file_name().and_then(|name| name.to_str());
+    let kind = file.and_then(|name| name.strip_prefix("terraform-provider-")?.split('_').next());
+    let provider =
+        kind.map(|it| format!("TF_LOG_PROVIDER_{}", it.replace('-', "_").to_uppercase()));
+    provider.into_iter().chain(["TF_LOG_SDK".to_owned()])
 }
 
 /// Reads the plugin's handshake line and connects to the advertised socket.

@@ -219,4 +219,7 @@ fn recently_checked_objects_are_read_only_if_they_change() {
     assert_eq!(reads(&["--refresh"], &[]), Some(2));
     project.edit("value = 1", "value = 2");
     assert_eq!(reads(&[], &["rehearsal_thing.a: update"]), Some(1));
+    let deletions = ["rehearsal_thing.a: delete", "rehearsal_thing.b: delete"];
+    assert_eq!(reads(&["--destroy"], &deletions), None);
+    assert_eq!(reads(&["--destroy", "--refresh"], &deletions), Some(2));
 }
