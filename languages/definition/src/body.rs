@@ -15,7 +15,8 @@
 //! The body of an external resource starts with `"external":ID`, the id of the existing object. A
 //! resource with a configured provider also has `"provider":{"config":C,"secrets":N}`. `C` is the
 //! public part of the configuration, and the optional `N` names the hidden parameter that holds the
-//! secret part.
+//! secret part. If the configuration reads resources, the provider starts with `"computed":E`, where
+//! `E` is a map with the public expressions.
 
 use serde_json::{Map, Value as Json};
 
@@ -117,6 +118,15 @@ pub fn encode_provider(config: &Value, secrets: Option<&str>) -> String {
         write_text(secrets, &mut out);
     }
     out.push('}');
+    out
+}
+
+/// Encodes a provider configuration that reads resources. `computed` holds the public expressions.
+pub fn encode_computed_provider(computed: &Entries, config: &Value, secrets: &str) -> String {
+    let mut out = String::from("{\"computed\":");
+    write_entries(computed, |_| KeyOrder::Sorted, KeyOrder::Sorted, &mut out);
+    out.push(',');
+    out.push_str(&encode_provider(config, Some(secrets))[1..]);
     out
 }
 
@@ -341,6 +351,18 @@ pub fn external_id(body: &[u8]) -> Option<String> {
 
 /// Decodes the public provider configuration and the name of the parameter that holds its secrets.
 pub fn decode_provider(body: &[u8]) -> Result<Option<(Value, Option<String>)>, BodyError> {
+    Ok(decode_provider_parts(body)?.map(|parts| (parts.config, parts.secrets)))
+}
+
+/// The `provider` member of a resource body.
+pub(crate) struct ProviderParts {
+    pub(crate) config: Value,
+    /// The public expressions, encoded like the body of an output.
+    pub(crate) computed: Option<Vec<u8>>,
+    pub(crate) secrets: Option<String>,
+}
+
+pub(crate) fn decode_provider_parts(body: &[u8]) -> Result<Option<ProviderParts>, BodyError> {
     let Some(provider) = fields(body)?.remove("provider") else {
         return Ok(None);
     };
@@ -355,8 +377,13 @@ pub fn decode_provider(body: &[u8]) -> Result<Option<(Value, Option<String>)>, B
         Some(Json::String(name)) => Some(name),
         Some(_) => return Err(BodyError::Malformed("provider `secrets` is not a string")),
     };
-    // The configuration is fully evaluated at compile time, so it contains no calls.
-    Ok(Some((decode(config, |_| None)?, secrets)))
+    let computed = provider.remove("computed");
+    Ok(Some(ProviderParts {
+        // The constant part contains no calls.
+        config: decode(config, |_| None)?,
+        computed: computed.map(|it| format!("{{\"v\":{VERSION},\"value\":{it}}}").into_bytes()),
+        secrets,
+    }))
 }
 
 /// Decodes the value of an output.

@@ -25,6 +25,49 @@ pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
 /// The keys that are stored with a provider's secrets, but are not secret and never reach a plugin.
 pub const RESERVED_KEYS: [&str; 3] = [PLUGIN_KEY, DIRECTORY_KEY, DESTROY_PROVISIONERS_KEY];
 
+/// Key of the encoded secret expressions among a provider's secrets, for
+/// [`crate::Evaluator::evaluate_output`].
+pub const COMPUTED_KEY: &str = "$computed";
+
+/// The hidden parameter that marks a stack whose providers may read resources.
+pub const COMPUTED_MARKER: &str = "$computed_providers";
+
+/// Prefix of the type names of Terraform data sources.
+pub const DATA_SOURCE_PREFIX: &str = "data.";
+
+/// JSON pointers to the keys by which common providers select the location of their objects.
+pub const LOCATION_POINTERS: [&str; 16] = [
+    "/account_id",
+    "/address",
+    "/api_url",
+    "/base_url",
+    "/endpoint",
+    "/host",
+    "/hostname",
+    "/kubernetes/0/host",
+    "/kubernetes/host",
+    "/project",
+    "/region",
+    "/server",
+    "/subscription_id",
+    "/tenant_id",
+    "/uri",
+    "/url",
+];
+
+/// Returns whether the value at `pointer` in a configuration selects a location.
+pub fn is_location(pointer: &str) -> bool {
+    LOCATION_POINTERS.contains(&pointer)
+}
+
+/// Returns whether one of two JSON pointers selects a value that contains the other.
+pub fn overlaps(one: &str, other: &str) -> bool {
+    let contains = |outer: &str, inner: &str| {
+        (inner.strip_prefix(outer)).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    contains(one, other) || contains(other, one)
+}
+
 /// The registry used for addresses without a host name.
 const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
 
@@ -33,8 +76,9 @@ static NO_SECRETS: Json = Json::Null;
 /// The provider configuration stored in a definition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProviderConfig {
-    /// The non-secret part of the configuration.
+    /// The constant, non-secret part of the configuration.
     pub public: Json,
+    computed: Option<Vec<u8>>,
     /// The name of the hidden parameter that holds the secret part.
     secrets: Option<String>,
 }
@@ -47,11 +91,18 @@ impl ProviderConfig {
     ///
     /// Returns an error if the body cannot be decoded.
     pub fn of(body: &[u8]) -> Result<Option<Self>, EvaluateError> {
-        let found = body::decode_provider(body)?;
-        Ok(found.map(|(open, secrets)| Self {
-            public: open.to_json(),
-            secrets,
+        let found = body::decode_provider_parts(body)?;
+        Ok(found.map(|parts| Self {
+            public: parts.config.to_json(),
+            computed: parts.computed,
+            secrets: parts.secrets,
         }))
+    }
+
+    /// Returns the encoded public expressions, for [`crate::Evaluator::evaluate_output`]. Returns
+    /// `None` only if no part of the configuration, public or secret, reads a resource.
+    pub fn computed(&self) -> Option<&[u8]> {
+        self.computed.as_deref()
     }
 
     /// Looks up the secret part of the configuration. Returns null if the configuration has no
@@ -66,7 +117,7 @@ impl ProviderConfig {
     /// Returns the complete configuration, with `secrets` merged in.
     pub fn with_secrets(self, secrets: &Json) -> Json {
         let mut whole = self.public;
-        merge_secrets(&mut whole, secrets);
+        merge_config(&mut whole, secrets);
         whole
     }
 
@@ -82,15 +133,16 @@ impl ProviderConfig {
     }
 }
 
-fn merge_secrets(whole: &mut Json, secrets: &Json) {
-    match (whole, secrets) {
+/// Merges a part of a configuration into `whole`, skipping null values.
+pub fn merge_config(whole: &mut Json, part: &Json) {
+    match (whole, part) {
         (_, Json::Null) => {}
-        (Json::Object(whole), Json::Object(secrets)) => {
-            for (key, secret) in secrets {
-                merge_secrets(whole.entry(key.clone()).or_insert(Json::Null), secret);
+        (Json::Object(whole), Json::Object(part)) => {
+            for (key, value) in part {
+                merge_config(whole.entry(key.clone()).or_insert(Json::Null), value);
             }
         }
-        (whole, secret) => *whole = secret.clone(),
+        (whole, part) => *whole = part.clone(),
     }
 }
 

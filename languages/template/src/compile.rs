@@ -12,6 +12,7 @@ pub(crate) mod nested;
 pub(crate) mod output;
 pub(crate) mod provider;
 pub(crate) mod resource;
+mod root;
 
 use std::cell::RefCell;
 
@@ -21,7 +22,7 @@ use anneal_definition::nested::{DeployedGroups, HEAT_FORM, NESTED, NestedView};
 use anneal_definition::order::sort_topologically;
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::{
-    Compiled, CompiledOutput, CompiledResource, Delegated, Head, Input, Moved, ParameterValue,
+    Compiled, CompiledOutput, CompiledResource, Head, Input, Moved, ParameterValue,
     ParameterValues, Position, Problem, ProblemCode, Problems,
 };
 
@@ -31,8 +32,8 @@ use self::nested::{
     Deployed, ExpandedResources, InspectionTarget, MEMBER_PREFIX, NestingLevel, SizeEstimator,
     former_names, join, keep_processed_signals,
 };
-use self::provider::providers;
 use self::resource::{Outline, ResourceCompiler, ResourceKind, StackContext};
+use self::root::RootTemplate;
 use crate::environment::Environment;
 use crate::field_path::FieldPath;
 use crate::head::{self, Sections};
@@ -152,18 +153,14 @@ fn compile_into(
         version: sections.version,
     };
     let conditions = evaluate_conditions(sections.conditions, scope, reporter);
-    let providers = providers(
-        sections.providers,
-        &environment,
+    let root = RootTemplate {
+        input,
+        sections: &sections,
+        environment: &environment,
         scope,
-        &conditions,
-        input.catalog,
-        input
-            .delegated
-            .cloned()
-            .or_else(|| Delegated::from_parameters(input.previous?)),
-        Reporter { collector, source },
-    );
+        conditions: &conditions,
+    };
+    let providers = root.providers(Reporter { collector, source });
     let former_names = former_names(sections.moved, sections.resources);
     let context = StackContext {
         environment: &environment,
@@ -191,7 +188,10 @@ fn compile_into(
     };
     let missing = match target {
         None => {
-            let mut missing = join(&mut expanded.resources, &expanded.composites, &outputs);
+            let readers = providers.secret_readers();
+            let readers = readers.map(|readers| [&outputs[..], &[readers]].concat());
+            let readers = readers.as_deref().unwrap_or(&outputs);
+            let mut missing = join(&mut expanded.resources, &expanded.composites, readers);
             // A reference to a missing group member is an error only in a resource. In an output it
             // evaluates to null.
             budget::spend(missing.len() * expanded.resources.len() / KEYS_PER_STEP).ok()?;
@@ -229,6 +229,7 @@ fn compile_into(
     } = expanded;
     custom_checks.append(&mut expanded.custom_checks);
     providers.add_files(&mut uses);
+    providers.ignore_renewals(&mut resources, input.catalog);
     uses.verbatim_nodes.sort_unstable();
     let mut moved = moved(
         sections.moved,
@@ -402,6 +403,14 @@ struct TemplateResources<'x, 't, 'a> {
     index: LookupTable<&'t str, u32>,
 }
 
+impl<'x, 't, 'a> TemplateResources<'x, 't, 'a> {
+    fn new(outlines: &'x [Outline<'t, 'a>]) -> Self {
+        let positions = outlines.iter().enumerate();
+        let index = positions.map(|(at, it)| (it.name, at as u32)).collect();
+        Self { outlines, index }
+    }
+}
+
 impl Neighbours for TemplateResources<'_, '_, '_> {
     fn neighbour(&self, name: &str) -> Neighbour<'_> {
         match self.index.get(name) {
@@ -452,15 +461,7 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
         uses: &mut Uses,
     ) -> Option<Vec<CompiledOutput>> {
         let outlines = self.outlines(compiler)?;
-        let index = outlines
-            .iter()
-            .enumerate()
-            .map(|(at, outline)| (outline.name, at as u32))
-            .collect();
-        let neighbourhood = TemplateResources {
-            outlines: &outlines,
-            index,
-        };
+        let neighbourhood = TemplateResources::new(&outlines);
         let scope = Scope {
             neighbours: &neighbourhood,
             ..self.scope

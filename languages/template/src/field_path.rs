@@ -26,6 +26,11 @@ impl<'t> FieldPath<'t> {
         self.0.pop();
     }
 
+    /// Returns whether the field is in the top-level section `name`.
+    pub(crate) fn is_in(&self, name: &str) -> bool {
+        matches!(self.0.first(), Some(Step::Key(first)) if *first == name)
+    }
+
     /// Formats the path, as in `resources.web.properties.ports[2]`.
     pub(crate) fn text(&self) -> String {
         let mut text = String::new();

@@ -153,12 +153,12 @@ fn write_without_secrets(entry: Entry<'_>, level: usize, out: &mut String) {
     }
 }
 
-/// Returns whether `entry` contains a literal secret. A `get_param` or `get_file` call reveals only
+/// Returns whether `entry` contains a literal secret. A call such as `get_param` reveals only
 /// a name, and does not count.
 fn reveals_secret(entry: Entry<'_>) -> bool {
     let value = entry.value;
     if is_secret_name(entry.name()) {
-        let indirections = ["get_param", "get_file"];
+        let indirections = ["get_param", "get_file", "get_attr", "get_resource"];
         let is_indirect =
             value.len() == 1 && indirections.iter().any(|name| value.get(name).is_some());
         return !is_indirect && value.kind() != NodeKind::Null;

@@ -13,7 +13,7 @@ use anneal_store::replica::Rows;
 use serde_json::Value;
 
 use super::secrets::texts_of;
-use crate::parameters::read_parameters;
+use crate::parameters::stored_parameters;
 
 /// The first bytes of every body that was compiled from a Terraform configuration.
 const HCL_BODY_PREFIX: &[u8] = br#"{"language":"hcl","#;
@@ -30,7 +30,7 @@ pub struct ResolvedConfig {
 impl ResolvedConfig {
     /// Resolves the provider configuration in a definition body, using the stack's parameter
     /// values. Returns `None` if the secrets are missing, which can happen after a newer revision
-    /// moves them.
+    /// moves them, or if the configuration is [computed](crate::computed).
     ///
     /// # Errors
     ///
@@ -44,13 +44,9 @@ impl ResolvedConfig {
         let Some(declared) = declared_config(schema, body) else {
             return Ok(Some(Self::default()));
         };
-        let stored = match parameters {
-            Some(digest) => rows.blob(digest)?.unwrap_or_default(),
-            None => Default::default(),
-        };
         Ok(Self::resolve(
             declared,
-            &read_parameters(&stored).unwrap_or_default(),
+            &stored_parameters(rows, parameters)?,
         ))
     }
 
@@ -66,8 +62,11 @@ impl ResolvedConfig {
     }
 
     /// Resolves a declared configuration. Returns `None` if `parameters` does not contain its
-    /// secrets.
+    /// secrets, or if the configuration is [computed](crate::computed).
     pub fn resolve(declared: ProviderConfig, parameters: &ParameterValues) -> Option<Self> {
+        if declared.computed().is_some() {
+            return None;
+        }
         let secrets = declared.secrets(parameters)?;
         Some(Self {
             secrets: hidden_texts(secrets),

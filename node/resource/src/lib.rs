@@ -5,10 +5,12 @@
 //! submissions, assignments or leases, and never changes an object.
 
 pub mod along;
+pub mod computed;
 pub mod config;
 pub mod ignore;
 pub mod mask;
 pub mod parameters;
 pub mod refer;
 pub mod secrets;
+pub mod tokens;
 pub mod values;

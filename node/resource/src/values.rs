@@ -51,7 +51,7 @@ impl ChunkValues {
         self.0.insert(resource, values);
     }
 
-    fn find(&self, reference: &Reference) -> Option<Option<StoredValue>> {
+    pub(crate) fn find(&self, reference: &Reference) -> Option<Option<StoredValue>> {
         let values = self.0.get(&reference.resource)?;
         let value = values
             .iter()

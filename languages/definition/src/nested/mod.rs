@@ -87,6 +87,7 @@ pub fn is_nested(name: &str) -> bool {
 /// secret.
 pub fn is_internal_parameter(name: &str) -> bool {
     name == NESTED
+        || name == crate::provider::COMPUTED_MARKER
         || [
             GROUP_STATE_PREFIX,
             RESOLVED_PREFIX,

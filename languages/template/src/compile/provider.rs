@@ -6,6 +6,8 @@
 //! parameter whose name is derived from the public part, so rotating a password changes no
 //! definition.
 //!
+//! The [`computed`] module handles the parts that read resources.
+//!
 //! [`Delegated`] credentials are added to the secrets of every provider with a matching source,
 //! even if no such provider is declared.
 
@@ -13,7 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::problem::Reported;
-use anneal_definition::provider::{PLUGIN_KEY, PREFIX, short_address};
+use anneal_definition::provider::{
+    COMPUTED_KEY, COMPUTED_MARKER, PLUGIN_KEY, PREFIX, short_address,
+};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     Catalog, Delegated, ParameterValue, ParameterValues, TypeSchema, body, delegated,
@@ -29,12 +33,18 @@ use crate::literal::Reporter;
 use crate::source::read;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
+mod computed;
 mod plugin;
 mod secrets;
+mod split;
 
+use computed::Expressions;
+pub(crate) use computed::may_read_resources;
 pub(crate) use plugin::provider_of;
 use plugin::{Versions, is_address, versions};
 pub use secrets::carry_provider_secrets;
+pub(crate) use split::is_secret_name;
+use split::split_secrets;
 
 const KEYS: &[&str] = &["source", "version", "config"];
 /// Number of hex digits of the digest in the name of the hidden parameter that stores a provider's
@@ -43,24 +53,6 @@ const DIGEST_CHARACTERS: usize = 32;
 /// The provider source that supports regions. `REGION` is its configuration key for the region.
 const CLOUD: &str = "openstack";
 const REGION: &str = "region_name";
-/// Substrings that mark a configuration key as secret, for every provider.
-const SECRET_WORDS: &[&str] = &[
-    "password",
-    "passwd",
-    "passcode",
-    "passphrase",
-    "secret",
-    "token",
-    "api_key",
-    "apikey",
-    "private_key",
-];
-
-/// Returns whether a configuration key holds a secret, judging by its name.
-pub(crate) fn is_secret_name(name: &str) -> bool {
-    let name = name.to_lowercase().replace('-', "_");
-    SECRET_WORDS.iter().any(|word| name.contains(word))
-}
 
 /// All providers that a template and its environments declare.
 #[derive(Default)]
@@ -70,6 +62,8 @@ pub(crate) struct Providers {
     delegated: Option<Delegated>,
     /// The files included by the configurations.
     files: BTreeMap<String, Arc<[u8]>>,
+    /// Whether a configuration refers to resources, at least under some conditions.
+    pub(crate) may_read_resources: bool,
 }
 
 /// A compiled provider declaration.
@@ -85,9 +79,12 @@ pub(crate) struct ConfiguredProvider {
     secrets: Option<(String, Json)>,
     /// The parameters that the configuration uses.
     pub(crate) parameters: BTreeSet<String>,
+    pub(crate) expressions: Expressions,
 }
 
 /// Compiles the providers of the template and the environment. The environment takes precedence.
+///
+/// Configurations can refer only to the resources in `scope`.
 pub(crate) fn providers(
     section: Option<NodeRef<'_>>,
     environment: &Environment,
@@ -152,7 +149,7 @@ impl ProviderReader<'_> {
         let mut declared = providers.by_name.values();
         if !declared.any(|found| found.as_ref().is_none_or(|found| found.source == *source)) {
             let empty = (Value::Map(Entries::new()), Map::new());
-            let configured = self.configured(source, source.clone(), empty);
+            let configured = self.configured(source, source.clone(), empty, Expressions::default());
             providers.by_name.insert(source.clone(), Some(configured));
         }
     }
@@ -163,15 +160,26 @@ impl ProviderReader<'_> {
         name: &str,
         source: String,
         (open, mut secret): (Value, Map<String, Json>),
+        expressions: Expressions,
     ) -> ConfiguredProvider {
         if let Some(delegated) = self.delegated.filter(|given| given.source == source) {
             secret.insert(delegated::KEY.to_owned(), delegated.config.clone());
         }
-        let secrets = (!secret.is_empty())
-            .then(|| (secrets_parameter_name(name, &open), Json::Object(secret)));
+        if !expressions.secret.is_empty() {
+            let encoded = body::encode_output(&Value::Map(expressions.secret.clone()));
+            let encoded = String::from_utf8_lossy(&encoded);
+            secret.insert(COMPUTED_KEY.to_owned(), encoded.into());
+        }
+        let parameter = secrets_parameter_name(name, &open, &expressions);
+        let body = match expressions.is_empty() {
+            true => body::encode_provider(&open, (!secret.is_empty()).then_some(&*parameter)),
+            false => body::encode_computed_provider(&expressions.public, &open, &parameter),
+        };
+        let secrets = (!secret.is_empty()).then(|| (parameter, Json::Object(secret)));
         ConfiguredProvider {
             source,
-            body: body::encode_provider(&open, secrets.as_ref().map(|(name, _)| name.as_str())),
+            body,
+            expressions,
             public: open,
             secrets,
             parameters: BTreeSet::new(),
@@ -207,13 +215,24 @@ impl ProviderReader<'_> {
                 },
                 place: FieldPath::at(&["providers", entry.name()]),
                 uses: Uses::default(),
-                constant: Some("a provider configuration"),
+                constant: self.constant_subject(entry),
             };
             let configured = self.read_provider(entry, &versions, &mut folder).ok();
             providers.files.append(&mut folder.uses.files);
             providers
                 .by_name
                 .insert(entry.name().to_owned(), configured);
+        }
+    }
+
+    /// Returns the subject for error messages if the configuration must not refer to resources.
+    fn constant_subject(&self, provider: Entry<'_>) -> Option<&'static str> {
+        let source = provider.value.get("source").and_then(NodeRef::text);
+        match source.is_some_and(is_address) {
+            false => Some("the configuration of a built-in provider"),
+            // Sections that refer to resources are compiled with the resources in scope.
+            true if self.scope.neighbours.names().next().is_some() => None,
+            true => Some("a provider configuration"),
         }
     }
 
@@ -272,16 +291,21 @@ impl ProviderReader<'_> {
                 Some(chosen.map_err(|reason| folder.error(at, reason))?)
             }
         };
-        let mut parts = split_secrets(config?);
+        let mut config = config?;
+        let expressions = match &mut config {
+            Value::Map(entries) => Expressions::take_from(entries, self.scope.neighbours),
+            _ => Expressions::default(),
+        };
+        let mut parts = split_secrets(config);
         if let Some(plugin) = plugin {
             parts.1.insert(PLUGIN_KEY.to_owned(), plugin);
         }
-        if body::provider_depth(&parts.0) > body::MAX_DEPTH {
+        if body::provider_depth(&parts.0).max(expressions.depth()) > body::MAX_DEPTH {
             return Err(folder.error(entry.key, "the provider configuration is nested too deeply"));
         }
         Ok(ConfiguredProvider {
             parameters: std::mem::take(&mut folder.uses.parameters),
-            ..self.configured(entry.name(), source, parts)
+            ..self.configured(entry.name(), source, parts, expressions)
         })
     }
 
@@ -327,7 +351,11 @@ fn read_config<'t>(node: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) -> Result
     let value = folder.fold_present(node)?;
     match value.unmarked().0 {
         Value::Null => Ok(Value::Map(Entries::new())),
-        Value::Map(_) => Ok(value),
+        Value::Map(_) if matches!(value, Value::Map(_)) || !value.is_pending() => Ok(value),
+        _ if value.is_pending() => {
+            let message = "the keys must not depend on resources; use get_attr for each value";
+            Err(folder.error(node, message))
+        }
         other => {
             let message = format!("must be a map, not {}", other.describe_type());
             Err(folder.error(node, message))
@@ -335,56 +363,12 @@ fn read_config<'t>(node: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) -> Result
     }
 }
 
-/// Splits a configuration into its public and secret parts.
-fn split_secrets(config: Value) -> (Value, Map<String, Json>) {
-    let Value::Map(entries) = config else {
-        // The whole configuration comes from a hidden parameter.
-        let secret = match config.to_json() {
-            Json::Object(secret) => secret,
-            _ => Map::new(),
-        };
-        return (Value::Map(Entries::new()), secret);
-    };
-    let mut open = Entries::new();
-    let mut secret = Map::new();
-    for (key, value) in entries {
-        match value {
-            Value::Null | Value::Bool(_) => {
-                open.insert(key, value);
-            }
-            Value::Map(_) if !is_secret_name(&key) => {
-                let (inner, hidden) = split_secrets(value);
-                if !hidden.is_empty() {
-                    secret.insert(key.clone(), Json::Object(hidden));
-                }
-                open.insert(key, inner);
-            }
-            value if is_secret_name(&key) || has_secret(&value) => {
-                secret.insert(key, value.to_json());
-            }
-            value => {
-                open.insert(key, value);
-            }
-        }
+fn secrets_parameter_name(provider: &str, open: &Value, expressions: &Expressions) -> String {
+    let mut public = body::encode_provider(open, None).into_bytes();
+    if !expressions.is_empty() {
+        public.extend(expressions.identity());
     }
-    (Value::Map(open), secret)
-}
-
-/// Returns whether `value` contains a secret. A list that contains a secret is treated as secret in
-/// its entirety.
-fn has_secret(value: &Value) -> bool {
-    match value {
-        Value::Sensitive(_) => true,
-        Value::List(items) => items.iter().any(has_secret),
-        Value::Map(entries) => entries
-            .iter()
-            .any(|(key, value)| is_secret_name(key) || has_secret(value)),
-        _ => false,
-    }
-}
-
-fn secrets_parameter_name(provider: &str, open: &Value) -> String {
-    let digest = Sha256::digest(body::encode_provider(open, None));
+    let digest = Sha256::digest(public);
     let mut name = format!("{PREFIX}{provider}.");
     let length = name.len() + DIGEST_CHARACTERS;
     name.extend(digest.iter().map(|byte| format!("{byte:02x}")));
@@ -513,6 +497,7 @@ impl Providers {
                 body: String::new(),
                 secrets: None,
                 parameters: BTreeSet::new(),
+                expressions: Expressions::default(),
             };
             by_name.insert(String::new(), Some(own));
         }
@@ -528,6 +513,7 @@ impl Providers {
             by_name,
             delegated: self.delegated.clone(),
             files: self.files.clone(),
+            may_read_resources: self.may_read_resources,
         }
     }
 
@@ -539,7 +525,8 @@ impl Providers {
             (delegated::NAME.to_owned(), value)
         });
         let secrets = secrets.filter_map(|found| found.secrets.clone());
-        for (name, value) in secrets.chain(delegated) {
+        let marker = (self.may_read_resources).then(|| (COMPUTED_MARKER.to_owned(), true.into()));
+        for (name, value) in secrets.chain(delegated).chain(marker) {
             let value = ParameterValue {
                 value,
                 hidden: true,

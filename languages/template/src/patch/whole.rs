@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::nested::NESTED;
 use anneal_definition::problem::Collector;
+use anneal_definition::provider::COMPUTED_MARKER;
 use anneal_definition::{
     Limits, ParameterValues, PatchedTemplate, Problems, SourceText, StoredText,
 };
@@ -26,7 +27,7 @@ pub fn needs_full_compile(
     parameters: &ParameterValues,
     limits: &Limits,
 ) -> bool {
-    if parameters.contains_key(NESTED) {
+    if parameters.contains_key(NESTED) || parameters.contains_key(COMPUTED_MARKER) {
         return true;
     }
     // Ignore parse errors here. The compilation reports them.

@@ -9,12 +9,19 @@ use anneal_provider::{
     BootTime, CallContext, Observed, PlanRequest, PlannedAction, Prior, PropertyPath, Registry,
     shown_id,
 };
-use anneal_resource::{config::ResolvedConfig, mask::masked, refer, secrets};
+use anneal_resource::{
+    computed::ConfigSources,
+    config::{ResolvedConfig, declared_config},
+    mask::masked,
+    parameters::stored_parameters,
+    refer, secrets,
+    tokens::TokenCache,
+};
 use anneal_statemachine::{command::Difference, id::StackId, outcome::Rejection};
 use anneal_store::replica::Replica;
 use tokio::sync::watch;
 
-use super::read_call::read_only_context;
+use super::read_call::{read_only_context, resolve_prepared};
 use crate::submit::{
     StackReader as _, SubmitError,
     values::{SecretScope, StackValues},
@@ -85,13 +92,28 @@ pub async fn preview_import(
         .evaluate_partial(&definition.body, &values)
         .map_err(SubmitError::storage)?;
     let parameters = replica.read(|state| state.stack(stack)?.row.parameters);
-    let configured = {
-        let reader = replica.rows();
-        ResolvedConfig::read(&reader.newest(), Some(schema), &definition.body, parameters)
+    let parameters = stored_parameters(&replica.rows().newest(), parameters);
+    let parameters = parameters.map_err(SubmitError::storage)?;
+    let prepared = declared_config(Some(schema), &definition.body).map(|declared| {
+        let sources = ConfigSources {
+            replica,
+            evaluator,
+            stack,
+            parameters: &parameters,
+            applied_to: None,
+            new_values: None,
+        };
+        sources.prepare(&declared)
+    });
+    let configured = match prepared.transpose() {
+        Ok(None) => Ok(ResolvedConfig::default()),
+        Ok(Some(prepared)) => {
+            let tokens = TokenCache::default();
+            resolve_prepared(prepared, (evaluator, registry), replica, &tokens).await
+        }
+        Err(error) => Err(error.into()),
     };
-    let configured = configured
-        .map_err(SubmitError::storage)?
-        .unwrap_or_default();
+    let configured = configured.map_err(|failure| SubmitError::Argument(failure.message))?;
     let (_lease, lease) = watch::channel(BootTime::NEVER);
     let ctx = CallContext {
         host_bound: schema.is_host_bound(&desired.properties),

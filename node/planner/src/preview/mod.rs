@@ -6,6 +6,7 @@
 mod accepted;
 mod cascade;
 mod change;
+mod computed;
 mod effects;
 mod full;
 mod groups;

@@ -295,7 +295,13 @@ impl Planner<'_> {
     ) -> Result<Option<Result<ObjectDrift, String>>, SubmitError> {
         let (row, type_name) = (&target.row, &*target.type_name);
         let body = self.applied_body(row)?;
-        let configured = self.previous_provider_config(type_name, &body)?;
+        let configured = match self.computed_config(type_name, &body) {
+            None => self.previous_provider_config(type_name, &body)?,
+            Some(declared) => match self.existing_config(&declared, target.id).await {
+                Ok(configured) => Some(configured),
+                Err(failure) => return Ok(Some(Err(failure.message))),
+            },
+        };
         let (Some(provider), Some(configured)) = (self.provider(type_name), configured) else {
             return Ok(Some(Err(format!("no provider supports type {type_name}"))));
         };

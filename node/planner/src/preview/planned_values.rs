@@ -2,6 +2,7 @@
 //! been planned.
 
 use anneal_definition::{KnownValue, Lookup};
+use anneal_resource::computed::NewValues;
 
 use super::planner::Planner;
 use crate::submit::values::StackValues;
@@ -17,10 +18,14 @@ impl<'a> PlannedValues<'a> {
         let values = planner.values();
         Self { planner, values }
     }
+}
 
-    /// Returns the planned value, `Some(None)` if the new value is unknown, or `None` if the value
-    /// does not change.
-    fn planned_value(&self, resource: &str, attribute: Option<&str>) -> Option<Option<KnownValue>> {
+impl NewValues for PlannedValues<'_> {
+    fn stored_name<'n>(&'n self, resource: &'n str) -> &'n str {
+        self.planner.stored_name(resource)
+    }
+
+    fn new_value(&self, resource: &str, attribute: Option<&str>) -> Option<Option<KnownValue>> {
         let (change, _) = self.planner.planned(resource)?;
         let attributes = change.attributes.as_ref()?;
         Some(match attribute {
@@ -42,14 +47,14 @@ impl Lookup for PlannedValues<'_> {
     }
 
     fn reference_id(&self, resource: &str) -> Option<KnownValue> {
-        match self.planned_value(resource, None) {
+        match self.new_value(resource, None) {
             Some(found) => found,
             None => self.values.reference_id(self.planner.stored_name(resource)),
         }
     }
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        match self.planned_value(resource, Some(attribute)) {
+        match self.new_value(resource, Some(attribute)) {
             Some(found) => found,
             None => {
                 let stored = self.planner.stored_name(resource);

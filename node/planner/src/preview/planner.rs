@@ -12,6 +12,7 @@ use std::{
 
 use anneal_definition::{Evaluator, ParameterValues};
 use anneal_provider::{ObjectState, Provider, Registry, is_hosted};
+use anneal_resource::tokens::TokenCache;
 use anneal_statemachine::{
     command::{Definition, StackAction, StackOptions},
     id::{StackId, Text},
@@ -62,6 +63,7 @@ pub(super) struct Planner<'a> {
     pub(super) refreshed: Option<RefreshCache>,
     /// Remaining byte budget for old and new property values.
     pub(super) value_budget: Cell<usize>,
+    pub(super) tokens: TokenCache,
 }
 
 impl<'a> Planner<'a> {
@@ -153,6 +155,7 @@ impl<'a> Planner<'a> {
             rehearsed: None,
             refreshed: Some(RefreshCache::default()),
             value_budget: Cell::new(MAX_VALUES_BYTES),
+            tokens: TokenCache::default(),
         }
     }
 
@@ -207,6 +210,10 @@ impl<'a> Planner<'a> {
 
     pub(super) fn replica(&self) -> &Replica {
         self.replica
+    }
+
+    pub(super) fn registry(&self) -> &Registry {
+        self.registry
     }
 
     pub(super) fn provider(&self, type_name: &str) -> Option<&Arc<dyn Provider>> {
@@ -290,6 +297,10 @@ impl<'a> Planner<'a> {
         if *definition.type_name == *NESTED_TYPE && change.action == "create" {
             // The properties are internal, and the resources inside show their own values.
             change.changes.clear();
+        } else if change.action == "create"
+            && let Some(reason) = self.unknown_config(definition)
+        {
+            change.add_reason(&reason);
         } else if change.has_unknown_values && change.reason.is_empty() {
             change.reason = self.describe_unknown(definition);
         }

@@ -2,8 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anneal_provider::{BootTime, CallContext, Failure, Provider, default_host_dir};
-use anneal_resource::{config::ResolvedConfig, secrets::masked};
+use anneal_definition::{Evaluator, provider::ProviderConfig};
+use anneal_provider::{BootTime, CallContext, Failure, Provider, Registry, default_host_dir};
+use anneal_resource::{
+    computed::{ConfigSources, PreparedConfig},
+    config::ResolvedConfig,
+    secrets::masked,
+    tokens::TokenCache,
+};
 use anneal_statemachine::command::Definition;
 use anneal_store::replica::Replica;
 use tokio::sync::watch;
@@ -29,7 +35,7 @@ impl Planner<'_> {
         let provider = self.provider(type_name);
         let provider =
             provider.ok_or(format!("this member has no provider for type {type_name}"))?;
-        let configured = self.provider_config(definition);
+        let configured = self.desired_config(definition).await?;
         let call = async |ctx: CallContext| call(&**provider, &ctx).await;
         match call_with_timeout(self.replica(), resource, &configured, call).await {
             Some(result) => result.map_err(|failure| masked(failure.message, &configured.secrets)),
@@ -39,6 +45,42 @@ impl Planner<'_> {
             )),
         }
     }
+}
+
+/// Evaluates a provider configuration that reads resources or data sources.
+pub(super) async fn resolve_config(
+    sources: ConfigSources<'_>,
+    declared: &ProviderConfig,
+    registry: &Registry,
+    tokens: &TokenCache,
+) -> Result<ResolvedConfig, Failure> {
+    let prepared = sources.prepare(declared)?;
+    resolve_prepared(
+        prepared,
+        (sources.evaluator, registry),
+        sources.replica,
+        tokens,
+    )
+    .await
+}
+
+/// Reads the data sources that give a provider its secrets.
+pub(super) async fn resolve_prepared(
+    prepared: PreparedConfig,
+    (evaluator, registry): (&dyn Evaluator, &Registry),
+    replica: &Replica,
+    tokens: &TokenCache,
+) -> Result<ResolvedConfig, Failure> {
+    let (_lease, lease) = watch::channel(BootTime::NEVER);
+    let ctx = read_only_context(replica, "", &ResolvedConfig::default(), READ_TIMEOUT, lease);
+    let resolving = prepared.resolve((evaluator, registry), tokens, &ctx);
+    let resolved = tokio::time::timeout(READ_TIMEOUT, resolving).await;
+    resolved.unwrap_or_else(|_| {
+        Err(Failure::refused(format!(
+            "the provider's credentials could not be read within {} s",
+            READ_TIMEOUT.as_secs()
+        )))
+    })
 }
 
 /// Runs `call` with a read-only context. Returns `None` if the call times out.

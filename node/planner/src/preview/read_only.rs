@@ -4,12 +4,17 @@
 use std::{cell::RefCell, collections::HashMap};
 
 use anneal_definition::{KnownValue, PartlyEvaluated};
-use anneal_provider::{Applied, ApplyRequest, ObjectState, Prior, Values};
+use anneal_provider::{Applied, ApplyRequest, ObjectState, Prior, PropertyPath, Values};
 use anneal_resource::{
+    ignore::ignored_paths,
     secrets::{Secrets, masked},
     values::canonical,
 };
-use anneal_statemachine::{command::Definition, digest::value_digest, id::Text};
+use anneal_statemachine::{
+    command::{Definition, Reference},
+    digest::value_digest,
+    id::Text,
+};
 use tokio::runtime::Handle;
 
 use super::{
@@ -18,7 +23,7 @@ use super::{
     planner::Planner,
     resource::evaluate,
 };
-use crate::submit::SubmitError;
+use crate::submit::{StackReader as _, SubmitError};
 
 /// The result or error of each read-only resource that this plan has read.
 pub(super) type ResultCache = RefCell<HashMap<Text, Result<ObjectState, String>>>;
@@ -53,7 +58,9 @@ impl Planner<'_> {
             }
         };
         let reference_id = found.reference_id.or(stored.reference_id.clone());
-        if found.attributes == stored.attributes && reference_id == stored.reference_id {
+        if self.is_same_result(name, definition, &stored.attributes, &found.attributes)?
+            && reference_id == stored.reference_id
+        {
             change.attributes = None;
             return Ok(());
         }
@@ -70,6 +77,40 @@ impl Planner<'_> {
         (change.secret_attributes).extend(secret.chain(stored.secret_attributes));
         self.mark_secret_attributes(definition, &after, change);
         Ok(())
+    }
+
+    /// Returns whether two results differ at most in ignored attributes that no resource
+    /// references, such as a provider's token.
+    fn is_same_result(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        stored: &Values,
+        found: &Values,
+    ) -> Result<bool, SubmitError> {
+        let names = stored.keys().chain(found.keys());
+        let changed: Vec<&String> = names
+            .filter(|it| stored.get(*it) != found.get(*it))
+            .collect();
+        let ignored = ignored_paths(Some(&definition.policy));
+        let is_ignored = |it: &&String| ignored.covers(&PropertyPath::property(it));
+        if changed.is_empty() || !changed.iter().all(is_ignored) {
+            return Ok(changed.is_empty());
+        }
+        let is_changed = |it: &Reference| {
+            it.resource == *name && changed.iter().any(|of| it.attribute.as_deref() == Some(of))
+        };
+        let reads_change = |it: &Definition| it.references.iter().any(is_changed);
+        let dependents = |stack| self.replica().dependents(stack, self.stored_name(name));
+        for dependent in self.stack().map(dependents).unwrap_or_default() {
+            if self
+                .desired_definition(&dependent)?
+                .is_some_and(|it| reads_change(&it))
+            {
+                return Ok(false);
+            }
+        }
+        Ok(!self.set.values().flatten().any(reads_change))
     }
 
     /// Records the values that `change` would apply, if a read-only resource contributes to them.

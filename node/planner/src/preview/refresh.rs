@@ -47,6 +47,10 @@ impl Planner<'_> {
         };
         let reads = names.iter().filter_map(|name| {
             let definition = self.declared(name).filter(|it| needs_refresh(it))?;
+            // A computed configuration is known only once its sources are planned.
+            if (self.computed_config(&definition.type_name, &definition.body)).is_some() {
+                return None;
+            }
             let (id, row, type_name) = self.instances(name).current?;
             let changes = row.definition != definition.digest && type_name == definition.type_name;
             // Ignore storage errors here. They are reported when the resource is planned.
@@ -95,18 +99,27 @@ impl Planner<'_> {
     pub(super) fn drifted_attributes(
         &self,
         resource: &str,
-        (applied_body, definition): (&[u8], &Definition),
+        (instance, applied_body, definition): (InstanceId, &[u8], &Definition),
         found: &Values,
         planned: &Values,
     ) -> Result<Vec<DriftedAttribute>, SubmitError> {
         if found.is_empty() {
             return Ok(Vec::new());
         }
-        let Some(before) = self.previous_provider_config(&definition.type_name, applied_body)?
-        else {
+        let before = match self.computed_config(&definition.type_name, applied_body) {
+            None => self.previous_provider_config(&definition.type_name, applied_body)?,
+            Some(declared) => {
+                let config = self.existing_config(&declared, instance);
+                Handle::current().block_on(config).ok()
+            }
+        };
+        let Some(before) = before else {
             return Ok(Vec::new());
         };
-        let secrets = [before.secrets, self.provider_config(definition).secrets].concat();
+        let Ok(after) = Handle::current().block_on(self.desired_config(definition)) else {
+            return Ok(Vec::new());
+        };
+        let secrets = [before.secrets, after.secrets].concat();
         let values = self.values();
         let drifted = found.iter().filter_map(|(name, found)| {
             let planned = planned.get(name).filter(|it| *it != found)?;

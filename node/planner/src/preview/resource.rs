@@ -78,7 +78,8 @@ impl Planner<'_> {
         let mut changed = changed_properties(&before, &after);
         let is_applied = row.definition == definition.digest
             || self.skips_ignored_update(definition, &applied_body);
-        if changed.is_empty() && is_applied && !instances.needs_update {
+        let config = self.config_change(definition, (*instance, &applied_body));
+        if changed.is_empty() && is_applied && !instances.needs_update && !config.may_differ {
             return Ok(PlannedChange::new("unchanged"));
         }
         if let Some(reuse) = reuse {
@@ -98,12 +99,20 @@ impl Planner<'_> {
                 ..PlannedChange::new("update")
             });
         }
-        if self.changes_location(type_name, &applied_body, &definition.body) {
+        if config.moves || self.changes_location(type_name, &applied_body, &definition.body) {
             let because = "the provider configuration now targets a different location".to_owned();
             return Ok(PlannedChange {
                 reason: because,
                 ..self.plan_replace(definition)
             });
+        }
+        if let Some(reason) = self.unknown_config(definition) {
+            let mut change = config.plan_without_provider(&after, !changed.is_empty(), reason);
+            let values = (before, after);
+            change.changes =
+                self.displayed_changes(type_name, &applied_body, &changed, values, Vec::new())?;
+            change.properties = changed.into_iter().collect();
+            return Ok(change);
         }
         let (mut attributes, mut drifted) = (Values::new(), Vec::new());
         let planned = match self.refresh(name, definition, (*instance, row))? {
@@ -117,13 +126,22 @@ impl Planner<'_> {
                 if let Ok((_, planned)) = &planned {
                     drifted = self.drifted_attributes(
                         name,
-                        (&applied_body, definition),
+                        (*instance, &applied_body, definition),
                         &found.attributes,
                         planned,
                     )?;
                 }
                 attributes = found.attributes;
                 planned
+            }
+            Ok(None)
+                if config.has_computed_location
+                    && (config.may_differ || !is_applied || !changed.is_empty()) =>
+            {
+                return Ok(PlannedChange {
+                    reason: "the object is not found at the provider's current address".to_owned(),
+                    ..self.plan_replace(definition)
+                });
             }
             Ok(None) => {
                 return Ok(PlannedChange {
@@ -224,7 +242,7 @@ impl Planner<'_> {
             provider.ok_or_else(|| format!("this member has no provider for type {type_name}"))?;
         let unknown = after.unknown.iter();
         let unknown = unknown.map(|pointer| property_path(&after.properties, pointer));
-        let configured = self.provider_config(definition);
+        let configured = Handle::current().block_on(self.desired_config(definition))?;
         let request = PlanRequest {
             type_name,
             prior,
@@ -252,7 +270,10 @@ impl Planner<'_> {
         planned_change: &mut PlannedChange,
     ) {
         planned_change.attributes = Some(Values::new());
-        if !is_hosted(&definition.type_name) || stands_for(&definition.body).is_some() {
+        if !is_hosted(&definition.type_name)
+            || stands_for(&definition.body).is_some()
+            || self.unknown_config(definition).is_some()
+        {
             return;
         }
         let mut known = match self.provider_plan(definition, None, after) {

@@ -282,6 +282,7 @@ pub(super) fn restrict_to_level(
         let policy = &definition.policy;
         let allows_repair = policy.allow_destructive_repair;
         let keys = [
+            ("provider", has_computed_provider(definition)),
             ("stateful", policy.stateful.is_some()),
             ("allow_destructive_repair", allows_repair.is_some()),
             ("ignore_changes", !policy.ignore_changes.is_empty()),
@@ -297,6 +298,11 @@ pub(super) fn restrict_to_level(
         restrict_deployment(&resource.name, definition)?;
     }
     Ok(())
+}
+
+fn has_computed_provider(definition: &Definition) -> bool {
+    let config = || template::provider::ProviderConfig::of(&definition.body);
+    is_hosted(&definition.type_name) && matches!(config(), Ok(Some(it)) if it.computed().is_some())
 }
 
 /// Restricts a software deployment to the actions that a cluster below
@@ -423,10 +429,16 @@ const NON_REALM_KEY_PREFIXES: [&str; 5] = ["default_", "ignore_", "max_", "retry
 /// objects are located, such as a region. Returns 0 if no realm applies.
 fn realm(type_name: &str, body: &[u8]) -> u32 {
     let config = template::provider::ProviderConfig::of(body).ok().flatten();
-    let Some(Value::Object(mut open)) = config.filter(|_| is_hosted(type_name)).map(|it| it.public)
-    else {
+    let Some(config) = config.filter(|_| is_hosted(type_name)) else {
         return 0;
     };
+    let computed = config
+        .computed()
+        .map(|it| String::from_utf8_lossy(it).into());
+    let Value::Object(mut open) = config.public else {
+        return 0;
+    };
+    open.extend(computed.map(|it| ("$computed".to_owned(), it)));
     open.retain(|key, _| {
         !NON_REALM_KEY_PREFIXES
             .iter()

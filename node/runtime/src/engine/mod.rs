@@ -140,6 +140,7 @@ pub(crate) fn start_engine(
         lease: engine.lease_end(),
         signal_url: Arc::clone(&context.signal_url),
         replaced_along: context.replaced_along,
+        tokens: Arc::default(),
     };
     let executor = execute::start(ExecutorConfig {
         replica: replica.clone(),

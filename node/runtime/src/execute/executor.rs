@@ -88,6 +88,8 @@ impl Executor {
                 PreparedStep::Finished(result) => Some(result),
                 // A waiting delete reads its servers, which blocks.
                 PreparedStep::Call(request) if request.snapshot.continues_delete() => break,
+                // Configuring the provider may read a data source, which also blocks.
+                PreparedStep::Call(request) if request.has_computed_config() => break,
                 PreparedStep::Call(request) => {
                     let ctx = self.context(&request, CancellationToken::new(), None);
                     if !ctx.may_act() {
@@ -140,7 +142,7 @@ impl Executor {
 
     async fn call_provider(
         &self,
-        mut request: ProviderRequest,
+        request: ProviderRequest,
         guard: &CallGuard<'_>,
         scopes: &mut Scopes,
         chunk: &mut ChunkProgress,
@@ -152,7 +154,13 @@ impl Executor {
             scopes.clone(),
             takeover::TaggedObjects::new(self),
         ));
-        let ctx = self.context(&request, guard.cancel.clone(), Some(progress.clone()));
+        let mut ctx = self.context(&request, guard.cancel.clone(), Some(progress.clone()));
+        let configuring = request.configure((&self.env, &self.replica), chunk, &mut ctx);
+        let mut request = match configuring.await {
+            Ok(request) => request,
+            Err(result) => return result,
+        };
+        let adjust_result = request.after_computed_call(&self.env);
         if !ctx.may_act() {
             return outcome::declined(DeclineReason::Expired.to_string());
         }
@@ -166,7 +174,9 @@ impl Executor {
             return spared;
         }
         if let Err(failure) = request.accept_changes(&ctx).await {
-            return request.into_result(call::ProviderResponse::Applied(Err(failure)));
+            let mut result = request.into_result(call::ProviderResponse::Applied(Err(failure)));
+            adjust_result(&mut result);
+            return result;
         }
         let operation = match takeover::check(self, &request, scopes, &ctx).await {
             Ok(operation) => operation,
@@ -199,6 +209,7 @@ impl Executor {
             chunk,
             progress.take_physical_id().as_deref(),
         );
+        adjust_result(&mut result);
         if let ActionResult::NeedsReplace {
             is_repair,
             is_requested,

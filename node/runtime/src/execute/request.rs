@@ -4,6 +4,7 @@
 //! This module reads storage. The `preflight` module checks whether the action may start, and the
 //! `call` module performs the call.
 
+mod computed;
 mod evaluation;
 mod ignored;
 mod repair;
@@ -22,6 +23,7 @@ use anneal_resource::{
     config::{self, ResolvedConfig},
     refer::read_request,
     secrets::{Secrets, masked},
+    tokens::TokenCache,
     values::{ChunkValues, ResolvedValues},
 };
 use anneal_statemachine::command::{ActionResult, ExistingObject, ProbeResult, ReportedObject};
@@ -36,6 +38,7 @@ use super::outcome::{self, ActionInputs, ProbeTarget};
 use super::preflight::{ActionSnapshot, ChunkProgress, DeclineReason, LostPredecessors};
 use super::prior_state::PriorState;
 use super::{external, import, nested, signals};
+use computed::ComputedConfig;
 
 /// The environment shared by all provider calls of an engine.
 #[derive(Clone)]
@@ -55,7 +58,12 @@ pub struct ProviderEnv {
     pub signal_url: Arc<str>,
     /// Finds the dependents that a replacement affects.
     pub replaced_along: super::ReplacedAlong,
+    /// Recent results of the data sources that give providers their credentials.
+    pub tokens: Arc<TokenCache>,
 }
+
+/// The reason for replacing an object whose provider now targets another location.
+const LOCATION_CHANGED: &str = "the location in its provider configuration";
 
 /// Maximum size of the evaluated properties. Large enough for a scalar of the default maximum size,
 /// and small enough that the report fits into a log entry.
@@ -77,6 +85,8 @@ pub(crate) struct ProviderRequest {
     /// have changed, and the names of the others.
     partial_properties: Option<(Properties, Vec<String>)>,
     config: ResolvedConfig,
+    /// Set if `config` is empty until [`Self::configure`] has run.
+    computed: Option<ComputedConfig>,
     /// The id of the existing object that this resource references but does not manage.
     external_id: Option<String>,
     prior_state: PriorState,
@@ -126,6 +136,7 @@ impl ProviderRequest {
             secrets: Secrets::default(),
             partial_properties: None,
             config: ResolvedConfig::default(),
+            computed: None,
             external_id: external_id(&definition.body),
             prior_state: before,
             signals,
@@ -138,20 +149,15 @@ impl ProviderRequest {
         }
         let moved_from = request.moved_from(rows)?;
         if moved_from.is_some() && request.snapshot.assignment.action == Action::Update {
-            let because = "the location in its provider configuration";
             return Ok(PreparedAction::Finished(outcome::needs_replacement(
-                because,
+                LOCATION_CHANGED,
             )));
         }
         let applied = moved_from.as_ref().unwrap_or(&*request.definition);
         let schema = env.registry.schema(&applied.type_name);
-        let parameters = request.snapshot.parameters;
-        match ResolvedConfig::read(rows, schema, &applied.body, parameters)? {
-            Some(configured) => request.config = configured,
-            None => {
-                let reason = "the secrets for the provider configuration are missing";
-                return Ok(PreparedAction::Finished(outcome::declined(reason)));
-            }
+        let declared = config::declared_config(schema, &applied.body);
+        if let Some(result) = request.load_config(rows, declared, moved_from.is_some())? {
+            return Ok(PreparedAction::Finished(result));
         }
         let ended = match request.snapshot.assignment.action {
             Action::Delete => {

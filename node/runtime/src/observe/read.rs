@@ -15,15 +15,17 @@ use anneal_provider::{
     Registry, Values as Properties,
 };
 use anneal_resource::{
-    config::ResolvedConfig,
+    computed::{ConfigError, ConfigSources},
+    config::{ResolvedConfig, declared_config},
     ignore::{ignored_paths, read_drift, remove_ignored},
     mask::{MaskedDifference, masked},
+    parameters::stored_parameters,
     secrets::{self, Secrets},
     values::{ChunkValues, ResolvedValues, StoredValue},
 };
 use anneal_statemachine::command::{DriftObservation, ObserveItem, Reference};
 use anneal_statemachine::digest::Digest;
-use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::id::{InstanceId, StackId, Text};
 use anneal_statemachine::message;
 use anneal_statemachine::row::{AttributeRow, DefinitionRow};
 use anneal_statemachine::view::Phase;
@@ -65,7 +67,7 @@ pub(super) struct SettledInstance {
     instance: InstanceId,
     origin: InstanceId,
     pub(super) last_change: u64,
-    stack_id: String,
+    stack_id: StackId,
     stack: Text,
     resource: Text,
     physical_id: Option<Text>,
@@ -235,7 +237,7 @@ impl DriftReader {
                 instance,
                 origin: row.origin,
                 last_change: row.last_change,
-                stack_id: resource.stack.to_string(),
+                stack_id: resource.stack,
                 stack: stack.row.name.clone(),
                 resource: resource.name.clone(),
                 physical_id: row.physical_id.clone(),
@@ -257,18 +259,11 @@ impl DriftReader {
                 "no provider supports type {type_name}"
             )));
         };
-        let (before, configured) = {
-            let reader = self.replica.rows();
-            let rows = reader.newest();
-            let schema = self.env.registry.schema(type_name);
-            let body = &settled.definition.body;
-            let configured = ResolvedConfig::read(&rows, schema, body, settled.parameters)?;
-            (StoredState::read(&rows, settled.instance)?, configured)
+        let configured = match self.provider_config(settled).await? {
+            Ok(configured) => configured,
+            Err(outcome) => return Ok(outcome),
         };
-        let Some(configured) = configured else {
-            let reason = "the stack has just changed";
-            return Ok(RefreshOutcome::Skipped(reason.to_owned()));
-        };
+        let before = StoredState::read(&self.replica.rows().newest(), settled.instance)?;
         let external_id = anneal_definition::body::external_id(&settled.definition.body);
         let request = ReadRequest {
             type_name,
@@ -296,6 +291,7 @@ impl DriftReader {
                 READ_TIMEOUT.as_secs()
             )),
             Ok(Err(failure)) => {
+                self.env.tokens.discard(settled.stack_id);
                 let hidden = self.secrets_of(settled, configured.secrets)?;
                 RefreshOutcome::Failed(secrets::masked(failure.message, &hidden))
             }
@@ -338,6 +334,46 @@ impl DriftReader {
         })
     }
 
+    /// Returns the instance's provider configuration, or else the outcome to report.
+    async fn provider_config(
+        &self,
+        settled: &SettledInstance,
+    ) -> std::io::Result<Result<ResolvedConfig, RefreshOutcome>> {
+        let (env, definition) = (&self.env, &settled.definition);
+        let schema = env.registry.schema(&definition.type_name);
+        let Some(declared) = declared_config(schema, &definition.body) else {
+            return Ok(Ok(ResolvedConfig::default()));
+        };
+        let parameters = stored_parameters(&self.replica.rows().newest(), settled.parameters)?;
+        let changed = || RefreshOutcome::Skipped("the stack has just changed".to_owned());
+        if declared.computed().is_none() {
+            return Ok(ResolvedConfig::resolve(declared, &parameters).ok_or_else(changed));
+        }
+        let prepared = ConfigSources {
+            replica: &self.replica,
+            evaluator: &*env.evaluator,
+            stack: settled.stack_id,
+            parameters: &parameters,
+            applied_to: Some(settled.instance),
+            new_values: None,
+        }
+        .prepare(&declared);
+        let prepared = match prepared {
+            Ok(prepared) => prepared,
+            Err(ConfigError::MissingSecrets) => return Ok(Err(changed())),
+            Err(error) => return Ok(Err(RefreshOutcome::Failed(error.to_string()))),
+        };
+        let ctx = self.context(settled, Arc::default());
+        let resolving = prepared.resolve((&*env.evaluator, &env.registry), &env.tokens, &ctx);
+        Ok(match tokio::time::timeout(READ_TIMEOUT, resolving).await {
+            Ok(resolved) => resolved.map_err(|failure| RefreshOutcome::Failed(failure.message)),
+            Err(_) => Err(RefreshOutcome::Failed(format!(
+                "the provider's credentials could not be read within {} s",
+                READ_TIMEOUT.as_secs()
+            ))),
+        })
+    }
+
     /// Extends `secrets` with the values of the instance's sensitive properties.
     fn secrets_of(
         &self,
@@ -357,7 +393,7 @@ impl DriftReader {
         let reader = self.replica.rows();
         let rows = reader.newest();
         let values = ResolvedValues::collect(
-            settled.stack_id.clone(),
+            settled.stack_id.to_string(),
             &settled.definition.references,
             &ChunkValues::default(),
             |reference| {

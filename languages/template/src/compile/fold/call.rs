@@ -179,8 +179,8 @@ impl<'t> Folder<'_, 't, '_> {
         let first = lists.items().into_iter().flatten().next();
         let has_marker = first.is_some_and(|first| first.kind() == NodeKind::Null);
         let is_stored = !self.reporter.collector.has_positions(self.reporter.source);
-        // In constant contexts the source is stored unmodified, without the marker.
-        if has_marker || is_stored || self.constant.is_some() {
+        // In constant contexts and providers, the source is stored unmodified, without the marker.
+        if has_marker || is_stored || self.constant.is_some() || self.place.is_in("providers") {
             return false;
         }
         self.uses.verbatim_nodes.push(lists.index());

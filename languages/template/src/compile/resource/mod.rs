@@ -474,6 +474,16 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let provider = providers.of(type_name, schema, at, &mut folder);
         uses.parameters.append(&mut folder.uses.parameters);
         let provider = provider.ok().flatten()?;
+        let name = scope.level.qualified_name(at.name());
+        let outermost = name.split('/').next().unwrap_or(&name);
+        if provider.expressions.reads(outermost) {
+            let message = format!(
+                "dependency cycle: the configuration of this resource's provider reads \
+                 {outermost}; select another provider with `provider: NAME`"
+            );
+            folder.error(at.key, message);
+            return None;
+        }
         uses.parameters.extend(provider.parameters.iter().cloned());
         Some(provider)
     }

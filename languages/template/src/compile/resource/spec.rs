@@ -226,11 +226,21 @@ impl ResourceSpec {
             external_id: self.meta.external_id.as_deref(),
             provider: provider.map(|provider| provider.body.as_str()),
         };
+        let mut references: Vec<_> = self.uses.references.iter().cloned().collect();
+        let mut depends_on: Vec<_> = self.depends_on.iter().cloned().collect();
+        if let Some(expressions) = provider.map(|provider| &provider.expressions) {
+            references.extend(expressions.references.iter().cloned());
+            references.sort();
+            references.dedup();
+            depends_on.extend(expressions.secret_sources().cloned());
+            depends_on.sort();
+            depends_on.dedup();
+        }
         Definition {
             body: body::encode_resource(&type_name, &self.properties, extras),
             type_name,
-            references: self.uses.references.iter().cloned().collect(),
-            depends_on: self.depends_on.iter().cloned().collect(),
+            references,
+            depends_on,
             meta: self.meta.clone(),
         }
     }

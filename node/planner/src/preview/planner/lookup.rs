@@ -84,7 +84,10 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the stored definition of a resource that the difference does not set.
-    pub(super) fn desired_definition(&self, name: &str) -> Result<Option<Definition>, SubmitError> {
+    pub(in crate::preview) fn desired_definition(
+        &self,
+        name: &str,
+    ) -> Result<Option<Definition>, SubmitError> {
         let Some(current_stack) = &self.base else {
             return Ok(None);
         };

@@ -56,6 +56,7 @@ impl ProviderRequest {
         }
         let config = |body: &[u8]| ProviderConfig::of(body).ok();
         let is_unchanged = snapshot.is_intact
+            && !self.has_computed_config()
             && self.prior_state.properties.as_ref() == Some(&self.properties)
             && config(&applied.body) == config(&self.definition.body);
         match is_unchanged {

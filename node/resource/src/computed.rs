@@ -1,0 +1,258 @@
+//! Evaluates the provider configurations of templates that read resources or data sources.
+//!
+//! [`ConfigSources::prepare`] evaluates a configuration against the replica without blocking.
+//! [`PreparedConfig::resolve`] then reads the data sources behind its secrets again, because their
+//! stored results may have expired. Neither step writes to the log.
+
+mod lookup;
+mod renew;
+
+use std::collections::BTreeMap;
+
+use anneal_definition::provider::{
+    COMPUTED_KEY, LOCATION_POINTERS, ProviderConfig, merge_config, overlaps,
+};
+use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, ParameterValues};
+use anneal_provider::{Failure, FailureClass};
+use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_store::replica::Replica;
+use serde_json::Value as Json;
+
+use crate::config::hidden_texts;
+use crate::secrets::texts_at;
+use lookup::SourceLookup;
+use renew::DataSourceRead;
+pub use renew::PreparedConfig;
+
+/// Maximum length of a chain of providers, each of which gets a secret from a data source of the
+/// next one. Bounds the recursion while a stack changes between reads.
+const MAX_PROVIDER_CHAIN: usize = 16;
+
+/// Values that take precedence over the stored ones, such as the planned values of a preview.
+pub trait NewValues {
+    /// Returns the new value, `Some(None)` if the new value is not known yet, or `None` if the
+    /// stored value applies. `attribute` is `None` for the reference id.
+    fn new_value(&self, resource: &str, attribute: Option<&str>) -> Option<Option<KnownValue>>;
+
+    /// Returns the name under which a resource is stored, which differs before a rename.
+    fn stored_name<'n>(&'n self, resource: &'n str) -> &'n str {
+        resource
+    }
+}
+
+/// The reason why a provider configuration has no value.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    #[error("the provider configuration is not known, because it reads {0}, which is not ready")]
+    NotKnown(String),
+    #[error("the secrets for the provider configuration are missing")]
+    MissingSecrets,
+    #[error("invalid provider configuration: {0}")]
+    Invalid(String),
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Self {
+        match error {
+            ConfigError::Invalid(_) => Self::refused(error.to_string()),
+            _ => Self::nothing_done(FailureClass::Transient, error.to_string()),
+        }
+    }
+}
+
+/// The state against which provider configurations are evaluated.
+#[derive(Clone, Copy)]
+pub struct ConfigSources<'a> {
+    pub replica: &'a Replica,
+    pub evaluator: &'a dyn Evaluator,
+    pub stack: StackId,
+    pub parameters: &'a ParameterValues,
+    /// The instance whose existing object the call is for. References then resolve to the instances
+    /// that the object was applied with, such as a replaced cluster, instead of the current ones.
+    pub applied_to: Option<InstanceId>,
+    pub new_values: Option<&'a dyn NewValues>,
+}
+
+/// The public part of a provider configuration. Unknown values are null.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PublicConfig {
+    value: Json,
+    /// JSON pointers to the unknown values.
+    unknown: Vec<String>,
+    /// The values of the expressions alone.
+    computed: Json,
+    secrets: Vec<String>,
+}
+
+impl PublicConfig {
+    pub fn is_known(&self) -> bool {
+        self.unknown.is_empty()
+    }
+
+    /// Returns whether every key that selects the objects' location is known.
+    pub fn is_location_known(&self) -> bool {
+        (LOCATION_POINTERS.iter()).all(|pointer| self.is_known_at(pointer))
+    }
+
+    /// Returns whether an expression selects the objects' location.
+    pub fn has_computed_location(&self) -> bool {
+        let is_computed = |it: &&str| self.computed.pointer(it).is_some() || !self.is_known_at(it);
+        LOCATION_POINTERS.iter().any(is_computed)
+    }
+
+    /// Returns whether `other` certainly selects another location. Keys that are constant in both
+    /// configurations are left to the provider, and so are keys that only one of them sets.
+    pub fn contradicts(&self, other: &Self) -> bool {
+        LOCATION_POINTERS.iter().any(|pointer| {
+            let both = [self, other];
+            let [Some(one), Some(another)] = both.map(|it| it.location_at(pointer)) else {
+                return false;
+            };
+            one != another && (both.iter()).any(|it| it.computed.pointer(pointer).is_some())
+        })
+    }
+
+    fn is_known_at(&self, pointer: &str) -> bool {
+        !self.unknown.iter().any(|it| overlaps(it, pointer))
+    }
+
+    /// Returns a known value in a form that is equal for different spellings of a location.
+    fn location_at(&self, pointer: &str) -> Option<String> {
+        let value = self.value.pointer(pointer);
+        match value.filter(|_| self.is_known_at(pointer))? {
+            Json::Null => None,
+            Json::String(text) => Some(text.trim_end_matches('/').to_ascii_lowercase()),
+            other => Some(other.to_string()),
+        }
+    }
+}
+
+impl ConfigSources<'_> {
+    /// Evaluates the public part of a configuration as far as its values are known.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a function rejects its arguments.
+    pub fn public(&self, declared: &ProviderConfig) -> Result<PublicConfig, ConfigError> {
+        let lookup = SourceLookup::new(self, self.applied_to.as_slice());
+        self.public_with(declared, &lookup)
+    }
+
+    /// Evaluates a whole configuration with the stored values of its sources.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a source has no value yet, or if a function rejects its arguments.
+    pub fn prepare(&self, declared: &ProviderConfig) -> Result<PreparedConfig, ConfigError> {
+        self.prepare_for(declared, self.applied_to.as_slice())
+    }
+
+    fn public_with(
+        &self,
+        declared: &ProviderConfig,
+        lookup: &SourceLookup<'_>,
+    ) -> Result<PublicConfig, ConfigError> {
+        let computed = match declared.computed() {
+            Some(body) => evaluate(self.evaluator, body, lookup)?,
+            None => EvaluatedOutput {
+                value: Json::Null,
+                unknown: Vec::new(),
+                sensitive: Vec::new(),
+            },
+        };
+        let mut value = declared.public.clone();
+        merge_config(&mut value, &computed.value);
+        Ok(PublicConfig {
+            value,
+            secrets: texts_at(&computed.value, &computed.sensitive),
+            unknown: computed.unknown,
+            computed: computed.value,
+        })
+    }
+
+    /// References resolve to the dependencies of the first instance in `dependents` that has them.
+    fn prepare_for(
+        &self,
+        declared: &ProviderConfig,
+        dependents: &[InstanceId],
+    ) -> Result<PreparedConfig, ConfigError> {
+        let lookup = SourceLookup::new(self, dependents);
+        let public = self.public_with(declared, &lookup)?;
+        lookup.check_known()?;
+        // Without its address, a provider would fall back to a default, such as a local cluster.
+        let is_null = |it: &&&str| public.computed.pointer(it).is_some_and(Json::is_null);
+        if let Some(pointer) = LOCATION_POINTERS.iter().find(is_null) {
+            return Err(ConfigError::Invalid(format!("{pointer} is null")));
+        }
+        let hidden = declared.secrets(self.parameters);
+        let mut hidden = hidden.ok_or(ConfigError::MissingSecrets)?.clone();
+        let expression = (hidden.as_object_mut()).and_then(|it| it.remove(COMPUTED_KEY));
+        let mut prepared = PreparedConfig {
+            stack: self.stack,
+            config: public.value,
+            secrets: [public.secrets, hidden_texts(&hidden)].concat(),
+            expression: expression.and_then(|it| Some(it.as_str()?.as_bytes().to_vec())),
+            values: BTreeMap::new(),
+            reads: Vec::new(),
+        };
+        merge_config(&mut prepared.config, &hidden);
+        if let Some(body) = &prepared.expression {
+            let lookup = SourceLookup::new(self, dependents);
+            evaluate(self.evaluator, body, &lookup)?;
+            lookup.check_known()?;
+            let (values, data_sources) = lookup.into_found();
+            prepared.values = values;
+            for (resource, instance) in data_sources {
+                let read = self.prepare_read(resource, instance, dependents)?;
+                prepared.reads.push(read);
+            }
+        }
+        Ok(prepared)
+    }
+
+    /// Prepares to read a data source again. Its properties are evaluated for the object that needs
+    /// the token, so an object on a replaced cluster gets a token for that cluster.
+    fn prepare_read(
+        &self,
+        resource: String,
+        instance: InstanceId,
+        dependents: &[InstanceId],
+    ) -> Result<DataSourceRead, ConfigError> {
+        let invalid = |reason: String| ConfigError::Invalid(format!("{resource}: {reason}"));
+        if dependents.len() > MAX_PROVIDER_CHAIN {
+            return Err(invalid(format!(
+                "more than {MAX_PROVIDER_CHAIN} providers get their secrets from one another"
+            )));
+        }
+        let definition = self.replica.read_then(
+            |state| Some(state.instance(instance)?.row.definition),
+            |digest, rows| rows.definition(digest?).ok()?,
+        );
+        let definition = definition.ok_or_else(|| ConfigError::NotKnown(resource.clone()))?;
+        let dependents = [dependents, &[instance]].concat();
+        let lookup = SourceLookup::new(self, &dependents);
+        let evaluated = self.evaluator.evaluate(&definition.body, &lookup);
+        lookup.check_known()?;
+        let evaluated = evaluated.map_err(|error| invalid(error.to_string()))?;
+        let declared = ProviderConfig::of(&definition.body).ok().flatten();
+        let declared = declared.ok_or_else(|| invalid("no provider is declared".to_owned()))?;
+        let mut config = self.prepare_for(&declared, &dependents)?;
+        let properties = Json::Object(evaluated.properties.clone());
+        (config.secrets).extend(texts_at(&properties, &evaluated.sensitive));
+        Ok(DataSourceRead {
+            resource,
+            type_name: definition.type_name,
+            properties: evaluated.properties,
+            config,
+        })
+    }
+}
+
+fn evaluate(
+    evaluator: &dyn Evaluator,
+    body: &[u8],
+    lookup: &dyn anneal_definition::Lookup,
+) -> Result<EvaluatedOutput, ConfigError> {
+    let evaluated = evaluator.evaluate_output(body, lookup);
+    evaluated.map_err(|error| ConfigError::Invalid(error.to_string()))
+}
