@@ -66,12 +66,18 @@ impl StaleCopyFixture {
             fixture.members.push(start(config).await);
             until_voters(fixture.members[0].replica(), member + 1).await;
         }
-        fixture.members.remove(1).shutdown().await.unwrap();
-        copy(fixture.directories[1].path(), fixture.old.path());
-        let second = start(fixture.config(1)).await;
-        until_caught_up(&second).await;
-        fixture.members.insert(1, second);
+        fixture.copy_second_member().await;
         fixture
+    }
+
+    /// Stops the second member, copies its directory to `old`, and restarts the member.
+    async fn copy_second_member(&mut self) {
+        self.members.remove(1).shutdown().await.unwrap();
+        fs::remove_dir_all(self.old.path()).unwrap();
+        copy(self.directories[1].path(), self.old.path());
+        let second = start(self.config(1)).await;
+        until_caught_up(&second).await;
+        self.members.insert(1, second);
     }
 
     fn config(&self, member: usize) -> Config {
@@ -84,7 +90,9 @@ impl StaleCopyFixture {
     /// Commits an entry while the third member is down, then stops the second member and restores
     /// its stale directory. Returns the first member, which is still running.
     async fn roll_back(&mut self) -> Member {
-        self.members.pop().unwrap().shutdown().await.unwrap();
+        if let Some(third) = self.members.drain(2..).next() {
+            third.shutdown().await.unwrap();
+        }
         let (first, second) = (&self.members[0], &self.members[1]);
         propose(&[first, second], register(7, "acknowledged")).await;
         self.members.pop().unwrap().shutdown().await.unwrap();
@@ -142,13 +150,12 @@ async fn restored_former_leader_is_detected_after_peer_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restored_member_loses_no_data_when_all_start_together() {
+async fn restored_member_loses_no_data_when_it_starts_with_a_current_member() {
     let mut fixture = StaleCopyFixture::new().await;
     let first = fixture.roll_back().await;
     first.shutdown().await.unwrap();
     let second = Member::start(fixture.config(1), Registry::empty());
-    let (first, second, third) =
-        tokio::join!(start(fixture.config(0)), second, start(fixture.config(2)));
+    let (first, second) = tokio::join!(start(fixture.config(0)), second);
     match second {
         Err(error) => assert!(matches!(error, MemberError::RolledBack(_)), "{error}"),
         Ok(second) => {
@@ -161,7 +168,29 @@ async fn restored_member_loses_no_data_when_all_start_together() {
             second.shutdown().await.unwrap();
         }
     }
+    let third = start(fixture.config(2)).await;
     fixture.assert_no_data_loss(first, third).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_keeps_committed_entry_that_a_quorum_has_lost() {
+    let mut fixture = StaleCopyFixture::new().await;
+    // The third member stops before the copy is taken, so it cannot tell that the copy is outdated.
+    fixture.members.pop().unwrap().shutdown().await.unwrap();
+    fixture.copy_second_member().await;
+    let first = fixture.roll_back().await;
+    first.shutdown().await.unwrap();
+    // Neither of these members knows of the acknowledged entry, so they reuse its index.
+    let (second, third) = tokio::join!(start(fixture.config(1)), start(fixture.config(2)));
+    propose(&[&second, &third], register(8, "conflicting")).await;
+    let first = start(fixture.config(0)).await;
+    let failed = tokio::time::timeout(TEST_TIMEOUT, first.failed());
+    let reason = failed.await.expect("the member stops");
+    assert!(reason.contains("the leader's log conflicts"), "{reason}");
+    assert!(registered(first.replica(), 7) && !registered(first.replica(), 8));
+    for member in [first, second, third] {
+        member.shutdown().await.unwrap();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -78,6 +78,12 @@ impl Peer for PeerService {
                     anneal_telemetry::warn!(target: LOG_TARGET, %error, "failed to decode an append request");
                     malformed(error)
                 })?;
+                let entries = request.entries.iter().map(|entry| entry.log_id);
+                let ids = request.prev_log_id.into_iter().chain(entries);
+                replica.log().check_leader_entries(&request.vote, ids).map_err(|error| {
+                    replica.fail(&error);
+                    stopped(error)
+                })?;
                 replica.prepare_for_levels(&request.entries).map_err(|error| {
                     anneal_telemetry::warn!(target: LOG_TARGET, %error, "failed to record a new feature level; rejecting the entries");
                     stopped(error)

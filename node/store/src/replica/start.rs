@@ -131,7 +131,7 @@ impl ReplicaStorage {
         shared.checkpoints().reencrypt(&store)?;
         check_no_data_lost(&log, &shared)?;
         if let Some(applied) = shared.read(|state| state.position.last) {
-            log.mark_committed(applied.index);
+            log.mark_committed(applied);
         }
         Ok(Self { shared, log })
     }

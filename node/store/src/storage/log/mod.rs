@@ -6,6 +6,7 @@
 //! treats commands as opaque and depends only on Raft's storage contract.
 
 mod cache;
+mod committed;
 mod open;
 mod reencrypt;
 mod size;
@@ -74,8 +75,8 @@ struct LogStoreState {
     vote: Option<Vote>,
     /// Maps each member to the latest term in which this member voted for it or followed it.
     vote_history: BTreeMap<u64, u64>,
-    /// Index of the last entry known to be committed. Entries up to this index are never truncated.
-    committed_index: Option<u64>,
+    /// The last entry known to be committed. Entries up to this one are never truncated.
+    committed: Option<LogId>,
 }
 
 impl LogShared {
@@ -264,13 +265,6 @@ impl LogStore {
     /// index.
     pub fn committed(&self) -> io::Result<Option<LogId>> {
         read_log_id(&self.db, COMMITTED)
-    }
-
-    /// Marks entries up to `index` as committed. An applied entry is known to be committed even if
-    /// the stored commit index is older.
-    pub(crate) fn mark_committed(&self, index: u64) {
-        let mut state = self.shared.lock();
-        state.committed_index = state.committed_index.max(Some(index));
     }
 
     /// Returns the approximate size in bytes of the entries after `index`.

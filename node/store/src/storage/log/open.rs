@@ -86,7 +86,7 @@ pub(super) fn load_state(db: &DB, cache_bytes: usize, seals: &Seals) -> io::Resu
         purged,
         vote,
         vote_history,
-        committed_index: committed.map(|last| last.index),
+        committed,
     };
     for entry in newest {
         state.size.append(entry.log_id.index, cache::cost(&entry));

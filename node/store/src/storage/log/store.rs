@@ -124,7 +124,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         if let Some(committed) = committed {
-            self.mark_committed(committed.index);
+            self.mark_committed(committed);
         }
         self.writer.send(WriteRequest::Committed(committed))
     }
@@ -189,22 +189,6 @@ impl LogStore {
         self.append(entries, IOFlushed::signal(sender)).await?;
         let ended = || io::Error::other("the log writer has stopped");
         flushed.await.map_err(|_| ended())?
-    }
-
-    /// Returns an error if truncating from `index` would remove committed entries. A leader only
-    /// requests such a truncation if a quorum has lost data.
-    fn check_uncommitted(&self, index: u64) -> io::Result<()> {
-        let committed = self.shared.lock().committed_index;
-        let Some(committed) = committed.filter(|committed| *committed >= index) else {
-            return Ok(());
-        };
-        let text = format!(
-            "the leader's log conflicts with this member's log from entry {index}, although \
-             entries up to {committed} are committed here. Files were rolled back on this \
-             member or on other members. No entries were removed. Stop all members and keep \
-             their data directories until you have determined which are correct"
-        );
-        Err(io::Error::new(io::ErrorKind::InvalidData, text))
     }
 
     pub(super) async fn write_and_wait(
@@ -276,7 +260,7 @@ mod tests {
         assert!(refused.to_string().contains("up to 5"), "{refused}");
         log.truncate_after(Some(id(1, 8))).await.unwrap();
         // Entry 7 was applied, although its commit index was never saved to the log.
-        log.mark_committed(7);
+        log.mark_committed(id(1, 7));
         log.truncate_after(Some(id(1, 6))).await.unwrap_err();
         assert_eq!(log.last(), Some(id(1, 8)));
         drop(log);

@@ -1,0 +1,89 @@
+//! Protects committed entries from a leader whose log lacks them.
+//!
+//! Raft never elects such a leader, unless a member's files were rolled back. openraft therefore
+//! assumes that committed entries match, and would skip the leader's entries at those indexes.
+
+use std::io;
+
+use super::LogStore;
+use crate::types::{LogId, Vote};
+
+impl LogStore {
+    /// Marks entries up to `id` as committed. An applied entry is known to be committed even if the
+    /// stored commit index is older.
+    pub(crate) fn mark_committed(&self, id: LogId) {
+        let mut state = self.shared.lock();
+        if state.committed.is_none_or(|known| known.index < id.index) {
+            state.committed = Some(id);
+        }
+    }
+
+    /// Returns an error if truncating from `index` would remove committed entries.
+    pub(super) fn check_uncommitted(&self, index: u64) -> io::Result<()> {
+        match self.shared.lock().committed {
+            Some(committed) if committed.index >= index => Err(conflict(index, committed)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns an error if `ids`, which are in the log of `leader`, contradict a committed entry.
+    pub(crate) fn check_leader_entries(
+        &self,
+        leader: &Vote,
+        ids: impl IntoIterator<Item = LogId>,
+    ) -> io::Result<()> {
+        let (vote, committed) = {
+            let state = self.shared.lock();
+            (state.vote, state.committed)
+        };
+        // A deposed leader may have uncommitted entries at any index. Raft rejects its requests.
+        let is_deposed = vote.is_some_and(|vote| leader.leader_id < vote.leader_id);
+        let Some(committed) = committed.filter(|_| !is_deposed) else {
+            return Ok(());
+        };
+        let contradiction = ids
+            .into_iter()
+            .take_while(|id| id.index <= committed.index)
+            .find(|id| *id > committed || (id.index == committed.index && *id != committed));
+        contradiction.map_or(Ok(()), |id| Err(conflict(id.index, committed)))
+    }
+}
+
+fn conflict(index: u64, committed: LogId) -> io::Error {
+    let text = format!(
+        "the leader's log conflicts with this member's log from entry {index}, although \
+         entries up to {} are committed here. Files were rolled back on this \
+         member or on other members. No entries were removed. Stop all members and keep \
+         their data directories until you have determined which are correct",
+        committed.index
+    );
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::storage::RaftLogStorage;
+
+    use super::*;
+    use crate::types::LeadershipId;
+
+    fn id(term: u64, index: u64) -> LogId {
+        LogId::new(LeadershipId { term, node_id: 1 }, index)
+    }
+
+    #[tokio::test]
+    async fn only_current_leader_can_contradict_committed_entries() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut log = LogStore::open(directory.path(), 1 << 10).unwrap();
+        log.save_vote(&Vote::new_committed(4, 1)).await.unwrap();
+        log.mark_committed(id(2, 5));
+        let check = |term, ids: &[LogId]| {
+            log.check_leader_entries(&Vote::new_committed(term, 1), ids.iter().copied())
+        };
+        check(4, &[id(1, 4), id(2, 5), id(4, 6)]).unwrap();
+        check(3, &[id(3, 5)]).unwrap();
+        let error = check(5, &[id(1, 3), id(3, 4), id(3, 5)]).unwrap_err();
+        assert!(error.to_string().contains("from entry 4"), "{error}");
+        check(4, &[id(1, 5)]).unwrap_err();
+    }
+}
