@@ -33,6 +33,7 @@ pub fn preview_without_stack(
         cluster_id: "",
         host: "",
         stack: None,
+        output_reader: None,
         limits,
     })
 }

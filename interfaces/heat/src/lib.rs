@@ -51,6 +51,7 @@ use crate::{body::LargeBodies, failure::ApiError, member::Services, uid::UuidCod
 pub use nested::NestedStackRef;
 pub use software::deployment_stack_prefix;
 pub use stack::source::to_heat_format;
+pub use uid::stack_id_from_uuid;
 
 /// Request extension that marks a TLS connection, so that links in the response use `https`.
 #[derive(Clone, Copy, Debug)]

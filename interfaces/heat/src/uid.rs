@@ -57,6 +57,12 @@ impl UuidCodec {
     }
 }
 
+/// Returns the numeric id of the stack that the Heat API reports under the UUID `text`.
+pub fn stack_id_from_uuid(cluster_id: &str, text: &str) -> Option<u64> {
+    let (id, nested) = UuidCodec::for_cluster(cluster_id).decode(text)?;
+    (nested == 0).then_some(id)
+}
+
 /// Returns whether `text` is a UUID, regardless of the cluster that issued it.
 pub(crate) fn is_uid(text: &str) -> bool {
     Uuid::parse_str(text).is_ok()

@@ -61,12 +61,18 @@ impl Identity {
 
     /// Returns the source tag for a cluster. All clones of a Git repository have the same tag.
     pub fn cluster_tag(&self) -> String {
+        self.tag(&self.location())
+    }
+
+    /// Returns the path of the root module, which starts with the name of its Git repository, or
+    /// else is absolute.
+    pub(crate) fn location(&self) -> String {
         let in_repository = repository_root(&self.directory).and_then(|top| {
             let name = repository_name(top)?;
             Some(Path::new(&name).join(self.directory.strip_prefix(top).ok()?))
         });
         let location = in_repository.unwrap_or_else(|| self.directory.clone());
-        self.tag(location.to_string_lossy().trim_end_matches('/'))
+        location.to_string_lossy().trim_end_matches('/').to_owned()
     }
 
     fn tag(&self, location: &str) -> String {

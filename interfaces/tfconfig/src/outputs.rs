@@ -1,9 +1,7 @@
 //! Formats the outputs of a stack as `terraform output` does.
-//!
-//! A stack reports its outputs as JSON, so lists and sets appear as tuples, and maps as objects.
 
 use anneal_hcl_eval::format_value;
-use anneal_hcl_value::{Data, Value, json};
+use anneal_hcl_value::{Data, Value, convert, json};
 use anneal_proto::v1::Output;
 
 /// Returns whether a listing masks the output.
@@ -74,5 +72,10 @@ fn value(output: &Output) -> Result<Value, String> {
     if !output.error.is_empty() {
         return Err(format!("output {name} has no value: {}", output.error));
     }
-    json::decode(&output.json).map_err(|error| format!("output {name} is invalid: {error}"))
+    let value = json::decode(&output.json);
+    let value = value.map_err(|error| format!("output {name} is invalid: {error}"))?;
+    // The outputs of a template have no type, so their lists and maps appear as tuples and objects.
+    let ty = serde_json::from_str(&output.type_json).ok();
+    let ty = ty.and_then(|ty| json::decode_type(&ty).ok());
+    Ok(ty.and_then(|ty| convert(&value, &ty).ok()).unwrap_or(value))
 }

@@ -51,6 +51,12 @@ pub trait Evaluator: Send + Sync {
         lookup: &dyn Lookup,
     ) -> Result<EvaluatedOutput, EvaluateError>;
 
+    /// Returns the type of an output as in a Terraform state file, or `None` if the language has no
+    /// such types or the output has no value.
+    fn output_type(&self, _body: &[u8], _lookup: &dyn Lookup) -> Option<Json> {
+        None
+    }
+
     /// Evaluates a parameter or output of a nested template. Such a body may refer to resources
     /// that exist only in `inside`; `values` supplies the resources of the stack.
     ///

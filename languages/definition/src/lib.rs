@@ -7,9 +7,9 @@
 //! This crate knows no syntax and no function library, and nothing about providers or storage. It
 //! is pure: no I/O, clock, threads, randomness or logging, and no order that depends on hashing.
 //!
-//! The crate root exports the types that cross the [`Frontend`] interface. [`nested`] and
-//! [`provider`] define state that is stored with a stack. The other public modules are building
-//! blocks for front ends.
+//! The crate root exports the types that cross the [`Frontend`] interface. [`nested`],
+//! [`provider`] and [`source_stack`] define state that is stored with a stack. The other public
+//! modules are building blocks for front ends.
 
 pub mod body;
 pub mod budget;
@@ -29,6 +29,7 @@ pub mod problem;
 mod problem_code;
 pub mod provider;
 mod schema;
+pub mod source_stack;
 mod stack_view;
 pub mod text_constraint;
 pub mod value;

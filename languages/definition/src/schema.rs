@@ -1,8 +1,11 @@
 //! Schemas of resource types, which the caller supplies. This module does not depend on providers.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use serde_json::Value as Json;
+
+use crate::source_stack::SourceStack;
 
 /// The key of the map that wraps binary file contents, as in `{base64: …}`.
 pub const BASE64: &str = "base64";
@@ -26,6 +29,12 @@ pub trait Catalog {
     /// Returns the type names of the loaded plugins, for spelling suggestions.
     fn plugin_type_names(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Returns the existing stack that `reference` names, or `None` if the template is only being
+    /// validated without a cluster.
+    fn source_stack(&self, _reference: &str) -> Result<Option<Rc<SourceStack>>, String> {
+        Ok(None)
     }
 }
 

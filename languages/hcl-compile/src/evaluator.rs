@@ -9,7 +9,7 @@ use anneal_definition::{
     Reference, budget, push_pointer,
 };
 use anneal_hcl_syntax::{Expr, MAX_DEPTH};
-use anneal_hcl_value::json::decode_type;
+use anneal_hcl_value::json::{decode_type, encode_type};
 use anneal_hcl_value::{Marks, Value};
 use serde_json::Value as Json;
 
@@ -55,6 +55,10 @@ impl Evaluator for HclEvaluator {
         lookup: &dyn Lookup,
     ) -> Result<EvaluatedOutput, EvaluateError> {
         Ok(evaluate(&body::decode_output(body, resolve)?, lookup)?.0)
+    }
+
+    fn output_type(&self, body: &[u8], lookup: &dyn Lookup) -> Option<Json> {
+        Some(encode_type(output_value(body, lookup).ok()?.ty()))
     }
 }
 

@@ -47,6 +47,10 @@ impl Evaluator for Languages {
         evaluator(body).evaluate_output(body, lookup)
     }
 
+    fn output_type(&self, body: &[u8], lookup: &dyn Lookup) -> Option<Value> {
+        evaluator(body).output_type(body, lookup)
+    }
+
     fn evaluate_inside(
         &self,
         body: &[u8],

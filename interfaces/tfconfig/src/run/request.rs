@@ -55,6 +55,7 @@ pub(super) fn prepare(
     let variables = inputs.variables.into_iter();
     let mut configuration = v1::Configuration {
         root,
+        location: identity.location(),
         workspace: identity.workspace.clone(),
         modules: inputs.modules,
         variables: variables.filter_map(|it| encode(it, config)).collect(),

@@ -11,6 +11,7 @@ mod overrides;
 mod scale;
 
 use crate::definition::ParameterValues;
+use crate::source_stack::{BACKEND, RECORD_PREFIX};
 
 pub use bookkeeping::{
     clear_rejections, is_sensitive, mark_sensitive_properties, reject_on_rollback, reject_resolved,
@@ -86,9 +87,9 @@ pub fn is_nested(name: &str) -> bool {
 /// Returns whether a hidden parameter holds the stack's internal bookkeeping, as opposed to a
 /// secret.
 pub fn is_internal_parameter(name: &str) -> bool {
-    name == NESTED
-        || name == crate::provider::COMPUTED_MARKER
+    [NESTED, BACKEND, crate::provider::COMPUTED_MARKER].contains(&name)
         || [
+            RECORD_PREFIX,
             GROUP_STATE_PREFIX,
             RESOLVED_PREFIX,
             LAST_SIGNAL_PREFIX,

@@ -138,7 +138,7 @@ impl Decoder {
             self.error(&cloud.span, summary, "Remove one of the blocks.");
         }
         if let Some(block) = backend.or(cloud) {
-            module.backend = Some(block.span.clone());
+            module.backend = Some(block.clone());
         }
         if let Some(block) = self.single(content, "encryption") {
             module.encryption = Some(block.span.clone());

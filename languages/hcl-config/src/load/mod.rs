@@ -208,17 +208,14 @@ impl Builder<'_> {
 }
 
 fn ignored_settings(root: &Module) -> impl Iterator<Item = Diagnostic> {
+    let backend = root.backend.as_ref().map(|block| &block.span);
     let blocks = [
-        (&root.backend, "the backend is ignored"),
-        (&root.encryption, "state encryption is ignored"),
+        (backend, "the backend is ignored"),
+        (root.encryption.as_ref(), "state encryption is ignored"),
     ];
     blocks.into_iter().filter_map(|(span, summary)| {
         let detail = "Anneal does not read or write Terraform state.";
-        Some(
-            Diagnostic::warning(summary)
-                .with_detail(detail)
-                .at(span.as_ref()?),
-        )
+        Some(Diagnostic::warning(summary).with_detail(detail).at(span?))
     })
 }
 

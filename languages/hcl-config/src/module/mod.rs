@@ -10,7 +10,7 @@ mod values;
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{Attribute, Expr, Source, Span, Traversal};
+use anneal_hcl_syntax::{Attribute, Block, Expr, Source, Span, Traversal};
 
 pub use provider::{PassedProvider, ProviderConfig, ProviderMeta, ProviderRef, RequiredProvider};
 pub use refactoring::{Import, ImportTarget, Moved, Removed};
@@ -40,8 +40,8 @@ pub struct Module {
     pub moved: Vec<Moved>,
     pub imports: Vec<Import>,
     pub removed: Vec<Removed>,
-    /// The header of the `backend` or `cloud` block, which Anneal ignores.
-    pub backend: Option<Span>,
+    /// The `backend` or `cloud` block, which only identifies the stack to `terraform_remote_state`.
+    pub backend: Option<Block>,
     /// The header of the state `encryption` block, which Anneal ignores.
     pub encryption: Option<Span>,
 }

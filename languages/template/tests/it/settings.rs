@@ -123,10 +123,6 @@ fn invalid_settings_are_rejected_with_advice() {
         (server("ignore_changes: [1]"), "must be a string"),
         (group("ignore_changes: [imgae]"), "did you mean image?"),
         (group("external_id: other"), "cannot reference an existing"),
-        (
-            "resources:\n  net: { type: OS::Heat::Stack, external_id: net }".to_owned(),
-            "cannot reference an existing stack",
-        ),
     ] {
         let errors = errors(&template, &[]);
         assert!(

@@ -245,7 +245,7 @@ fn parse_grant(grant: &v1::Grant) -> Result<Grant, Status> {
     })
 }
 
-fn grant_to_proto(grant: &Grant) -> v1::Grant {
+pub(super) fn grant_to_proto(grant: &Grant) -> v1::Grant {
     v1::Grant {
         role: grant.role.as_str().to_owned(),
         namespace: grant.namespace.as_ref().map(ToString::to_string),

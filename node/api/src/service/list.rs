@@ -79,6 +79,7 @@ impl Api {
         let head = head.and_then(|digest| stored_head(&self.replica, digest).ok());
         let mut stack = v1::Stack {
             description: head.unwrap_or_default().description,
+            out_of_date: self.changed_sources(StackId(snapshot.stack.id)),
             ..snapshot.stack
         };
         let disclosure = match permit

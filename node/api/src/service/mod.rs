@@ -43,6 +43,7 @@ mod resources;
 mod restart;
 mod show;
 mod signals;
+mod source_stacks;
 mod stack;
 mod stack_action;
 mod stacks;
@@ -66,6 +67,7 @@ use tokio::sync::watch as tokio_watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
+use self::source_stacks::SummaryCache;
 use crate::{access::sessions::Sessions, overview::OverviewCache};
 
 /// Maximum size of an incoming message, in bytes. The largest legitimate message is a 1 MiB
@@ -83,6 +85,8 @@ pub(crate) struct Api {
     pub(crate) observer: tokio_watch::Receiver<Option<Observer>>,
     /// Cached stack overviews, shared by all clients.
     pub(crate) overviews: OverviewCache,
+    /// The backend of each stack, and whether the stack reads other stacks.
+    pub(crate) summaries: SummaryCache,
     /// The member's data directory.
     pub(crate) data_dir: PathBuf,
     /// The identity of the machine that the member runs on.
@@ -126,13 +130,14 @@ pub fn mount(
     submitter: Submitter,
     observer: tokio_watch::Receiver<Option<Observer>>,
 ) {
-    let api = Api {
+    let mut api = Api {
         replica: context.replica,
         registry: Arc::new(context.providers),
         frontend: Arc::clone(&context.frontend),
         submitter,
         observer,
         overviews: OverviewCache::default(),
+        summaries: SummaryCache::default(),
         data_dir: context.data_dir,
         host: context.host,
         previous_addresses: context.before,
@@ -140,6 +145,8 @@ pub fn mount(
         sessions: context.sessions,
         stop: context.stop.clone(),
     };
+    let output_reader = Arc::new(api.clone());
+    api.submitter = api.submitter.with_output_reader(output_reader);
     let precompute = api.overviews.clone().prefetch_layouts(api.replica.clone());
     tokio::spawn(context.stop.run_until_cancelled_owned(precompute));
     routes

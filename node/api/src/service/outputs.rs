@@ -111,6 +111,7 @@ impl OutputRenderer<'_> {
             let is_masked = redactor.value(&mut value) || sensitive;
             return v1::Output {
                 json: value.to_string(),
+                type_json: self.type_json(output, is_masked),
                 sensitive: is_masked,
                 hidden: is_masked,
                 ..rendered
@@ -124,15 +125,29 @@ impl OutputRenderer<'_> {
             Some(_) => vec![String::new()],
         };
         let mut value = evaluated.value;
-        if !self.disclosure.shows_derived() {
+        let is_masked = !hidden.is_empty() && !self.disclosure.shows_derived();
+        if is_masked {
             mask(&mut value, &hidden);
         }
         v1::Output {
             json: value.to_string(),
+            type_json: self.type_json(output, is_masked),
             sensitive,
             hidden: !hidden.is_empty(),
             ..rendered
         }
+    }
+
+    /// The type of a masked value is omitted, because a type lists the keys of objects.
+    fn type_json(&self, output: &stored::Output, is_masked: bool) -> String {
+        let values = StackValues {
+            replica: self.replica,
+            registry: self.registry,
+            stack: self.stack,
+            secret: SecretScope::Any,
+        };
+        let ty = (!is_masked).then(|| self.evaluator.output_type(&output.body, &values));
+        ty.flatten().map(|it| it.to_string()).unwrap_or_default()
     }
 
     fn evaluate(

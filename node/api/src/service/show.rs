@@ -50,6 +50,7 @@ impl Api {
             return self.show_nested(snapshot.stack, message, disclosure).await;
         }
         self.add_provider_details(&mut snapshot.stack, disclosure);
+        snapshot.stack.out_of_date = self.changed_sources(id);
         let renderer = self.output_renderer(id, disclosure);
         let parameters = parameters(&renderer, (snapshot.head, values));
         Ok(v1::Stack {

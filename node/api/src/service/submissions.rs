@@ -28,6 +28,7 @@ use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
 use super::{
     Api,
+    access::grant_to_proto,
     forward::{CallRoute, LEADER_LOST, RemoteLeader, route_call},
     reads::begin_read,
 };
@@ -167,6 +168,10 @@ impl Api {
         let mut chunk = chunk.map_err(|_| to_status(stalled()))??;
         if let Some(Chunk::Header(header)) = chunk.as_mut().and_then(|chunk| chunk.chunk.as_mut()) {
             permit.check(header)?;
+            // Only a member that forwards a submission may supply the roles of another caller.
+            if !permit.caller.is_member || header.grants.is_empty() {
+                header.grants = permit.caller.grants.iter().map(grant_to_proto).collect();
+            }
             self.attach_delegation(&permit.caller, header).await?;
         }
         Ok(chunk)

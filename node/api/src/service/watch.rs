@@ -469,7 +469,10 @@ impl WatchTask {
                 // Skip this snapshot, because the stack changed while it was being read. That
                 // change triggers the next snapshot.
                 Err(error) if error.is_conflict() => return Ok(()),
-                stack => stack.map_err(to_status)?,
+                stack => v1::Stack {
+                    out_of_date: self.api.changed_sources(id),
+                    ..stack.map_err(to_status)?
+                },
             },
             // Evaluate outputs only when the stack has converged or failed, not for every
             // intermediate snapshot.

@@ -11,7 +11,7 @@ use anneal_proto::v1;
 use anneal_provider::Values;
 use bytes::Bytes;
 
-use crate::submit::SubmitError;
+use crate::submit::{OutputReader, SubmitError};
 
 /// Plans and compiles Terraform configurations.
 pub trait ConfigurationPlanner: Send + Sync {
@@ -36,6 +36,8 @@ pub struct ConfigurationRequest<'a> {
     pub host: &'a str,
     /// `None` if the stack does not exist.
     pub stack: Option<&'a StoredStack>,
+    /// `None` without a cluster.
+    pub output_reader: Option<&'a dyn OutputReader>,
     pub limits: &'a Limits,
 }
 

@@ -77,6 +77,7 @@ impl ConfigurationSources<'_> {
             cluster_id: &replica.addressee().cluster_id,
             host: self.monitor.host(),
             stack: stack.as_ref(),
+            output_reader: self.compiler.output_reader.as_deref(),
             limits: &self.compiler.limits,
         })?;
         plan.summary.base_revision = stack.as_ref().map_or(0, |stack| stack.revision);

@@ -35,6 +35,7 @@ mod replica;
 pub(crate) mod revert;
 pub(crate) mod rollback;
 pub(crate) mod scaling;
+mod sources;
 pub(crate) mod stage;
 pub(crate) mod suspend;
 pub mod values;
@@ -63,4 +64,5 @@ pub use receive::{
     is_by_cluster, namespace, request_id,
 };
 pub use rollback::{PastDeclaration, declaration_at, rollback_difference};
+pub use sources::{OutputReader, SourceSelector};
 pub use stage::MAX_IMPORT_STATE_BYTES;

@@ -6,17 +6,20 @@
 
 use std::{
     collections::BTreeMap,
+    rc::Rc,
     sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 
-use anneal_definition::{self as template, Catalog, MapCatalog, ParameterValues};
+use anneal_definition::{
+    self as template, Catalog, MapCatalog, ParameterValues, source_stack::SourceStack,
+};
 use anneal_provider::{Hosts, Provider, Registry, is_hosted};
 use anneal_statemachine::{command::SetResource, level::Feature};
 use serde_json::Value;
 use tokio::runtime::Handle;
 
-use super::{catalog::type_schema, error::SubmitError, prepare::Compiler};
+use super::{catalog::type_schema, error::SubmitError, prepare::Compiler, sources::Sources};
 
 /// Timeout for selecting a plugin, which may require a download of up to 200 MB.
 const SELECT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -48,6 +51,7 @@ pub(super) struct PluginCatalog<'a> {
     /// Selected plugins, by source address.
     selected: Mutex<BTreeMap<String, SelectedPlugin>>,
     types: LoadedTypes,
+    pub(super) sources: Sources<'a>,
 }
 
 #[derive(Clone)]
@@ -70,6 +74,7 @@ impl<'a> PluginCatalog<'a> {
             is_delegated,
             selected: Mutex::default(),
             types: LoadedTypes::default(),
+            sources: Sources::default(),
         }
     }
 
@@ -178,6 +183,10 @@ impl Catalog for PluginCatalog<'_> {
         let selected = self.selected();
         let names = selected.values().flat_map(|plugin| plugin.names.iter());
         names.cloned().collect()
+    }
+
+    fn source_stack(&self, reference: &str) -> Result<Option<Rc<SourceStack>>, String> {
+        self.sources.get(reference, self.before)
     }
 }
 

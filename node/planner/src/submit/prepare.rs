@@ -37,6 +37,7 @@ use super::{
     reader::{CurrentStack, StackReader},
     receive::{ReceivedSubmission, SubmittedFile, is_revert},
     renamed::{check_deferred, detect_renames},
+    sources::{OutputReader, Sources},
     stage, suspend,
 };
 
@@ -54,6 +55,8 @@ pub struct Compiler {
     pub checkers: ConstraintCheckers,
     /// Size and complexity limits for templates.
     pub limits: Arc<Limits>,
+    /// Reads the outputs of other stacks. `None` without a cluster.
+    pub(crate) output_reader: Option<Arc<dyn OutputReader>>,
 }
 
 /// A compiled submission, ready to be previewed or proposed.
@@ -89,6 +92,7 @@ impl Compiler {
             checkers: ConstraintCheckers::of(&registry),
             registry,
             limits: Arc::default(),
+            output_reader: None,
         }
     }
 
@@ -310,7 +314,8 @@ impl Compiler {
     ) -> Result<(StackDeclaration, CompileExtras), SubmitError> {
         let header = given.header;
         let previous = Some(&before.parameters);
-        let plugins = PluginCatalog::new(self, previous, !header.delegated.is_empty());
+        let mut plugins = PluginCatalog::new(self, previous, !header.delegated.is_empty());
+        plugins.sources = Sources::new(self.output_reader.as_deref(), header, deployed.is_none());
         let delegated = parse_delegated(header)?;
         let input = template::Input {
             stack_name: &header.name,
@@ -337,6 +342,7 @@ impl Compiler {
             compiled.head.written.clear();
         }
         let values = &mut compiled.parameters;
+        plugins.sources.store(values, &before.parameters)?;
         template::provider::keep_provider_secrets(values, &before.parameters, before.converged);
         let registry = plugins.registry(&self.registry);
         let mut builder = DefinitionBuilder::new(&*self.frontend, &registry, given.template.name);

@@ -34,6 +34,7 @@ use crate::{
     machine::MemoryMonitor,
     preview::DriftMonitor,
     submit::{
+        OutputReader,
         constraints::ConstraintChecks,
         error::{SubmitError, Unavailable, from_propose_error, from_read_error},
         language::check_prevent_destroy,
@@ -144,6 +145,14 @@ impl Submitter {
             configurations,
             ..self
         }
+    }
+
+    /// Lets submissions read the outputs of other stacks.
+    #[must_use]
+    pub fn with_output_reader(mut self, reader: Arc<dyn OutputReader>) -> Self {
+        self.compilers.built_in.output_reader = Some(reader);
+        self.compilers = CompilerCache::new(self.compilers.built_in);
+        self
     }
 
     /// Returns a compiler for all types currently known to the cluster.

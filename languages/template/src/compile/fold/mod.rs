@@ -6,11 +6,13 @@ mod call;
 mod disabled;
 mod newer;
 mod reference;
+mod source_stack;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::problem::{Reported, WithdrawnError, nearest};
+use anneal_definition::source_stack::SourceStack;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     FileContent, Files, Limits, Nested, PropertySchema, Reference, TypeSchema,
@@ -42,6 +44,8 @@ pub(crate) enum Neighbour<'a> {
     Placeholder(&'a TypeSchema),
     /// The resource is a nested template or group.
     Composite(&'a CompositeKind),
+    /// The resource refers to an existing stack.
+    SourceStack(&'a SourceStack),
 }
 
 impl<'a> Neighbour<'a> {
@@ -87,7 +91,7 @@ pub(crate) struct Uses {
     pub(crate) verbatim_nodes: Vec<u32>,
     /// Total size of the function results so far, in bytes.
     gathered_bytes: usize,
-    /// Total size of the maps produced so far by `get_attr` calls without an attribute name, in
+    /// Total size of the values that `get_attr` calls have produced so far at compile time, in
     /// bytes.
     attribute_bytes: usize,
     /// Number of errors so far that Heat detects only when the value is needed.

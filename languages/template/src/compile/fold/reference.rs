@@ -20,7 +20,7 @@ impl<'a> Neighbour<'a> {
         match self {
             Self::Typed(schema) | Self::Placeholder(schema) => Some(schema),
             Self::Composite(nest) => Some(nest.schema()),
-            Self::Missing | Self::Disabled | Self::Untyped => None,
+            Self::Missing | Self::Disabled | Self::Untyped | Self::SourceStack(_) => None,
         }
     }
 }
@@ -81,6 +81,9 @@ impl<'a, 't> Folder<'a, 't, '_> {
             _ => return Err(self.error(entry.value, form)),
         };
         let neighbour = self.neighbour(&resource, entry)?;
+        if let Neighbour::SourceStack(source) = neighbour {
+            return self.source_attribute(source, &parts[1..], entry);
+        }
         if let (Neighbour::Composite(nest), Some(Value::Text(_))) = (&neighbour, parts.get(1)) {
             nest.join_attribute_name(&mut parts);
         }
@@ -228,6 +231,7 @@ impl<'a, 't> Folder<'a, 't, '_> {
             found @ (Neighbour::Typed(_)
             | Neighbour::Placeholder(_)
             | Neighbour::Untyped
+            | Neighbour::SourceStack(_)
             | Neighbour::Composite(_)) => Ok(found),
             Neighbour::Disabled => Err(self.error(
                 entry.value,

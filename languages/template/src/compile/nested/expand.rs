@@ -101,14 +101,19 @@ impl<'a> ResourceCompiler<'a, '_> {
                 self.surroundings(*group, &spec.properties, &composite, scope, expanded);
         }
         let mut uses = spec.uses;
-        self.expand(
-            nest,
-            spec.properties,
-            &composite,
-            scope,
-            expanded,
-            &mut uses,
-        );
+        if let Some(reference) = &composite.meta.external_id {
+            let joint = ExpandedComposite::existing_stack(reference, &composite.depends_on);
+            expanded.composites.insert(composite.name.clone(), joint);
+        } else {
+            self.expand(
+                nest,
+                spec.properties,
+                &composite,
+                scope,
+                expanded,
+                &mut uses,
+            );
+        }
         if self.collector.errors() > errors_before {
             return;
         }

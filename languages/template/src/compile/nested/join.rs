@@ -71,6 +71,18 @@ struct MemberAttribute<'x> {
 }
 
 impl ExpandedComposite {
+    /// Returns a composite without contents, for which `get_resource` returns `reference`.
+    pub(super) fn existing_stack(reference: &str, depends_on: &BTreeSet<String>) -> Self {
+        let id = (ID.to_owned(), Value::Text(reference.to_owned()));
+        Self {
+            contents: CompositeContents::Outputs([id].into()),
+            depends_on: depends_on.clone(),
+            used: None,
+            rejection: None,
+            hooks: None,
+        }
+    }
+
     /// Returns the expression for the attribute `name` of the composite at `path`.
     fn attribute(&self, path: &str, name: &str, exists: &dyn Fn(&str) -> bool) -> Value {
         if let Some(member) = name.strip_prefix(MEMBER_PREFIX) {

@@ -64,6 +64,7 @@ fn add_dependency<'t>(
         Neighbour::Typed(_)
         | Neighbour::Placeholder(_)
         | Neighbour::Untyped
+        | Neighbour::SourceStack(_)
         | Neighbour::Composite(_) => {
             names.insert(folder.scope.level.qualified_name(name));
         }

@@ -2,15 +2,18 @@
 
 mod depends_on;
 mod properties;
+mod source_stack;
 mod spec;
 mod type_resolution;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use anneal_definition::budget::{self, ChargeResult};
 use anneal_definition::nested::{RESOLVED_PREFIX, is_scaling_policy};
 use anneal_definition::problem::{Collector, Reported, SourceId};
+use anneal_definition::source_stack::SourceStack;
 use anneal_definition::value::Value;
 use anneal_definition::{
     Catalog, CompiledResource, Definition, Fragment, Meta, ParameterValues, Position, TypeSchema,
@@ -69,6 +72,8 @@ pub(crate) struct Outline<'t, 'a> {
     pub(crate) state: ResourceKind<'a>,
     /// The parameters that the resource's condition depends on.
     parameters: BTreeSet<String>,
+    /// The existing stack that the resource refers to.
+    source_stack: Option<Rc<SourceStack>>,
 }
 
 /// The classification of a resource after the first pass.
@@ -90,7 +95,10 @@ impl Outline<'_, '_> {
             ResourceKind::Invalid => Neighbour::Untyped,
             ResourceKind::Disabled => Neighbour::Disabled,
             ResourceKind::Defined { type_name, schema } => Neighbour::of_type(type_name, *schema),
-            ResourceKind::Composite(nest) => Neighbour::Composite(nest),
+            ResourceKind::Composite(nest) => match &self.source_stack {
+                Some(source) => Neighbour::SourceStack(source),
+                None => Neighbour::Composite(nest),
+            },
         }
     }
 
@@ -221,6 +229,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             entry,
             state: ResourceKind::Invalid,
             parameters: BTreeSet::new(),
+            source_stack: None,
         };
         let room = budget::probe(entry.value.footprint());
         if self.charged(room, entry).is_none() {
@@ -290,6 +299,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 self.resolve_type(&name, type_name.1, type_name.0, scope)
             }
         };
+        self.resolve_source_stack(&mut outline, scope);
         outline
     }
 

@@ -13,6 +13,7 @@ use super::properties::PropertyReader;
 use super::{KEYS, Outline, ResourceCompiler, ResourceKind};
 use crate::compile::fold::{Folder, PLACEHOLDER, Scope, Uses};
 use crate::compile::ignore_changes;
+use crate::compile::nested::CompositeKind;
 use crate::compile::provider::ConfiguredProvider;
 use crate::field_path::{FieldPath, Step};
 use crate::tree::Entry;
@@ -60,10 +61,10 @@ impl<'a> ResourceCompiler<'a, '_> {
                 _ => {}
             }
         }
-        if is_composite {
-            reject_external_id(outline.entry, &meta, &mut folder);
-        } else {
-            check_ignored_properties(outline.entry, &meta, schema, &mut folder);
+        match outline.state {
+            ResourceKind::Composite(CompositeKind::Stack) => {}
+            ResourceKind::Composite(_) => reject_external_id(outline.entry, &meta, &mut folder),
+            _ => check_ignored_properties(outline.entry, &meta, schema, &mut folder),
         }
         let is_external = meta.external_id.is_some();
         let properties = match type_name {
@@ -153,8 +154,8 @@ fn reject_external_id(resource: Entry<'_>, meta: &Meta, folder: &mut Folder<'_, 
         folder.place.enter(Step::Key("external_id"));
         folder.error(
             node,
-            "a nested stack or group cannot reference an existing stack; to use the outputs of \
-             another stack, read them with `anneal stack outputs` and pass them as parameters",
+            "a nested template or group cannot reference an existing stack; to use the outputs of \
+             another stack, use the type OS::Heat::Stack",
         );
         folder.place.leave();
     }

@@ -1,0 +1,300 @@
+//! The outputs that a stack reads from other stacks, which are called its sources.
+//!
+//! A front end folds these outputs into definitions as constants. The values that were used are
+//! also recorded in the reader's hidden parameters. The record shows whether the reader is out of
+//! date, and supplies the values when the cluster recompiles the reader without a caller.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value as Json, json};
+
+use crate::definition::{ParameterValue, ParameterValues};
+
+/// Prefix of the hidden parameter that records a source, without the values of sensitive outputs.
+/// The suffix is the reference by which the reader names the source.
+pub const RECORD_PREFIX: &str = "$stack_outputs.";
+
+/// Prefix of the hidden parameter that holds the values of a source's sensitive outputs. Responses
+/// are redacted with these values, as with any hidden parameter.
+const SECRETS_PREFIX: &str = "$stack_secrets.";
+
+/// Name of the hidden parameter that identifies the Terraform state which the stack replaces.
+pub const BACKEND: &str = "$backend";
+
+/// Returns whether the parameter `name` belongs to the record of a source.
+pub fn is_record(name: &str) -> bool {
+    name.starts_with(RECORD_PREFIX) || name.starts_with(SECRETS_PREFIX)
+}
+
+/// The outputs of a source, by name.
+pub type SourceOutputs = BTreeMap<String, SourceOutput>;
+
+/// An output of a source, as the caller may see it.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SourceOutput {
+    Known(OutputValue),
+    /// The output is sensitive, and the caller may not read the source's secrets.
+    Withheld,
+    /// The output has no value at the moment, for the given reason.
+    Unavailable(String),
+}
+
+/// The value of an output.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OutputValue {
+    pub value: Json,
+    /// The type as in a Terraform state file, or null for the output of a template.
+    pub ty: Json,
+    pub is_sensitive: bool,
+}
+
+/// A source, and the outputs that the reader has used so far.
+#[derive(Debug)]
+pub struct SourceStack {
+    pub namespace: String,
+    pub name: String,
+    pub id: u64,
+    outputs: SourceOutputs,
+    used: RefCell<BTreeSet<String>>,
+    /// Whether the reader uses the outputs as a whole, so that a new output is a change too.
+    uses_all: Cell<bool>,
+}
+
+impl SourceStack {
+    pub fn new(namespace: String, name: String, id: u64, outputs: SourceOutputs) -> Self {
+        Self {
+            namespace,
+            name,
+            id,
+            outputs,
+            used: RefCell::default(),
+            uses_all: Cell::new(false),
+        }
+    }
+
+    /// Returns all outputs, without marking them as used.
+    pub fn outputs(&self) -> &SourceOutputs {
+        &self.outputs
+    }
+
+    /// Marks an output as used, and returns its value, or `None` if the source has no such output.
+    ///
+    /// # Errors
+    /// Returns a message if the output is withheld or unavailable.
+    pub fn use_output(&self, name: &str) -> Result<Option<&OutputValue>, String> {
+        self.used.borrow_mut().insert(name.to_owned());
+        let (stack, namespace) = (&self.name, &self.namespace);
+        match self.outputs.get(name) {
+            None => Ok(None),
+            Some(SourceOutput::Known(value)) => Ok(Some(value)),
+            Some(SourceOutput::Withheld) => Err(format!(
+                "output {name} of stack {stack} is sensitive, so reading it requires the operator \
+                 role in namespace {namespace}"
+            )),
+            Some(SourceOutput::Unavailable(reason)) => Err(format!(
+                "output {name} of stack {stack} is not available: {reason}; try again when \
+                 {stack} has converged"
+            )),
+        }
+    }
+
+    /// Marks all outputs as used. Returns a warning if some outputs are withheld.
+    ///
+    /// # Errors
+    /// Returns a message if an output is unavailable.
+    pub fn use_all(&self) -> Result<Option<String>, String> {
+        self.uses_all.set(true);
+        let mut withheld = Vec::new();
+        for (name, output) in &self.outputs {
+            match self.use_output(name) {
+                Err(_) if *output == SourceOutput::Withheld => withheld.push(name.as_str()),
+                result => drop(result?),
+            }
+        }
+        Ok((!withheld.is_empty()).then(|| {
+            format!(
+                "the sensitive outputs of stack {} are left out ({}), because reading them \
+                 requires the operator role in namespace {}",
+                self.name,
+                withheld.join(", "),
+                self.namespace
+            )
+        }))
+    }
+
+    /// Returns whether the comparison in [`Self::changes`] needs the output `name`.
+    pub fn is_used(&self, name: &str) -> bool {
+        self.uses_all.get() || self.used.borrow().contains(name)
+    }
+
+    /// Compares the used outputs with the source's `current` outputs. Returns `None` if they agree,
+    /// or else the names of the changed outputs. Added outputs are not named, because the reader's
+    /// viewers may have no access to the source. An unavailable output counts as unchanged.
+    pub fn changes(&self, current: &SourceOutputs) -> Option<Vec<String>> {
+        let is_changed = |name: &&String| {
+            let pair = (self.outputs.get(*name), current.get(*name));
+            comparable(pair.0)
+                .zip(comparable(pair.1))
+                .is_some_and(|(old, new)| old != new)
+        };
+        let used = self.used.borrow();
+        let changed: Vec<_> = used.iter().filter(is_changed).cloned().collect();
+        let has_added = self.uses_all.get() && current.keys().any(|name| is_changed(&name));
+        (has_added || !changed.is_empty()).then_some(changed)
+    }
+
+    /// Records the used outputs in `values`.
+    pub fn store(&self, reference: &str, values: &mut ParameterValues) {
+        let (mut outputs, mut secrets) = (Map::new(), Map::new());
+        for name in self.used.borrow().iter() {
+            let entry = match self.outputs.get(name) {
+                None => Json::Null,
+                Some(SourceOutput::Known(output)) if output.is_sensitive => {
+                    secrets.insert(name.clone(), output.value.clone());
+                    json!({ "type": output.ty })
+                }
+                Some(SourceOutput::Known(output)) => {
+                    json!({ "type": output.ty, "value": output.value })
+                }
+                Some(SourceOutput::Withheld | SourceOutput::Unavailable(_)) => json!({}),
+            };
+            outputs.insert(name.clone(), entry);
+        }
+        let record = json!({
+            "all": self.uses_all.get(),
+            "id": self.id,
+            "name": self.name,
+            "namespace": self.namespace,
+            "outputs": outputs,
+        });
+        values.insert(format!("{RECORD_PREFIX}{reference}"), hidden(record));
+        if !secrets.is_empty() {
+            let name = format!("{SECRETS_PREFIX}{reference}");
+            values.insert(name, hidden(secrets.into()));
+        }
+    }
+
+    /// Reads the record that [`Self::store`] wrote.
+    pub fn load(reference: &str, values: &ParameterValues) -> Option<Self> {
+        let record = &values.get(&format!("{RECORD_PREFIX}{reference}"))?.value;
+        let secrets = values.get(&format!("{SECRETS_PREFIX}{reference}"));
+        let entries = record["outputs"].as_object()?;
+        let outputs = entries.iter().filter(|(_, entry)| !entry.is_null());
+        let outputs = outputs.map(|(name, entry)| {
+            let secret = secrets.and_then(|it| it.value.get(name));
+            let known = secret.or(entry.get("value")).map(|value| OutputValue {
+                value: value.clone(),
+                ty: entry["type"].clone(),
+                is_sensitive: secret.is_some(),
+            });
+            let output = known.map_or(SourceOutput::Withheld, SourceOutput::Known);
+            (name.clone(), output)
+        });
+        Some(Self {
+            namespace: record["namespace"].as_str()?.to_owned(),
+            name: record["name"].as_str()?.to_owned(),
+            id: record["id"].as_u64()?,
+            outputs: outputs.collect(),
+            used: RefCell::new(entries.keys().cloned().collect()),
+            uses_all: Cell::new(record["all"].as_bool()?),
+        })
+    }
+
+    /// Reads the records of all sources.
+    pub fn load_all(values: &ParameterValues) -> impl Iterator<Item = Self> {
+        let names = values.keys();
+        names.filter_map(|name| Self::load(name.strip_prefix(RECORD_PREFIX)?, values))
+    }
+}
+
+/// Returns the value and the type, or `None` if they are not known. A missing output equals null.
+fn comparable(output: Option<&SourceOutput>) -> Option<(&Json, &Json)> {
+    match output {
+        Some(SourceOutput::Known(it)) if !it.value.is_null() => Some((&it.value, &it.ty)),
+        Some(SourceOutput::Known(_)) | None => Some((&Json::Null, &Json::Null)),
+        Some(SourceOutput::Withheld | SourceOutput::Unavailable(_)) => None,
+    }
+}
+
+/// Wraps `value` as a hidden parameter that no user has supplied.
+pub fn hidden(value: Json) -> ParameterValue {
+    ParameterValue {
+        value,
+        hidden: true,
+        given: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn outputs(entries: &[(&str, &str)]) -> SourceOutputs {
+        let output = |(name, text): &(&str, &str)| {
+            let output = match *text {
+                "withheld" => SourceOutput::Withheld,
+                "unavailable" => SourceOutput::Unavailable("pending".to_owned()),
+                text => SourceOutput::Known(OutputValue {
+                    value: text.into(),
+                    ty: "string".into(),
+                    is_sensitive: *name == "password",
+                }),
+            };
+            ((*name).to_owned(), output)
+        };
+        entries.iter().map(output).collect()
+    }
+
+    fn source(entries: &[(&str, &str)]) -> SourceStack {
+        SourceStack::new("default".to_owned(), "net".to_owned(), 7, outputs(entries))
+    }
+
+    fn recorded(source: &SourceStack) -> (SourceStack, ParameterValues) {
+        let mut values = ParameterValues::new();
+        source.store("net", &mut values);
+        (SourceStack::load("net", &values).unwrap(), values)
+    }
+
+    #[test]
+    fn record_holds_only_used_outputs_and_keeps_secrets_apart() {
+        let source = source(&[("zone", "a"), ("password", "hunter2"), ("unused", "x")]);
+        for name in ["zone", "password", "missing"] {
+            source.use_output(name).unwrap();
+        }
+        let (loaded, values) = recorded(&source);
+        assert_eq!(
+            values["$stack_outputs.net"].value["outputs"],
+            json!({
+                "missing": null,
+                "password": { "type": "string" },
+                "zone": { "type": "string", "value": "a" },
+            })
+        );
+        let secrets = &values["$stack_secrets.net"].value;
+        assert_eq!(*secrets, json!({ "password": "hunter2" }));
+        let expected = outputs(&[("zone", "a"), ("password", "hunter2")]);
+        assert_eq!(*loaded.outputs(), expected);
+        assert_eq!(recorded(&loaded).1, values);
+    }
+
+    #[test]
+    fn only_used_outputs_count_as_changes() {
+        let source = source(&[("zone", "a"), ("unused", "x")]);
+        source.use_output("zone").unwrap();
+        source.use_output("size").unwrap();
+        let changes = |now| recorded(&source).0.changes(&outputs(now));
+        assert_eq!(changes(&[("zone", "a"), ("new", "y")]), None);
+        assert_eq!(changes(&[("zone", "unavailable")]), None);
+        assert_eq!(changes(&[("size", "1")]).unwrap(), ["size", "zone"]);
+    }
+
+    #[test]
+    fn reader_of_all_outputs_notices_additions_without_naming_them() {
+        let source = source(&[("zone", "a"), ("password", "withheld")]);
+        assert!(source.use_all().unwrap().unwrap().contains("(password)"));
+        let changes = |now| recorded(&source).0.changes(&outputs(now));
+        assert_eq!(changes(&[("zone", "a"), ("password", "p")]), None);
+        assert_eq!(changes(&[("zone", "a"), ("new", "y")]), Some(Vec::new()));
+    }
+}

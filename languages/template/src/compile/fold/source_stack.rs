@@ -1,0 +1,85 @@
+//! Folds `get_attr` of an existing stack to a constant.
+
+use anneal_definition::problem::Reported;
+use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceStack};
+use anneal_definition::value::Value;
+
+use super::Folder;
+use crate::function;
+use crate::tree::Entry;
+
+const OUTPUTS: &str = "outputs";
+const STACK_NAME: &str = "stack_name";
+
+impl<'t> Folder<'_, 't, '_> {
+    /// `parts` are the arguments of `get_attr` after the resource's name.
+    pub(super) fn source_attribute(
+        &mut self,
+        source: &SourceStack,
+        parts: &[Value],
+        entry: Entry<'t>,
+    ) -> Result<Value, Reported> {
+        if parts.iter().any(Value::is_pending) {
+            let message = "the path into another stack's outputs must not depend on resources";
+            return Err(self.error(entry.value, message));
+        }
+        let (value, path) = match parts {
+            [Value::Text(attribute), Value::Text(name), path @ ..] if attribute == OUTPUTS => {
+                (self.source_output(source, name, entry)?, path)
+            }
+            [Value::Text(attribute)] if attribute == OUTPUTS => {
+                (self.source_outputs(source, entry)?, &[][..])
+            }
+            [Value::Text(attribute), path @ ..] if attribute == STACK_NAME => {
+                (Value::Text(source.name.clone()), path)
+            }
+            _ => {
+                let message = "for an existing stack, get_attr takes [resource, outputs, NAME, …], \
+                               [resource, outputs] or [resource, stack_name]";
+                return Err(self.error(entry.value, message));
+            }
+        };
+        self.uses.attribute_bytes += value.weight();
+        let charged = function::charge_result(value.weight(), self.uses.attribute_bytes);
+        charged.map_err(|exhausted| self.error(entry.key, exhausted))?;
+        Ok(function::select(&value, path))
+    }
+
+    fn source_output(
+        &mut self,
+        source: &SourceStack,
+        name: &str,
+        entry: Entry<'t>,
+    ) -> Result<Value, Reported> {
+        match source.use_output(name) {
+            Ok(Some(output)) => Ok(constant(output)),
+            Ok(None) => {
+                let (path, category) = (self.place.text(), format!("output of {}:", source.name));
+                let known = source.outputs().keys().map(String::as_str);
+                Err((self.reporter).unknown(entry.value, path, &category, name, known))
+            }
+            Err(message) => Err(self.error(entry.value, message)),
+        }
+    }
+
+    fn source_outputs(
+        &mut self,
+        source: &SourceStack,
+        entry: Entry<'t>,
+    ) -> Result<Value, Reported> {
+        let used = source.use_all();
+        if let Some(warning) = used.map_err(|message| self.error(entry.value, message))? {
+            (self.reporter).warning(entry.value, self.place.text(), warning);
+        }
+        let outputs = source.outputs().iter();
+        let known = outputs.filter_map(|(name, output)| match output {
+            SourceOutput::Known(output) => Some((name.clone(), constant(output))),
+            SourceOutput::Withheld | SourceOutput::Unavailable(_) => None,
+        });
+        Ok(Value::Map(known.collect()))
+    }
+}
+
+fn constant(output: &OutputValue) -> Value {
+    Value::from_json(&output.value).marked(output.is_sensitive)
+}

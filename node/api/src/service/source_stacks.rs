@@ -1,0 +1,282 @@
+//! Reads the outputs of a stack on behalf of another stack's submission, and finds the readers'
+//! changed sources.
+//!
+//! Outputs are rendered exactly as for the `Outputs` call, so a submission can read no more than
+//! its caller can.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use anneal_definition::{
+    ParameterValues,
+    source_stack::{BACKEND, OutputValue, SourceOutput, SourceOutputs, SourceStack, is_record},
+};
+use anneal_planner::submit::{OutputReader, SourceSelector, read_head, read_parameters};
+use anneal_proto::{stored::v1 as stored, v1};
+use anneal_statemachine::{
+    StateMachine, access::Role, digest::Digest, id::StackId, level::Feature, row::StackRow,
+};
+use bytes::Bytes;
+
+use super::Api;
+use crate::access::disclosure::Disclosure;
+
+/// Number of cached summaries at which the cache is cleared. A summary takes about 150 bytes.
+const MAX_SUMMARIES: usize = 200_000;
+
+/// Summaries of parameter blobs, by digest, so that listing stacks and searching for a backend read
+/// each blob only once. Clones share the cache.
+#[derive(Clone, Default)]
+pub(crate) struct SummaryCache(Arc<Mutex<HashMap<Digest, Summary>>>);
+
+impl SummaryCache {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Digest, Summary>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The facts that connect a stack to other stacks.
+#[derive(Clone)]
+struct Summary {
+    backend: Option<Arc<str>>,
+    has_sources: bool,
+}
+
+/// A stack that may be a source.
+struct Candidate {
+    id: StackId,
+    namespace: String,
+    name: String,
+    is_deleting: bool,
+}
+
+impl Candidate {
+    fn of(state: &StateMachine, id: StackId) -> Option<Self> {
+        let row = state.stack(id).filter(|view| view.row.owns_name)?.row;
+        Some(Self {
+            id,
+            namespace: row.namespace.to_string(),
+            name: row.name.to_string(),
+            is_deleting: row.deleting,
+        })
+    }
+}
+
+fn has_role(header: &v1::SubmitHeader, role: Role, namespace: &str) -> bool {
+    header.grants.iter().any(|grant| {
+        Role::from_name(&grant.role).is_some_and(|granted| granted >= role)
+            && grant.namespace.as_ref().is_none_or(|it| it == namespace)
+    })
+}
+
+impl OutputReader for Api {
+    fn read(
+        &self,
+        header: &v1::SubmitHeader,
+        selector: SourceSelector<'_>,
+    ) -> Result<Option<SourceStack>, String> {
+        if self.replica.read(StateMachine::feature_level) < Feature::StackOutputs.since() {
+            let message = "reading the outputs of another stack requires a higher cluster feature \
+                           level: run `anneal cluster upgrade` first";
+            return Err(message.to_owned());
+        }
+        let found = match selector {
+            SourceSelector::Reference(reference) => self.find_by_reference(header, reference),
+            SourceSelector::Backend(backend) => self.find_by_backend(header, backend)?,
+        };
+        let Some(found) = found else {
+            return Ok(None);
+        };
+        if found.is_deleting {
+            return Err(format!("stack {} is being deleted", found.name));
+        }
+        let declared = self.declared_outputs(found.id);
+        let declared = declared.ok_or_else(|| format!("cannot read stack {}", found.name))?;
+        let reads_secrets = has_role(header, Role::Operator, &found.namespace);
+        let outputs = self.permitted_outputs(found.id, &declared, reads_secrets);
+        let source = SourceStack::new(found.namespace, found.name, found.id.0, outputs);
+        Ok(Some(source))
+    }
+}
+
+impl Api {
+    fn find_by_reference(&self, header: &v1::SubmitHeader, reference: &str) -> Option<Candidate> {
+        let cluster_id = &self.replica.addressee().cluster_id;
+        let uuid = || anneal_heat::stack_id_from_uuid(cluster_id, reference);
+        let id = reference.parse::<u64>().ok().or_else(uuid).map(StackId);
+        let own = (header.namespace.as_str(), reference);
+        let (namespace, name) = reference.split_once('/').unwrap_or(own);
+        let found = self.replica.read(|state| {
+            let id = state.stack_named(namespace, name).or(id)?;
+            Candidate::of(state, id)
+        });
+        found.filter(|it| has_role(header, Role::Viewer, &it.namespace))
+    }
+
+    /// Prefers the reader's namespace, so that a stack in another namespace cannot displace a
+    /// source by declaring the same backend.
+    fn find_by_backend(
+        &self,
+        header: &v1::SubmitHeader,
+        backend: &str,
+    ) -> Result<Option<Candidate>, String> {
+        let visible: Vec<StackId> = self.replica.read(|state| {
+            let namespaces = state.namespaces();
+            let namespaces = namespaces.filter(|it| has_role(header, Role::Viewer, it));
+            let stacks = namespaces.flat_map(|it| state.stacks_after(it, ""));
+            stacks.collect()
+        });
+        let declares_backend = |id: &StackId| {
+            let summary = self.summary(*id);
+            summary.is_some_and(|it| it.backend.as_deref() == Some(backend))
+        };
+        let matches = visible.into_iter().filter(declares_backend);
+        let matches = matches.filter_map(|id| self.replica.read(|it| Candidate::of(it, id)));
+        let mut matches: Vec<_> = matches.collect();
+        if matches.iter().any(|it| it.namespace == header.namespace) {
+            matches.retain(|it| it.namespace == header.namespace);
+        }
+        if matches.len() <= 1 {
+            return Ok(matches.pop());
+        }
+        let name = |it: &Candidate| format!("{}/{}", it.namespace, it.name);
+        let names: Vec<_> = matches.iter().map(name).collect();
+        Err(format!(
+            "several stacks declare the state {backend}: {}; select one with backend = \"anneal\" \
+             and config = {{ stack = \"NAME\" }}",
+            names.join(", ")
+        ))
+    }
+
+    /// An output is sensitive if any part of it is masked for a viewer.
+    fn permitted_outputs(
+        &self,
+        id: StackId,
+        declared: &[stored::Output],
+        reads_secrets: bool,
+    ) -> SourceOutputs {
+        let renderer = self.output_renderer(id, Disclosure::Redacted);
+        let redacted = declared.iter().zip(renderer.outputs(declared));
+        let permitted = redacted.map(|(declared, redacted)| {
+            let output = match (redacted.sensitive, reads_secrets) {
+                (false, _) => Some(source_output(redacted, false)),
+                (true, false) => None,
+                (true, true) => {
+                    let renderer = self.output_renderer(id, Disclosure::Full);
+                    let full = renderer.outputs([declared]).pop();
+                    full.map(|it| source_output(it, true))
+                }
+            };
+            let output = output.unwrap_or(SourceOutput::Withheld);
+            (declared.name.clone(), output)
+        });
+        permitted.collect()
+    }
+
+    /// Returns the sources whose outputs differ from those that the stack `id` has read.
+    pub(crate) fn changed_sources(&self, id: StackId) -> Vec<v1::ChangedSource> {
+        let summary = self.summary(id).filter(|it| it.has_sources);
+        let Some((_, values)) = summary.and_then(|_| self.parameter_values(id)) else {
+            return Vec::new();
+        };
+        let mut changed = Vec::<v1::ChangedSource>::new();
+        for change in SourceStack::load_all(&values).filter_map(|it| self.source_change(&it)) {
+            // A reader can name the same source in several ways.
+            let mut listed = changed.iter_mut();
+            match listed.find(|it| it.namespace == change.namespace && it.name == change.name) {
+                Some(listed) => {
+                    listed.outputs.extend(change.outputs);
+                    listed.outputs.sort();
+                    listed.outputs.dedup();
+                }
+                None => changed.push(change),
+            }
+        }
+        changed
+    }
+
+    fn source_change(&self, source: &SourceStack) -> Option<v1::ChangedSource> {
+        let current = self.replica.read(|state| {
+            let id = state.stack_named(&source.namespace, &source.name)?;
+            Candidate::of(state, id)
+        });
+        let (change, outputs) = match current.filter(|it| !it.is_deleting) {
+            None => ("deleted", Vec::new()),
+            Some(current) if current.id.0 != source.id => ("recreated", Vec::new()),
+            Some(current) => {
+                let declared = self.declared_outputs(current.id)?;
+                let used = declared.iter().filter(|it| source.is_used(&it.name));
+                let renderer = self.output_renderer(current.id, Disclosure::Full);
+                let outputs = renderer.outputs(used).into_iter();
+                let outputs = outputs.map(|it| (it.name.clone(), source_output(it, false)));
+                ("changed", source.changes(&outputs.collect())?)
+            }
+        };
+        Some(v1::ChangedSource {
+            namespace: source.namespace.clone(),
+            name: source.name.clone(),
+            change: change.to_owned(),
+            outputs,
+        })
+    }
+
+    fn summary(&self, id: StackId) -> Option<Summary> {
+        let digest = self.replica.read(|state| state.stack(id)?.row.parameters)?;
+        if let Some(summary) = self.summaries.lock().get(&digest) {
+            return Some(summary.clone());
+        }
+        let (digest, values) = self.parameter_values(id)?;
+        let backend = values.get(BACKEND).and_then(|it| it.value.as_str());
+        let summary = Summary {
+            backend: backend.map(Arc::from),
+            has_sources: values.keys().any(|name| is_record(name)),
+        };
+        let mut summaries = self.summaries.lock();
+        if summaries.len() >= MAX_SUMMARIES {
+            summaries.clear();
+        }
+        summaries.insert(digest, summary.clone());
+        Some(summary)
+    }
+
+    fn parameter_values(&self, id: StackId) -> Option<(Digest, ParameterValues)> {
+        let (digest, bytes) = self.current_blob(id, |row| row.parameters)?;
+        Some((digest, read_parameters(&bytes).ok()?))
+    }
+
+    fn declared_outputs(&self, id: StackId) -> Option<Vec<stored::Output>> {
+        let (_, bytes) = self.current_blob(id, |row| row.head)?;
+        Some(read_head(&bytes).ok()?.outputs)
+    }
+
+    /// Reads a blob of the stack's newest revision from a consistent snapshot.
+    fn current_blob(
+        &self,
+        id: StackId,
+        select: fn(&StackRow) -> Option<Digest>,
+    ) -> Option<(Digest, Bytes)> {
+        self.replica.read_then(
+            |state| select(state.stack(id)?.row),
+            |digest, rows| {
+                let digest = digest?;
+                Some((digest, rows.blob(digest).ok()??))
+            },
+        )
+    }
+}
+
+fn source_output(output: v1::Output, is_sensitive: bool) -> SourceOutput {
+    if !output.error.is_empty() {
+        return SourceOutput::Unavailable(output.error);
+    }
+    match serde_json::from_str(&output.json) {
+        Ok(value) => SourceOutput::Known(OutputValue {
+            value,
+            ty: serde_json::from_str(&output.type_json).unwrap_or_default(),
+            is_sensitive,
+        }),
+        Err(error) => SourceOutput::Unavailable(error.to_string()),
+    }
+}
