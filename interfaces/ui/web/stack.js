@@ -127,6 +127,7 @@ export function stackPage(first, signal) {
         badge(stack.status),
         stack.status !== "paused" && isPaused(stack) ? badge("paused") : null,
         stack.drifted > 0 ? badge("drifted", `${number(stack.drifted)} drifted`) : null,
+        stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
         heldBadge(stack),
         el("div", { class: "buttons", "data-key": "actions" }, ...actions({ ...stack, language }, check)),
       ),
@@ -135,6 +136,7 @@ export function stackPage(first, signal) {
         : null,
       el("div", { class: "progress" }, bar(stack.counts), el("span", {}, describeCounts(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
+      stack.out_of_date.length > 0 ? el("p", { class: "hint" }, ...changedSources(stack, language)) : null,
     );
   }
 
@@ -307,4 +309,23 @@ function lastChange(stack, newest) {
     time(newest.time_ms),
     ...(newest.by ? [" by ", name(newest.by, "by")] : []),
   ];
+}
+
+/**
+ * Describes how the stacks whose outputs this stack has read have changed, and how to catch up.
+ * @param {Stack} stack
+ * @param {string} language
+ */
+function changedSources(stack, language) {
+  const changes = stack.out_of_date.flatMap((source) => [
+    "Stack ",
+    el("a", { href: toStack(source) }, name(source.name)),
+    source.change !== "changed"
+      ? ` was ${source.change}. `
+      : source.outputs.length > 0
+        ? ` has new values for ${source.outputs.join(", ")}. `
+        : " has new outputs. ",
+  ]);
+  const command = `anneal apply ${language ? "" : "FILE "}--stack ${stack.name}`;
+  return [...changes, "To read the outputs again, run ", el("code", {}, command), "."];
 }

@@ -123,7 +123,13 @@ export function stacksPage(signal) {
     const { settled, total } = stack.counts;
     const isDone = stack.status === "converged";
     return [
-      el("span", { class: "status" }, badge(stack.status), heldBadge(stack)),
+      el(
+        "span",
+        { class: "status" },
+        badge(stack.status),
+        stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
+        heldBadge(stack),
+      ),
       el(
         "span",
         { class: "what" },
@@ -292,8 +298,8 @@ export function stacksPage(signal) {
  * Returns whether any part of the stack needs an operator, even if the rest is still progressing.
  * @param {Stack} stack
  */
-const needsAttention = ({ status, stuck, counts, drifted, held }) =>
-  status === "failed" || stuck || counts.failed + counts.on_hold + drifted + held > 0;
+const needsAttention = ({ status, stuck, counts, drifted, held, out_of_date }) =>
+  status === "failed" || stuck || counts.failed + counts.on_hold + drifted + held + out_of_date.length > 0;
 
 /** @param {AuditEntry | undefined} change */
 const by = (change) => (change?.by ? [" by ", name(change.by, "by")] : []);

@@ -28,6 +28,7 @@
  * @property {boolean} paused
  * @property {number} drifted
  * @property {number} held
+ * @property {{namespace: string, name: string, change: string, outputs: string[]}[]} out_of_date
  * @property {string} action
  * @property {string} action_status
  * @property {number} action_ms

@@ -65,6 +65,28 @@ pub(crate) struct Stack {
     held: u64,
     drifted: u64,
     allow_destructive_repair: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    out_of_date: Vec<ChangedSource>,
+}
+
+/// JSON representation of a stack whose outputs have changed since another stack read them.
+#[derive(Debug, Serialize)]
+struct ChangedSource {
+    namespace: String,
+    name: String,
+    change: String,
+    outputs: Vec<String>,
+}
+
+impl From<v1::ChangedSource> for ChangedSource {
+    fn from(source: v1::ChangedSource) -> Self {
+        Self {
+            namespace: source.namespace,
+            name: source.name,
+            change: source.change,
+            outputs: source.outputs,
+        }
+    }
 }
 
 impl Stack {
@@ -87,6 +109,7 @@ impl Stack {
             tags: stack.tags,
             held: stack.held,
             drifted: stack.drifted,
+            out_of_date: stack.out_of_date.into_iter().map(Into::into).collect(),
             allow_destructive_repair: stack
                 .options
                 .is_some_and(|it| it.allow_destructive_repair()),

@@ -35,14 +35,50 @@ pub(crate) const STACK_COLUMNS: &[&str] =
 /// Formats a stack as a table row.
 pub(crate) fn stack_row(stack: &v1::Stack) -> Vec<String> {
     let counts = stack.counts.unwrap_or_default();
+    let reason = match (stack.reason.is_empty(), changed_sources(stack)) {
+        (_, changed) if changed.is_empty() => stack.reason.clone(),
+        (true, changed) => format!("out of date: {changed}"),
+        (false, changed) => format!("{}; out of date: {changed}", stack.reason),
+    };
     vec![
         stack.name.clone(),
         stack.status.clone(),
         stack.revision.to_string(),
         counts.settled.to_string(),
         counts.total.to_string(),
-        with_addresses(&stack.reason).into(),
+        with_addresses(&reason).into(),
     ]
+}
+
+/// Describes how the stacks whose outputs `stack` has read have changed since.
+fn changed_sources(stack: &v1::Stack) -> String {
+    let describe = |source: &v1::ChangedSource| {
+        let name = match source.namespace == stack.namespace {
+            true => source.name.clone(),
+            false => format!("{}/{}", source.namespace, source.name),
+        };
+        match (source.change.as_str(), &source.outputs[..]) {
+            ("changed", []) => format!("stack {name} has new outputs"),
+            ("changed", [output]) => format!("output {output} of stack {name} has changed"),
+            ("changed", all) => format!("outputs {} of stack {name} have changed", all.join(", ")),
+            (change, _) => format!("stack {name} was {change}"),
+        }
+    };
+    Vec::from_iter(stack.out_of_date.iter().map(describe)).join("; ")
+}
+
+/// Returns the command that brings a stack up to date with its sources.
+fn next_step(stack: &v1::Stack) -> String {
+    let name = &stack.name;
+    let command = match stack.language.is_empty() {
+        _ if stack.out_of_date.is_empty() => return String::new(),
+        true => format!("run `anneal apply FILE --stack {name}` with the stack's template"),
+        false => format!("run `anneal apply --stack {name}` in the configuration's directory"),
+    };
+    match stack.out_of_date.iter().any(|it| it.change == "deleted") {
+        true => format!("recreate the deleted stack or stop reading it, then {command}"),
+        false => command,
+    }
 }
 
 /// Formats a stack as a table row, with its name qualified by the namespace.
@@ -61,6 +97,8 @@ pub(crate) fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
         ("status", stack.status.clone()),
         ("last action", last_action(stack)),
         ("reason", with_addresses(&stack.reason).into()),
+        ("out of date", changed_sources(stack)),
+        ("next step", next_step(stack)),
         ("tags", stack.tags.join(", ")),
         ("revision", revision(stack)),
         ("resources", text::counts(&stack.counts.unwrap_or_default())),
