@@ -8,6 +8,7 @@ mod change;
 mod consent;
 mod engine;
 mod hook;
+mod order;
 mod report;
 mod scope;
 
@@ -22,6 +23,7 @@ pub use consent::{
 };
 pub use engine::{AssignItem, AssignWork, RegisterEngine};
 pub use hook::{Hook, Hooks};
+pub use order::{PlannedStep, StepActions};
 pub use report::{
     ActionResult, DriftObservation, ErrorClass, Failure, ObserveItem, PartialObject, ProbeResult,
     ReportItem, ReportedObject, SignalWait, Value,

@@ -15,7 +15,8 @@ pub use crate::action::Action;
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
 pub use consent::{
-    AutomaticChanges, Cause, Hold, InstanceConsent, Origin, RepairStreak, StackConsent, VanishCount,
+    AppliedPlan, AutomaticChanges, Cause, Hold, InstanceConsent, Origin, RepairStreak,
+    StackConsent, VanishCount,
 };
 pub(crate) use engine::is_plugin_type;
 pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
@@ -357,7 +358,7 @@ pub struct InstanceRow {
     pub observed: ObservedState,
     /// Set once the object has been confirmed to exist.
     pub seen_present: bool,
-    /// Set once deletion has started, which is irreversible.
+    /// Set once deletion has started. Only a plan that has found the object can reverse a deletion.
     pub delete_begun: bool,
     /// Set if the instance must be deleted, either because its create failed partway or because its
     /// object is an orphan.

@@ -174,6 +174,7 @@ impl ApplyContext<'_> {
                 if !was_converged || self.is_stack_modified(id) {
                     self.expire_consent(id);
                 }
+                self.expire_order(id);
                 if self.state.stack(id).row.deadline.is_some() {
                     self.edit_stack(id).deadline = None;
                 }

@@ -16,6 +16,7 @@ use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{ObservedState, Origin, ReportedDrift};
 use crate::rules::drift::drift_policy;
+use crate::rules::order::is_deleted_first;
 
 const PLANNED_REPLACEMENT: &str = "the plan requires a replacement";
 
@@ -195,6 +196,7 @@ impl ApplyContext<'_> {
             || !self.state.wanted(id)
             || !self.dependents_notified(owner)
             || self.is_protected(owner)
+            || is_deleted_first(self.state, id)
         {
             return false;
         }

@@ -2,16 +2,21 @@
 
 use crate::command::{Consent, PlannedActions};
 use crate::context::ApplyContext;
-use crate::id::{InstanceId, StackId};
+use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
+use crate::level::Feature;
 use crate::outcome::Rejection;
 use crate::row::{ObservedState, ReportedDrift};
 
 impl ApplyContext<'_> {
-    /// Rejects a change if an instance that the plan forgets or taints is busy or in an unknown
-    /// state. Skipping the action would delete the object, or lose the requested replacement.
+    /// Rejects a change if an instance that the plan forgets, taints or restores is busy or in an
+    /// unknown state. Skipping the action would delete the object, or lose the requested
+    /// replacement.
     pub(crate) fn check_planned_actions(&self, consent: &Consent) -> Result<(), Rejection> {
-        let actions = consent.actions().into_iter();
-        let ids = actions.flat_map(|actions| actions.forget.iter().chain(&actions.taint));
+        let Some(actions) = consent.actions() else {
+            return Ok(());
+        };
+        let ids = actions.forget.iter().chain(&actions.taint);
+        let ids = ids.chain(&actions.restore);
         let mut instances = ids.filter_map(|id| self.state.instances.get(id));
         match instances.find(|it| !it.row.is_present() && !it.row.is_absent()) {
             Some(busy) => Err(Rejection::ActionInFlight {
@@ -24,7 +29,16 @@ impl ApplyContext<'_> {
     /// Applies a plan's actions. Instances that no longer exist are ignored.
     pub(crate) fn apply_planned_actions(&mut self, stack: StackId, actions: &PlannedActions) {
         self.edit_stack(stack).consent.planned_at = self.index;
+        if let Some(host) = &actions.host {
+            self.move_to_host(stack, host);
+        }
         self.wake_cascades(stack);
+        if self.state.has(Feature::Configurations) {
+            self.set_plan(stack, &actions.order, &actions.skip);
+            for id in self.present_instances(stack, &actions.restore) {
+                self.cancel_deletion(id);
+            }
+        }
         self.cancel_planned_replacements(stack);
         for id in self.present_instances(stack, &actions.forget) {
             self.track_drift(id, false);
@@ -57,6 +71,51 @@ impl ApplyContext<'_> {
             } else {
                 self.approve_destruction(id);
             }
+        }
+    }
+
+    /// Puts an instance back into use, unless its resource has a newer object.
+    fn cancel_deletion(&mut self, id: InstanceId) {
+        let row = &self.state.instance(id).row;
+        if !row.is_restorable_by_plan() || self.has_successor(id) {
+            return;
+        }
+        if !row.is_current() {
+            self.restore_instance(id);
+        }
+        self.cancel_cascade(id);
+        self.clear_retry_state(RetrySubject::Instance(id));
+        self.edit(id, |row| {
+            row.delete_begun = false;
+            row.effect = None;
+            row.drift = None;
+            row.observed = ObservedState::Present { healthy: true };
+        });
+        self.track_drift(id, false);
+    }
+
+    fn has_successor(&self, id: InstanceId) -> bool {
+        let current = self
+            .state
+            .resource(self.state.instance(id).row.resource)
+            .current;
+        current.is_some_and(|current| current != id && self.state.instance(current).row.may_exist())
+    }
+
+    /// Places all resources of the stack on `host`. The work is not divided into batches, because a
+    /// stack moves only after the permanent loss of a host.
+    fn move_to_host(&mut self, stack: StackId, host: &Text) {
+        let resources: Vec<ResourceId> = self.state.stack(stack).names.values().copied().collect();
+        for id in resources {
+            let row = &mut self.state.resource_mut(id).row;
+            let desired = row.desired.as_mut().and_then(|it| it.policy.as_mut());
+            for policy in desired.into_iter().chain(&mut row.last_policy) {
+                if let Some(placed) = &mut policy.placement.host {
+                    placed.clone_from(host);
+                }
+            }
+            self.touch_resource(id);
+            self.enqueue(id);
         }
     }
 

@@ -1,6 +1,7 @@
 //! The consent that a command gives to destroy stateful objects.
 
-use crate::id::InstanceId;
+use crate::command::PlannedStep;
+use crate::id::{InstanceId, Text};
 
 /// Maximum number of instances in an [`Approval`], so that applying one log entry stays fast. The
 /// proposer splits a longer list over several `Approve` commands.
@@ -43,20 +44,32 @@ pub struct PlannedActions {
     pub taint: Vec<InstanceId>,
     /// Instances to update even if their fingerprints are unchanged, whatever the drift policy.
     pub update: Vec<InstanceId>,
+    /// Instances to put back into use, because their deletion has not succeeded and the plan has
+    /// found their objects.
+    pub restore: Vec<InstanceId>,
+    /// Instances that the plan does not cover. Until the next plan, a change of their inputs causes
+    /// no update.
+    pub skip: Vec<InstanceId>,
+    /// The order of the actions. The next revision discards this order.
+    pub order: Vec<PlannedStep>,
     /// Instances whose objects no longer exist. Resources that are still declared are recreated.
     pub vanished: Vec<InstanceId>,
     /// Instances to remove from the state without deleting their objects.
     pub forget: Vec<InstanceId>,
+    /// The host to which all resources of the stack move, because their host has left the cluster.
+    /// A definition cannot specify the host of a removed resource that still awaits deletion.
+    pub host: Option<Text>,
 }
 
 impl PlannedActions {
-    /// Returns the total length of the lists.
+    /// Returns the total length of the lists that cause an action.
     pub fn count(&self) -> usize {
         let lists = [
             &self.destroy,
             &self.replace,
             &self.taint,
             &self.update,
+            &self.restore,
             &self.vanished,
             &self.forget,
         ];

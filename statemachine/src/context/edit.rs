@@ -466,6 +466,7 @@ impl ApplyContext<'_> {
         }
         self.clear_slot_of_instance(id);
         self.count_unwanted(id, false);
+        self.finish_deletion_step(id);
         self.wake_neighbours(id);
         if self.state.instance(id).row.had_lost_call {
             self.write_tombstone(id, has_vanished);

@@ -1,9 +1,11 @@
 //! The persisted state from which consent is derived. All values are empty below
 //! [`Feature::ConsentRequired`](crate::level::Feature::ConsentRequired).
 
+use crate::command::PlannedStep;
 use crate::digest::Digest;
-use crate::id::Text;
+use crate::id::{InstanceId, Text};
 use std::num::NonZeroU64;
+use std::sync::Arc;
 
 /// The kind of event that started a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,18 @@ pub struct StackConsent {
     pub drifted_at: u64,
     /// Recent disappearances of objects, with at most one entry per provider.
     pub vanished: Vec<VanishCount>,
+    /// `None` unless plans dictate the stack's actions.
+    pub plan: Option<Arc<AppliedPlan>>,
+}
+
+/// The parts of a stack's last [`PlannedActions`](crate::command::PlannedActions) that outlast the
+/// log entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AppliedPlan {
+    /// Empty once the stack has converged, or has a newer revision.
+    pub order: Vec<PlannedStep>,
+    /// The instances that are not updated when their inputs change, sorted by id.
+    pub skipped: Vec<InstanceId>,
 }
 
 /// The number of a provider's objects that vanished within a time window.

@@ -6,9 +6,10 @@
 use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
-use crate::row::Action;
+use crate::row::{Action, InstanceRow};
 use crate::rules::delete::deletes_before_create;
-use crate::rules::settle::desired_fingerprint;
+use crate::rules::order::is_deleted_first;
+use crate::rules::settle::has_desired_fingerprint;
 use crate::state::State;
 use crate::state::displacement::may_delete_before_create;
 use std::collections::BTreeSet;
@@ -19,12 +20,7 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     let row = &state.instance(id).row;
     let owner = state.resource(row.resource);
     let early_deletes = &state.stack(owner.row.stack).early_deletes;
-    let deleting = |action| action == Action::Delete;
-    let exists = row.is_present()
-        || row
-            .in_flight()
-            .is_some_and(|assignment| deleting(assignment.action));
-    if early_deletes.is_empty() || !exists || !requires_replacement(state, id) {
+    if early_deletes.is_empty() || !is_idle_or_deleting(row) || !requires_replacement(state, id) {
         return None;
     }
     let owner_of = |required: InstanceId| state.instance(required).row.resource;
@@ -44,9 +40,15 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     (may_delete && !is_never_deleted(state, id)).then(|| owner_of(first))
 }
 
+/// Returns whether the object exists, and no action other than its deletion is running.
+fn is_idle_or_deleting(row: &InstanceRow) -> bool {
+    let action = row.in_flight().map(|assignment| assignment.action);
+    row.is_present() || action == Some(Action::Delete)
+}
+
 /// Returns whether the instance's object is retained or externally managed, and therefore never
 /// deleted.
-fn is_never_deleted(state: &State, id: InstanceId) -> bool {
+pub(crate) fn is_never_deleted(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let policy = state.resource(row.resource).policy();
     let is_retained = policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain);
@@ -95,7 +97,7 @@ fn is_exempt_from_cascade(state: &State, id: ResourceId) -> bool {
         })
 }
 
-fn is_irreplaceable(state: &State, id: ResourceId) -> bool {
+pub(crate) fn is_irreplaceable(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let policy = resource.policy();
     state.stack(resource.row.stack).row.options.protect
@@ -114,9 +116,7 @@ pub(crate) fn first_irreplaceable<'s>(state: &'s State, ids: &[InstanceId]) -> O
 /// that no replacement is needed.
 fn is_up_to_date(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
-    state.resource(row.resource).unsettled == 0
-        && row.fingerprint.is_some()
-        && row.fingerprint == desired_fingerprint(state, row.resource)
+    state.resource(row.resource).unsettled == 0 && has_desired_fingerprint(state, id)
 }
 
 /// Returns the replaced instances that may have caused a cascade to `dependents`, limited to those
@@ -192,7 +192,9 @@ impl ApplyContext<'_> {
     /// Recomputes whether an instance is part of a cascading delete, and whether its own deletion
     /// cascades to dependents.
     pub(crate) fn update_cascade(&mut self, id: InstanceId) {
-        let cascades = cascade_source(self.state, id).is_some();
+        let cascades = cascade_source(self.state, id).is_some()
+            || (is_deleted_first(self.state, id)
+                && is_idle_or_deleting(&self.state.instance(id).row));
         let instance = self.state.instance_mut(id);
         if instance.cascade_delete != cascades {
             instance.cascade_delete = cascades;

@@ -9,6 +9,7 @@ use crate::rules::current::is_type_change_restricted;
 use crate::rules::failure::{failed_without_retry, retry_readiness};
 use crate::rules::hold::hold_reason;
 use crate::rules::hook::hook_readiness;
+use crate::rules::order::apply_order_wait;
 use crate::rules::placement::required_host;
 use crate::rules::probe::{can_repeat_create, probe_readiness};
 use crate::rules::signal::{is_signalled, signal_readiness};
@@ -46,6 +47,9 @@ pub(crate) fn apply_readiness(
         Ok(action) => action,
         Err(wait) => return Readiness::Blocked(wait),
     };
+    if let Some(wait) = apply_order_wait(state, id) {
+        return Readiness::Blocked(wait);
+    }
     if let Some(at_hook) = hook_readiness(state, id, action) {
         return at_hook;
     }

@@ -77,7 +77,7 @@ impl ApplyContext<'_> {
         true
     }
 
-    fn restore_instance(&mut self, deposed: InstanceId) {
+    pub(crate) fn restore_instance(&mut self, deposed: InstanceId) {
         let id = self.state.instance(deposed).row.resource;
         if let Some(current) = self.state.resource(id).current {
             if self.state.instance(current).row.is_absent() {

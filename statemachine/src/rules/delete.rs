@@ -12,6 +12,7 @@ use crate::rules::Readiness;
 use crate::rules::failure::retry_readiness;
 use crate::rules::hold::hold_reason;
 use crate::rules::hook::{awaits_enclosing_update, hook_readiness};
+use crate::rules::order::delete_order_wait;
 use crate::rules::rollout::awaits_enclosing_rollout;
 use crate::rules::signal::delete_signal_readiness;
 use crate::state::State;
@@ -37,7 +38,8 @@ pub(crate) fn delete_readiness(
     if let Some(reason) = hold_reason(state, id) {
         return Readiness::Blocked(WaitReason::Held(reason));
     }
-    if let Some(wait) = delete_blocker(state, id, covered) {
+    if let Some(wait) = delete_order_wait(state, id).or_else(|| delete_blocker(state, id, covered))
+    {
         return Readiness::Blocked(wait);
     }
     let resource = instance.row.resource;
@@ -103,6 +105,7 @@ fn delete_blocker(
 /// - the old instance in a `delete_first` replacement
 /// - the current instance of a desired resource, if tainted or partially deleted
 /// - an instance of a removed resource that holds a name that another resource needs
+/// - an instance that the stack's plan deletes first ([`order`](super::order))
 /// - an instance whose deletion cascades from any of these ([`cascade`](super::cascade))
 pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);

@@ -25,7 +25,16 @@ impl ApplyContext<'_> {
         // no fallback.
         let is_changed_by_cascade =
             instance.cascade_delete && !resource.settled && desired != Some(definition);
+        // No plan shows a fallback.
+        let follows_plans = self
+            .state
+            .stack(resource.row.stack)
+            .row
+            .consent
+            .plan
+            .is_some();
         if self.state.has(Feature::ReplacementFallback)
+            && !follows_plans
             && (row.is_delete_first() || is_changed_by_cascade)
             && !row.tainted
             && desired.is_some()

@@ -17,6 +17,7 @@ pub(crate) mod hook;
 pub(crate) mod moved;
 pub(crate) mod names;
 pub(crate) mod notify;
+pub(crate) mod order;
 pub(crate) mod phase;
 pub(crate) mod placement;
 pub(crate) mod probe;

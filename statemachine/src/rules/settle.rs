@@ -92,6 +92,19 @@ fn matches_desired_state(state: &State, id: ResourceId) -> bool {
         && row.observed == ObservedState::Present { healthy: true }
         && row.in_flight().is_none()
         && state.wanted(current)
-        && row.fingerprint.is_some()
-        && row.fingerprint == desired_fingerprint(state, id)
+        && has_desired_fingerprint(state, current)
+}
+
+/// Returns whether the instance was applied with its resource's definition and current inputs. The
+/// inputs do not count if the stack's last plan skipped the instance.
+pub(crate) fn has_desired_fingerprint(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let is_skipped = || {
+        let plan = state.stack(resource.row.stack).row.consent.plan.as_ref();
+        plan.is_some_and(|plan| plan.skipped.binary_search(&id).is_ok())
+            && resource.definition() == Some(row.definition)
+    };
+    row.fingerprint.is_some()
+        && (row.fingerprint == desired_fingerprint(state, row.resource) || is_skipped())
 }

@@ -24,10 +24,12 @@ impl ApplyContext<'_> {
             self.update_cascade(instance);
             let unwanted = !self.state.wanted(instance);
             self.count_unwanted(instance, unwanted);
+            self.update_deletion_step(instance);
             self.update_admission(instance);
             self.update_held(instance);
             self.update_instance_slot(instance);
         }
+        self.update_apply_step(id);
         let readiness = apply_readiness(self.state, id, |_| false);
         let slot = self.slot_of_apply(id, &readiness);
         let resource = self.state.resource_mut(id);

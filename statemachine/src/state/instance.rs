@@ -11,7 +11,8 @@ pub(crate) struct Instance {
     /// Number of dependents with an action in flight.
     pub(crate) busy_requirers: u32,
     /// Set if the instance is part of a cascading delete: a dependency will be deleted before its
-    /// replacement, and this instance cannot be updated in place.
+    /// replacement, and this instance cannot be updated in place. Also set if the stack's plan
+    /// deletes the instance first.
     pub(crate) cascade_delete: bool,
     /// Set if the instance is included in its stack's count of obsolete instances.
     pub(crate) unwanted: bool,
@@ -115,6 +116,16 @@ impl InstanceRow {
             && self.in_flight().is_none()
             && !self.delete_begun
             && !self.tainted
+    }
+
+    /// Returns whether a plan can put the instance back into use, although the rules would delete
+    /// the instance. See [`PlannedActions::restore`](crate::command::PlannedActions::restore).
+    pub fn is_restorable_by_plan(&self) -> bool {
+        let is_first_attempt = self.in_flight().is_some_and(|flight| flight.first_delete);
+        matches!(self.observed, ObservedState::Present { .. })
+            && (self.delete_begun || !(self.is_current() || self.is_restorable()))
+            && !(is_first_attempt || self.tainted || self.consent.failed_create)
+            && self.signal_wait.is_none()
     }
 
     /// Returns the digest of the attribute `name`, or of the reference id if `name` is `None`.

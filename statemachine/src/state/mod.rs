@@ -7,6 +7,7 @@ mod declared;
 pub(crate) mod displacement;
 pub(crate) mod engine;
 pub(crate) mod instance;
+pub(crate) mod order;
 pub(crate) mod phase;
 pub(crate) mod physical_ids;
 pub(crate) mod queue;

@@ -3,6 +3,7 @@
 use crate::id::{InstanceId, ResourceId, RetrySubject, Revision, Text};
 use crate::outcome::StackBlocker;
 use crate::row::{DesiredRow, PendingStep, RevisionRow, StackRow, StopReason};
+use crate::state::order::OrderIndex;
 use crate::state::phase::PhaseCounts;
 use crate::state::resource::WorkKind;
 use crate::state::work::Work;
@@ -28,6 +29,7 @@ pub(crate) struct Stack {
     /// Instances that are deleted without waiting for their dependents. Excludes instances whose
     /// objects are left in place.
     pub(crate) early_deletes: BTreeSet<InstanceId>,
+    pub(crate) order: OrderIndex,
     /// Number of instances with an action in flight.
     pub(crate) running: u64,
     /// Work that can start now, with the index of its `Lane`.
@@ -85,6 +87,7 @@ pub(crate) type UndoItems = BTreeMap<Text, Option<Box<DesiredRow>>>;
 impl Stack {
     pub(crate) fn new(row: StackRow) -> Stack {
         Stack {
+            order: OrderIndex::new(row.planned_steps()),
             row,
             names: BTreeMap::new(),
             counts: PhaseCounts::default(),

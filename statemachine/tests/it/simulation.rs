@@ -287,6 +287,20 @@ fn nothing_is_destroyed_without_consent() {
 }
 
 #[test]
+fn dictated_actions_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_dictated_actions(seed);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
+    let required = [
+        "a delete waits for a step",
+        "a failed deletion is undone",
+        "a plan deletes an instance first",
+        "a skipped instance is not updated",
+        "an update waits for a step",
+    ];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+}
+
+#[test]
 fn consent_regression_seeds_preserve_invariants() {
     let seeds = [
         (3_197, "an import does not finish a drift repair"),

@@ -52,6 +52,8 @@ pub struct Config {
     pub operations: bool,
     /// Whether providers lie, and changes are also planned, automatic or approved.
     pub consent: bool,
+    /// Whether most plans dictate actions and their order.
+    pub dictated_actions: bool,
     /// Number of steps to run before fault injection stops.
     pub steps: u64,
 }
@@ -110,6 +112,7 @@ impl Config {
             signals: false,
             operations: false,
             consent: false,
+            dictated_actions: false,
             steps: rng.between(40, 260),
         }
         .maybe_deepen(seed)
@@ -240,6 +243,14 @@ impl Config {
             _ => (NEWEST, None),
         };
         self
+    }
+
+    /// Like [`Self::with_consent`], but most changes are plans that dictate actions.
+    pub fn with_dictated_actions(self, seed: u64) -> Self {
+        Self {
+            dictated_actions: true,
+            ..self.with_consent(seed)
+        }
     }
 
     /// Chooses the feature level. Three in five histories use the newest level. The rest start at

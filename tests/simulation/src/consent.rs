@@ -9,7 +9,7 @@ mod ledger;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_statemachine::command::{CommandKind, DriftObservation};
-use anneal_statemachine::id::{InstanceId, ResourceId, StackId};
+use anneal_statemachine::id::{InstanceId, ResourceId, RetrySubject, StackId};
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::{Applied, Outcome};
 use anneal_statemachine::row::{InstanceRow, ObservedState, Role};
@@ -126,6 +126,13 @@ impl ConsentOracle {
             let verb = if is_replaced { "replaced" } else { "deleted" };
             let name = &resource.name;
             return violated(LAW, format!("i{id} ({name}) is {verb}; {ledger:?}"));
+        }
+        let has_failed = entry
+            .before
+            .retry_state(RetrySubject::Instance(id))
+            .is_some();
+        if has_failed && !row.delete_begun && old.is_some_and(|it| it.delete_begun) {
+            coverage.record("a failed deletion is undone");
         }
         if let Some(label) = consent.filter(|_| needs_consent && (is_replaced || is_deleted)) {
             coverage.record(label);

@@ -13,6 +13,7 @@ pub mod late_calls;
 pub mod leader;
 pub mod leads;
 pub mod operations;
+pub mod plans;
 pub mod requests;
 pub mod signals;
 pub mod steps;
@@ -365,6 +366,7 @@ impl Sim {
     /// Tells the simulated world which cases to exempt from its checks: retained objects, and
     /// objects that may be deleted before their dependents.
     fn record_exceptions(&mut self, old: &Rows) {
+        self.record_plan_coverage();
         let after = ReferenceModel::new(&self.rows, self.now_ms);
         for (id, row) in &after.instances {
             if row.traits.derived_id {

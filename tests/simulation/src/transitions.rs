@@ -2,7 +2,7 @@
 //!
 //! The checks must not depend on the state machine's decision logic.
 
-use anneal_statemachine::command::{ActionResult, Command, CommandKind};
+use anneal_statemachine::command::{ActionResult, Change, Command, CommandKind};
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::{Applied, Outcome};
@@ -365,7 +365,16 @@ fn check_deletion_irreversible(
         _ => false,
     };
     let first = old.assignment.as_ref().is_some_and(|a| a.first_delete);
-    if declined && first {
+    let change = match &command.kind {
+        CommandKind::ChangeStack(change) => Some(&change.change),
+        CommandKind::CommitStaged(commit) => Some(&commit.change.change),
+        _ => None,
+    };
+    let actions = match change {
+        Some(Change::Update { difference, .. }) => difference.consent.actions(),
+        _ => None,
+    };
+    if (declined && first) || actions.is_some_and(|actions| actions.restore.contains(&id)) {
         return Ok(());
     }
     violated(

@@ -1,9 +1,11 @@
 //! Encoding of consent, approvals and held actions.
 
+use std::sync::Arc;
+
 use anneal_proto::log::v1::{self as proto, instance_row};
 use anneal_statemachine::{
-    command::{Approval, Consent, ConsentScope, PlannedActions},
-    row::{Cause, Hold, Origin, RepairStreak, VanishCount},
+    command::{Approval, Consent, ConsentScope, PlannedActions, PlannedStep, StepActions},
+    row::{AppliedPlan, Cause, Hold, Origin, RepairStreak, VanishCount},
 };
 
 use super::instance::{instance_ids, read_instance_ids};
@@ -48,7 +50,7 @@ pub(super) fn read_consent(
     Ok(match read_scope(scope)? {
         ConsentScope::Submission => Consent::Submission,
         ConsentScope::Plan => match actions {
-            Some(actions) => Consent::Actions(Box::new(read_actions(actions))),
+            Some(actions) => Consent::Actions(Box::new(read_actions(actions)?)),
             None => Consent::Plan {
                 approval: read_approval(approval),
                 replace: read_instance_ids(replace).into(),
@@ -67,18 +69,70 @@ pub(super) fn actions(actions: &PlannedActions) -> proto::PlannedActions {
         update: instance_ids(&actions.update),
         vanished: instance_ids(&actions.vanished),
         forget: instance_ids(&actions.forget),
+        host: parts::optional_text(&actions.host),
+        restore: instance_ids(&actions.restore),
+        skip: instance_ids(&actions.skip),
+        order: actions.order.iter().map(step).collect(),
     }
 }
 
-fn read_actions(actions: proto::PlannedActions) -> PlannedActions {
-    PlannedActions {
+fn step(step: &PlannedStep) -> proto::PlannedStep {
+    let (kind, instances, resources) = match &step.actions {
+        StepActions::DeleteFirst(ids) => (proto::StepKind::DeleteFirst, &ids[..], &[][..]),
+        StepActions::Apply(names) => (proto::StepKind::Apply, &[][..], &names[..]),
+        StepActions::DeleteLast(ids) => (proto::StepKind::DeleteLast, &ids[..], &[][..]),
+    };
+    proto::PlannedStep {
+        kind: kind.into(),
+        instances: instance_ids(instances),
+        resources: resources.iter().map(parts::text).collect(),
+        after: step.after.clone(),
+    }
+}
+
+fn read_steps(steps: Vec<proto::PlannedStep>) -> Result<Vec<PlannedStep>, DecodeError> {
+    let read = |step: proto::PlannedStep| {
+        let instances = read_instance_ids(step.instances).into();
+        let actions = match parts::read_enum(step.kind, "kind of a step")? {
+            proto::StepKind::DeleteFirst => StepActions::DeleteFirst(instances),
+            proto::StepKind::DeleteLast => StepActions::DeleteLast(instances),
+            proto::StepKind::Apply => {
+                StepActions::Apply(step.resources.into_iter().map(Into::into).collect())
+            }
+        };
+        let after = step.after;
+        Ok(PlannedStep { actions, after })
+    };
+    steps.into_iter().map(read).collect()
+}
+
+pub(super) fn applied_plan(plan: &AppliedPlan) -> proto::AppliedPlan {
+    proto::AppliedPlan {
+        order: plan.order.iter().map(step).collect(),
+        skipped: instance_ids(&plan.skipped),
+    }
+}
+
+pub(super) fn read_applied_plan(plan: proto::AppliedPlan) -> Result<Arc<AppliedPlan>, DecodeError> {
+    Ok(Arc::new(AppliedPlan {
+        order: read_steps(plan.order)?,
+        skipped: read_instance_ids(plan.skipped).into(),
+    }))
+}
+
+fn read_actions(actions: proto::PlannedActions) -> Result<PlannedActions, DecodeError> {
+    Ok(PlannedActions {
         destroy: read_instance_ids(actions.destroy).into(),
         replace: read_instance_ids(actions.replace).into(),
         taint: read_instance_ids(actions.taint).into(),
         update: read_instance_ids(actions.update).into(),
+        restore: read_instance_ids(actions.restore).into(),
+        skip: read_instance_ids(actions.skip).into(),
+        order: read_steps(actions.order)?,
         vanished: read_instance_ids(actions.vanished).into(),
         forget: read_instance_ids(actions.forget).into(),
-    }
+        host: parts::read_optional_text(actions.host),
+    })
 }
 
 pub(super) fn approval(approval: &Approval) -> proto::Approval {

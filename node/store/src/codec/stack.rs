@@ -62,6 +62,7 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
         converged_at: row.consent.converged_at,
         planned_at: row.consent.planned_at,
         drifted_at: row.consent.drifted_at,
+        plan: row.consent.plan.as_deref().map(consent::applied_plan),
         vanished: row
             .consent
             .vanished
@@ -132,6 +133,7 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
             converged_at: row.converged_at,
             planned_at: row.planned_at,
             drifted_at: row.drifted_at,
+            plan: row.plan.map(consent::read_applied_plan).transpose()?,
             vanished: row
                 .vanished
                 .into_iter()

@@ -1,14 +1,16 @@
 //! Sample commands and rows for consent, approvals and held actions.
 
+use std::sync::Arc;
+
 use anneal_statemachine::{
     command::{
         ActionResult, Approval, Change, CommandKind, Consent, ConsentScope, Difference,
-        PlannedActions, ReportItem, SetResource, StackOptions,
+        PlannedActions, PlannedStep, ReportItem, SetResource, StackOptions, StepActions,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
-        AutomaticChanges, Cause, Hold, InstanceConsent, Origin, PendingStep, RepairStreak, RowKey,
-        RowValue, StackConsent, VanishCount,
+        AppliedPlan, AutomaticChanges, Cause, Hold, InstanceConsent, Origin, PendingStep,
+        RepairStreak, RowKey, RowValue, StackConsent, VanishCount,
     },
 };
 
@@ -74,8 +76,12 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         replace: vec![InstanceId(2)],
         taint: vec![InstanceId(3)],
         update: vec![InstanceId(4)],
+        restore: vec![InstanceId(7)],
+        skip: vec![InstanceId(8)],
+        order: steps(),
         vanished: vec![InstanceId(5)],
         forget: vec![InstanceId(6)],
+        host: Some("host-b".into()),
     }));
     let settings = Difference {
         set: vec![resource_with_settings()],
@@ -147,8 +153,21 @@ fn stack() -> Row {
             count: 5,
             since_ms: 900,
         }],
+        plan: Some(Arc::new(AppliedPlan {
+            order: steps(),
+            skipped: vec![InstanceId(8)],
+        })),
     };
     (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
+}
+
+fn steps() -> Vec<PlannedStep> {
+    let step = |actions, after| PlannedStep { actions, after };
+    vec![
+        step(StepActions::DeleteFirst(vec![InstanceId(2)]), Vec::new()),
+        step(StepActions::Apply(vec!["web".into()]), vec![0]),
+        step(StepActions::DeleteLast(vec![InstanceId(1)]), vec![0, 1]),
+    ]
 }
 
 fn recreating_resource() -> Row {

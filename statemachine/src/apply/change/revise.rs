@@ -71,6 +71,7 @@ impl ApplyContext<'_> {
             }
             self.wake_held(id);
         }
+        self.cancel_order(id);
         self.apply_plan_consent(id, &difference.consent);
         self.clear_failures(id);
         if difference.is_user_submission() {

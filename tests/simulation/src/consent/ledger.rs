@@ -164,6 +164,14 @@ impl Ledger {
         if let Consent::Plan { approval, replace } = &difference.consent {
             self.record_plan(id, entry, approval, replace);
         }
+        if let Some(actions) = difference.consent.actions() {
+            let approval = Approval {
+                destroy: [&actions.destroy[..], &actions.replace].concat(),
+                repair: Vec::new(),
+            };
+            self.record_plan(id, entry, &approval, &actions.replace);
+            self.disturbed.extend(names(id, entry.before));
+        }
         for instance in &self.marked {
             let row = entry.before.instances.get(instance);
             if let Some(row) = row.filter(|row| row.drift == Some(ReportedDrift::Marked)) {

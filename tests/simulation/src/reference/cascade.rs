@@ -24,8 +24,11 @@ impl ReferenceModel<'_> {
     }
 
     /// Returns whether a cascade requires the instance to be deleted before one of its
-    /// dependencies.
+    /// dependencies, or a plan deletes the instance first.
     pub fn is_cascade_deleted(&self, instance: InstanceId) -> bool {
+        if self.is_deleted_first(instance) {
+            return self.is_deleting(instance) || self.is_idle_and_present(instance);
+        }
         let upstream = &self.instances[&instance].requires;
         upstream
             .iter()
@@ -61,7 +64,7 @@ impl ReferenceModel<'_> {
     }
 
     /// Returns whether the object is never deleted, because it is retained or external.
-    fn is_never_deleted(&self, instance: InstanceId) -> bool {
+    pub(super) fn is_never_deleted(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_retained = self.policy(row.resource).deletion == DeletionPolicy::Retain;
         (is_retained && !row.tainted) || row.traits.is_reference()
@@ -109,7 +112,8 @@ impl ReferenceModel<'_> {
     fn is_up_to_date(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         row.fingerprint.is_some()
-            && row.fingerprint == self.desired_fingerprint(row.resource)
+            && (row.fingerprint == self.desired_fingerprint(row.resource)
+                || self.is_skipped(instance))
             && self.sees_all_as_settled(row.resource)
     }
 }

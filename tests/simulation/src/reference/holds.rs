@@ -30,7 +30,7 @@ impl ReferenceModel<'_> {
             && !self.is_held(instance)
     }
 
-    fn is_idle_and_present(&self, instance: InstanceId) -> bool {
+    pub(super) fn is_idle_and_present(&self, instance: InstanceId) -> bool {
         let observed = self.instances[&instance].observed;
         matches!(observed, ObservedState::Present { .. }) && !self.in_flight(instance)
     }

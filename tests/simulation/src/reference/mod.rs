@@ -7,6 +7,7 @@
 mod cascade;
 mod holds;
 mod obstacles;
+mod order;
 mod queries;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +70,8 @@ pub enum Obstacle {
     DependentsInFlight(usize),
     /// Another instance still depends on this one.
     StillRequired,
+    /// An earlier step of the stack's plan has not finished.
+    EarlierStep,
     /// The replacement instance has not settled yet.
     SuccessorNotSettled,
     /// A deposed instance must be deleted first.
@@ -233,7 +236,8 @@ impl<'a> ReferenceModel<'a> {
                         && !instance.tainted
                         && !instance.delete_begun
                         && instance.fingerprint.is_some()
-                        && instance.fingerprint == self.desired_fingerprint(resource)
+                        && (instance.fingerprint == self.desired_fingerprint(resource)
+                            || self.is_skipped(*current))
                         && Some(to_set(&instance.requires)) == self.current_dependencies(resource)
                 }
             };

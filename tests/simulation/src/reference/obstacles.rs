@@ -73,6 +73,9 @@ impl ReferenceModel<'_> {
         if let Some(first) = self.predecessor_first(resource) {
             return Some(Obstacle::PredecessorFirst(first));
         }
+        if self.apply_awaits_step(resource) {
+            return Some(Obstacle::EarlierStep);
+        }
         if self.is_at_hook(resource) {
             return Some(Obstacle::Hook);
         }
@@ -260,6 +263,9 @@ impl ReferenceModel<'_> {
         }
         if self.is_held(instance) {
             return Some(Obstacle::Held);
+        }
+        if self.delete_awaits_step(instance) {
+            return Some(Obstacle::EarlierStep);
         }
         let first = self.deletes_before_create(instance);
         let downstream = self.dependents.get(&instance).cloned().unwrap_or_default();

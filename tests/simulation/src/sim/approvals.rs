@@ -12,16 +12,19 @@ use anneal_statemachine::outcome::{HoldReason, Outcome};
 use crate::invariants::{Violation, violated};
 use crate::rng::SimRng;
 use crate::sim::Sim;
+use crate::sim::plans::random_actions;
+use crate::users::stack_named;
 
 impl Sim {
     /// Turns some changes into applied plans, scaling signals or automatic revisions. A plan lists
     /// random instances, so that plans both overshoot and miss replacements.
     pub fn choose_consent(&self, kind: &mut CommandKind, rng: &mut SimRng) {
         let change = match kind {
-            CommandKind::ChangeStack(change) => &mut change.change,
-            CommandKind::CommitStaged(commit) => &mut commit.change.change,
+            CommandKind::ChangeStack(change) => change,
+            CommandKind::CommitStaged(commit) => &mut commit.change,
             _ => return,
         };
+        let (name, change) = (&change.name, &mut change.change);
         let (Change::Create { difference } | Change::Update { difference, .. }) = change else {
             return;
         };
@@ -46,6 +49,12 @@ impl Sim {
             4 | 5 => Consent::Withheld,
             _ => Consent::Submission,
         };
+        if self.dictates_actions()
+            && let Some(stack) = stack_named(&model, name)
+            && rng.percent(75)
+        {
+            difference.consent = Consent::Actions(Box::new(random_actions(&model, stack, rng)));
+        }
         difference.automatic = matches!(difference.consent, Consent::Removals | Consent::Withheld);
     }
 

@@ -63,6 +63,9 @@ impl Sim {
             if self.approve_held(&mut rng, 100)? {
                 continue;
             }
+            if self.plan_skipped_instances()? {
+                continue;
+            }
             if self.unblock_stacks(&mut attempts, rely_on_retries)? {
                 continue;
             }

@@ -1,0 +1,242 @@
+//! Makes actions wait for the earlier steps of their stack's plan.
+//!
+//! # Why a plan's order cannot deadlock
+//!
+//! All waits, by these rules and by the others, lead backwards through three phases:
+//!
+//! 1. Deletions in [`StepActions::DeleteFirst`]. They are treated like cascading deletes, and so
+//!    never wait for a create or an update.
+//! 2. Creates and updates. The order makes them wait for the first phase only.
+//! 3. Deletions in [`StepActions::DeleteLast`]. Such a deletion ignores the order if a create needs
+//!    the object to be gone.
+//!
+//! Within a phase, the steps agree with the dependencies between instances, because
+//! [`ApplyContext::set_plan`] drops whatever contradicts them. New dependencies only lead to settled
+//! instances, and an instance leaves the order when it settles.
+
+use crate::command::{PlannedStep, StepActions};
+use crate::context::ApplyContext;
+use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::outcome::WaitReason;
+use crate::row::{AppliedPlan, ReportedDrift};
+use crate::rules::cascade::{is_irreplaceable, is_never_deleted};
+use crate::state::displacement::may_delete_before_create;
+use crate::state::order::OrderIndex;
+use crate::state::work::Work;
+use crate::state::{Stack, State};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+fn stack_of(state: &State, id: ResourceId) -> &Stack {
+    state.stack(state.resource(id).row.stack)
+}
+
+/// Returns the position of the step that deletes the instance, and whether that step deletes first.
+fn deletion_step(state: &State, id: InstanceId) -> Option<(usize, bool)> {
+    let stack = stack_of(state, state.instance(id).row.resource);
+    let step = *stack.order.instances.get(&id)?;
+    Some((step, stack.row.planned_steps()[step].deletes_first()))
+}
+
+/// Returns whether the plan deletes the instance without waiting for any create or update.
+pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let is_replaced = || {
+        row.drift == Some(ReportedDrift::Replaced)
+            && row.fingerprint.is_none()
+            && !is_irreplaceable(state, row.resource)
+    };
+    deletion_step(state, id).is_some_and(|(_, is_first)| is_first)
+        && (!state.wanted_unless_cascaded(id) || is_replaced())
+        && !is_never_deleted(state, id)
+}
+
+/// Returns the name of the first resource that `step` waits for.
+fn blocker(state: &State, stack: &Stack, step: usize) -> Option<Text> {
+    let resource = match stack.order.blocker(step)? {
+        Work::Apply(id) => id,
+        Work::Delete(id) | Work::Probe(id) => state.instance(id).row.resource,
+    };
+    Some(state.resource(resource).row.name.clone())
+}
+
+/// Returns the reason why the plan's order delays the deletion of an instance, if any.
+pub(crate) fn delete_order_wait(state: &State, id: InstanceId) -> Option<WaitReason> {
+    let (step, is_first) = deletion_step(state, id)?;
+    if !is_first && may_delete_before_create(state, id) {
+        return None;
+    }
+    let stack = stack_of(state, state.instance(id).row.resource);
+    blocker(state, stack, step).map(|first| WaitReason::StillRequired { first })
+}
+
+/// Returns the reason why the plan's order delays the create or update of a resource, if any.
+pub(crate) fn apply_order_wait(state: &State, id: ResourceId) -> Option<WaitReason> {
+    let (resource, stack) = (state.resource(id), stack_of(state, id));
+    let step = *stack.order.resources.get(&resource.row.name)?;
+    // A deletion may be waiting for the result of a lost create, which is about to be repeated.
+    let is_unknown = |current| state.instance(current).row.is_unknown();
+    if resource.current.is_some_and(is_unknown) {
+        return None;
+    }
+    blocker(state, stack, step).map(|first| WaitReason::Requires { first, count: 1 })
+}
+
+/// Removes the deletions that come later than the deletion of a direct or indirect dependency in
+/// the same phase. The dependency would wait for such a deletion, and vice versa.
+fn drop_late_dependents(state: &State, steps: &mut [PlannedStep], is_first: bool) {
+    let mut visited = BTreeSet::new();
+    for step in steps {
+        let ((StepActions::DeleteFirst(ids), true) | (StepActions::DeleteLast(ids), false)) =
+            (&mut step.actions, is_first)
+        else {
+            continue;
+        };
+        ids.retain(|id| !visited.contains(id));
+        let mut open = ids.clone();
+        while let Some(id) = open.pop() {
+            if visited.insert(id) {
+                open.extend(state.requirers_of(id));
+            }
+        }
+    }
+}
+
+impl ApplyContext<'_> {
+    /// Replaces the stack's plan, and re-evaluates the resources that either plan mentions.
+    pub(crate) fn set_plan(&mut self, id: StackId, order: &[PlannedStep], skip: &[InstanceId]) {
+        let mut skipped = skip.to_vec();
+        skipped.retain(|instance| self.belongs_to(*instance, id));
+        skipped.sort();
+        skipped.dedup();
+        let order = self.admissible_steps(id, order);
+        self.wake_steps(id, 0..self.state.stack(id).row.planned_steps().len());
+        let count = order.len();
+        self.state.stack_mut(id).order = OrderIndex::new(&order);
+        let plan = Arc::new(AppliedPlan { order, skipped });
+        let before = self.edit_stack(id).consent.plan.replace(Arc::clone(&plan));
+        self.wake_steps(id, 0..count);
+        let before = before.iter().flat_map(|before| &before.skipped);
+        for instance in before.filter(|it| plan.skipped.binary_search(it).is_err()) {
+            if let Some(instance) = self.state.instances.get(instance)
+                && instance.row.is_current()
+            {
+                self.unsettle(instance.row.resource);
+            }
+        }
+        for instance in &plan.skipped {
+            self.enqueue(self.state.instance(*instance).row.resource);
+        }
+    }
+
+    /// Discards the plan's order, because a change without a plan has superseded the order.
+    pub(crate) fn cancel_order(&mut self, id: StackId) {
+        let plan = self.state.stack(id).row.consent.plan.clone();
+        if let Some(plan) = plan.filter(|plan| !plan.order.is_empty()) {
+            self.set_plan(id, &[], &plan.skipped);
+        }
+    }
+
+    /// Discards the order of a converged stack, in which no action waits for a step.
+    pub(crate) fn expire_order(&mut self, id: StackId) {
+        if !self.state.stack(id).row.planned_steps().is_empty() {
+            self.state.stack_mut(id).order = OrderIndex::default();
+            if let Some(plan) = &mut self.edit_stack(id).consent.plan {
+                Arc::make_mut(plan).order = Vec::new();
+            }
+        }
+    }
+
+    /// Returns `order` without duplicates, unknown instances, and waits that could deadlock.
+    fn admissible_steps(&self, stack: StackId, order: &[PlannedStep]) -> Vec<PlannedStep> {
+        let mut steps = order.to_vec();
+        let (mut instances, mut resources) = (BTreeSet::new(), BTreeSet::new());
+        for (at, step) in steps.iter_mut().enumerate() {
+            let is_last = matches!(step.actions, StepActions::DeleteLast(_));
+            step.after.retain(|earlier| {
+                let earlier = order[..at].get(*earlier as usize);
+                earlier.is_some_and(|earlier| is_last || earlier.deletes_first())
+            });
+            match &mut step.actions {
+                StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
+                    ids.retain(|id| self.belongs_to(*id, stack) && instances.insert(*id));
+                }
+                StepActions::Apply(names) => names.retain(|name| resources.insert(name.clone())),
+            }
+        }
+        drop_late_dependents(self.state, &mut steps, true);
+        drop_late_dependents(self.state, &mut steps, false);
+        steps
+    }
+
+    fn wake_steps(&mut self, id: StackId, steps: impl IntoIterator<Item = usize>) {
+        let (state, mut owners) = (&*self.state, Vec::new());
+        let stack = state.stack(id);
+        for step in steps {
+            match &stack.row.planned_steps()[step].actions {
+                StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
+                    let instances = ids.iter().filter_map(|id| state.instances.get(id));
+                    owners.extend(instances.map(|instance| instance.row.resource));
+                }
+                StepActions::Apply(names) => {
+                    owners.extend(names.iter().filter_map(|name| stack.names.get(name)));
+                }
+            }
+        }
+        owners.into_iter().for_each(|owner| self.enqueue(owner));
+    }
+
+    fn set_pending(&mut self, owner: ResourceId, step: usize, work: Work, is_pending: bool) {
+        let stack = self.state.resource(owner).row.stack;
+        let order = &mut self.state.stack_mut(stack).order;
+        let changed = order.set_pending(step, work, is_pending);
+        self.wake_steps(stack, changed);
+    }
+
+    /// Records whether later steps must wait for the resource to settle.
+    pub(crate) fn update_apply_step(&mut self, id: ResourceId) {
+        let resource = self.state.resource(id);
+        let order = &stack_of(self.state, id).order;
+        if let Some(step) = order.resources.get(&resource.row.name).copied() {
+            let is_pending = resource.definition().is_some() && !resource.settled;
+            self.set_pending(id, step, Work::Apply(id), is_pending);
+        }
+    }
+
+    /// Records whether later steps must wait for the deletion of the instance.
+    pub(crate) fn update_deletion_step(&mut self, id: InstanceId) {
+        let Some((step, is_first)) = deletion_step(self.state, id) else {
+            return;
+        };
+        let is_pending = match is_first {
+            true => is_deleted_first(self.state, id),
+            false => !self.state.wanted(id),
+        };
+        let owner = self.state.instance(id).row.resource;
+        self.set_pending(owner, step, Work::Delete(id), is_pending);
+        let resource = self.state.resource(owner);
+        // A queued change may still remove the resource.
+        let is_final = !self.loading && !stack_of(self.state, owner).has_pending_changes();
+        if is_final && resource.settled && resource.current == Some(id) {
+            self.remove_from_step(resource.row.stack, step, id);
+        }
+    }
+
+    fn remove_from_step(&mut self, stack: StackId, step: usize, id: InstanceId) {
+        self.state.stack_mut(stack).order.instances.remove(&id);
+        if let Some(plan) = &mut self.edit_stack(stack).consent.plan
+            && let StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) =
+                &mut Arc::make_mut(plan).order[step].actions
+        {
+            ids.retain(|other| *other != id);
+        }
+    }
+
+    /// Releases the steps that wait for an instance that is about to be removed from the state.
+    pub(crate) fn finish_deletion_step(&mut self, id: InstanceId) {
+        if let Some((step, _)) = deletion_step(self.state, id) {
+            let owner = self.state.instance(id).row.resource;
+            self.set_pending(owner, step, Work::Delete(id), false);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The reference model's rules for the order that a plan dictates.
+
+use anneal_statemachine::command::{PlannedStep, StepActions};
+use anneal_statemachine::row::{AppliedPlan, ReportedDrift};
+
+use super::*;
+
+impl<'a> ReferenceModel<'a> {
+    fn plan(&self, resource: ResourceId) -> Option<&'a AppliedPlan> {
+        self.stack_of(resource)?.consent.plan.as_deref()
+    }
+
+    fn steps(&self, resource: ResourceId) -> &'a [PlannedStep] {
+        self.plan(resource).map_or(&[], |plan| &plan.order)
+    }
+
+    /// Returns whether the last plan skipped the instance, whose inputs therefore do not count.
+    pub fn is_skipped(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let plan = self.plan(row.resource);
+        plan.is_some_and(|plan| plan.skipped.contains(&instance))
+            && self.target_definition(row.resource).map(|it| it.0) == Some(row.definition)
+    }
+
+    /// Returns whether the plan deletes the instance before any create or update that follows.
+    pub fn is_deleted_first(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let lists = |step: &PlannedStep| matches!(&step.actions, StepActions::DeleteFirst(ids) if ids.contains(&instance));
+        if !self.steps(row.resource).iter().any(lists) || self.is_never_deleted(instance) {
+            return false;
+        }
+        let is_replaced = row.drift == Some(ReportedDrift::Replaced)
+            && row.fingerprint.is_none()
+            && !self.is_protected(row.resource)
+            && !self.policy(row.resource).restricted.replace;
+        is_replaced
+            || row.tainted
+            || row.delete_begun
+            || row.role != Role::Current
+            || !self.is_desired(row.resource)
+    }
+
+    /// Returns whether the create or update of the resource waits for an earlier step.
+    pub fn apply_awaits_step(&self, resource: ResourceId) -> bool {
+        let current = self.current.get(&resource);
+        let is_unknown =
+            current.is_some_and(|it| self.instances[it].observed == ObservedState::Unknown);
+        let name = &self.resources[&resource].name;
+        let lists = |it: &StepActions| matches!(it, StepActions::Apply(all) if all.contains(name));
+        !is_unknown && self.awaits_step(resource, lists)
+    }
+
+    /// Returns whether the deletion of the instance waits for an earlier step.
+    pub fn delete_awaits_step(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let is_urgent = || {
+            let is_in_the_way = match row.role {
+                Role::Current => row.delete_begun || row.tainted,
+                Role::Deposed {
+                    before_successor, ..
+                } => before_successor,
+            };
+            is_in_the_way || self.is_cascade_deleted(instance) || self.holds_needed_name(instance)
+        };
+        self.awaits_step(row.resource, |actions| match actions {
+            StepActions::DeleteFirst(ids) => ids.contains(&instance),
+            StepActions::DeleteLast(ids) => ids.contains(&instance) && !is_urgent(),
+            StepActions::Apply(_) => false,
+        })
+    }
+
+    fn awaits_step(&self, resource: ResourceId, selects: impl Fn(&StepActions) -> bool) -> bool {
+        let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
+        let own = steps.iter().filter(|step| selects(&step.actions));
+        let mut awaited = own.flat_map(|step| &step.after);
+        awaited.any(|at| self.is_unfinished(stack, &steps[*at as usize].actions))
+    }
+
+    fn is_unfinished(&self, stack: StackId, actions: &StepActions) -> bool {
+        let exists = |id: &&InstanceId| self.instances.contains_key(id);
+        match actions {
+            StepActions::DeleteFirst(ids) => {
+                (ids.iter().filter(exists)).any(|id| self.is_deleted_first(*id))
+            }
+            StepActions::DeleteLast(ids) => {
+                (ids.iter().filter(exists)).any(|id| self.is_obsolete(*id))
+            }
+            StepActions::Apply(names) => names
+                .iter()
+                .filter_map(|name| self.names.get(&(stack, name.clone())))
+                .any(|id| self.is_desired(*id) && !self.settled[id]),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Simulates plans that dictate actions. The order of a plan is random, and so often contradicts the
+//! dependencies. The stack must converge nevertheless.
+
+use anneal_statemachine::command::{
+    Change, Consent, Difference, PlannedActions, PlannedStep, StepActions,
+};
+use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_statemachine::level::Feature;
+
+use crate::invariants::Violation;
+use crate::reference::ReferenceModel;
+use crate::rng::SimRng;
+use crate::sim::Sim;
+use crate::users::ExpectedDeclaration;
+
+/// Number of steps in each phase of a plan.
+const STEPS_PER_PHASE: u64 = 3;
+
+/// Returns random actions on the instances of a stack.
+pub(super) fn random_actions(
+    model: &ReferenceModel,
+    stack: StackId,
+    rng: &mut SimRng,
+) -> PlannedActions {
+    let mut actions = PlannedActions::default();
+    let instances = model.instances.iter();
+    let instances = instances.filter(|(_, row)| model.resources[&row.resource].stack == stack);
+    let mut all = Vec::new();
+    for (id, row) in instances {
+        let is_restorable = row.is_restorable_by_plan() && !model.in_flight(*id);
+        let choices = [
+            (&mut actions.destroy, 40),
+            (&mut actions.update, 10),
+            (&mut actions.skip, 20),
+            (&mut actions.restore, 50 * u64::from(is_restorable)),
+            (
+                &mut actions.replace,
+                25 * u64::from(!model.is_protected(row.resource)),
+            ),
+        ];
+        for (list, percent) in choices {
+            list.extend(rng.percent(percent).then_some(*id));
+        }
+        all.push(*id);
+    }
+    actions.order = random_steps(model, stack, &all, rng);
+    actions
+}
+
+fn random_steps(
+    model: &ReferenceModel,
+    stack: StackId,
+    instances: &[InstanceId],
+    rng: &mut SimRng,
+) -> Vec<PlannedStep> {
+    let mut steps = Vec::new();
+    for at in 0..3 * STEPS_PER_PHASE {
+        let some = instances.iter().copied().filter(|_| rng.percent(20));
+        let actions = match at / STEPS_PER_PHASE {
+            0 => StepActions::DeleteFirst(some.collect()),
+            1 => {
+                let names = model.names.keys();
+                let names = names.filter(|(of, _)| *of == stack && rng.percent(30));
+                StepActions::Apply(names.map(|(_, name)| name.clone()).collect())
+            }
+            _ => StepActions::DeleteLast(some.collect()),
+        };
+        let after = (0..=at as u32).filter(|_| rng.percent(60)).collect();
+        steps.push(PlannedStep { actions, after });
+    }
+    steps
+}
+
+impl Sim {
+    /// Records which rules of a plan affect the current state.
+    pub(super) fn record_plan_coverage(&mut self) {
+        if !self.config.dictated_actions {
+            return;
+        }
+        let model = self.reference();
+        let mut labels = Vec::new();
+        for (id, row) in &model.instances {
+            let (is_obsolete, is_settled) = (model.is_obsolete(*id), model.settled[&row.resource]);
+            let is_outdated = row.fingerprint != model.desired_fingerprint(row.resource);
+            let events = [
+                (
+                    model.is_deleting(*id) && model.is_deleted_first(*id),
+                    "a plan deletes an instance first",
+                ),
+                (
+                    is_obsolete && model.delete_awaits_step(*id),
+                    "a delete waits for a step",
+                ),
+                (
+                    !is_obsolete && !is_settled && model.apply_awaits_step(row.resource),
+                    "an update waits for a step",
+                ),
+                (
+                    !is_obsolete && is_settled && is_outdated,
+                    "a skipped instance is not updated",
+                ),
+            ];
+            labels.extend(events.into_iter().filter(|it| it.0).map(|it| it.1));
+        }
+        for label in labels {
+            self.coverage.record(label);
+        }
+    }
+
+    /// Returns whether the cluster accepts plans that dictate actions.
+    pub(super) fn dictates_actions(&self) -> bool {
+        self.config.dictated_actions && self.reference().level >= Feature::Configurations.since()
+    }
+
+    /// Applies an empty plan to a stack with skipped instances. Returns whether such a stack exists.
+    pub(super) fn plan_skipped_instances(&mut self) -> Result<bool, Violation> {
+        let model = self.reference();
+        let stack = model.stacks.values().find(|row| {
+            let plan = row.consent.plan.as_ref();
+            row.owns_name && !row.deleting && plan.is_some_and(|plan| !plan.skipped.is_empty())
+        });
+        let Some((stack, base)) = stack.map(|row| (row.name.to_string(), row.revision)) else {
+            return Ok(false);
+        };
+        let difference = Difference {
+            consent: Consent::Actions(Box::default()),
+            ..Difference::default()
+        };
+        let (change, wall_ms) = (Change::Update { base, difference }, self.wall_ms());
+        let entry = self.users.change(&stack, change, wall_ms);
+        let blueprint = None;
+        self.submit(vec![entry], &ExpectedDeclaration { stack, blueprint })?;
+        Ok(true)
+    }
+}
