@@ -36,8 +36,8 @@ pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};
 pub use provider_function::call_provider_function;
 pub use providers::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderDiagnostic, ProviderInstance,
-    ProviderObject, Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest,
-    ValidateRequest,
+    ProviderObject, Providers, ReadRequest, RefreshRequest, ResourceIdentity, Response,
+    UpgradeRequest, ValidateRequest,
 };
 pub use run::{Console, plan, resource_schema, validate};
 pub use state::{State, StateObject};

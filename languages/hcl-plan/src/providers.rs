@@ -139,6 +139,16 @@ pub struct ProviderObject {
     pub value: Value,
     /// Opaque data that must accompany the object in later requests.
     pub private: Vec<u8>,
+    pub identity: Option<ResourceIdentity>,
+}
+
+/// The attributes by which a provider identifies an object. Only the provider interprets them.
+#[derive(Clone, Debug)]
+pub struct ResourceIdentity {
+    /// The version of the identity schema, which is independent of the resource's schema version.
+    pub schema_version: i64,
+    /// The attributes, in the JSON of a state file.
+    pub json: Arc<str>,
 }
 
 /// A request to validate the body of a `resource`, `data` or `ephemeral` block.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anneal_hcl_config::address::{ConfigResource, InstanceAddress, Name};
 use anneal_hcl_value::Value;
 
-use crate::providers::ProviderInstance;
+use crate::providers::{ProviderInstance, ResourceIdentity};
 
 /// The recorded objects and root outputs of a stack.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +24,7 @@ pub struct StateObject {
     pub value: Value,
     pub schema_version: i64,
     pub private: Vec<u8>,
+    pub identity: Option<ResourceIdentity>,
     /// Whether the creation failed partway, so that the object must be replaced.
     pub tainted: bool,
     pub create_before_destroy: bool,

@@ -148,10 +148,13 @@ fn export(change: &ResourceChange, object: &StateObject) -> Result<(String, Byte
     };
     let value = object.value.unmark_deep().0;
     let attributes = json::encode_typed(&value, &change.schema.block.implied_type());
+    let identity = object.identity.as_ref();
     let state = PortableState {
         schema_version: object.schema_version,
         attributes: attributes.map_err(|error| failed(error.to_string()))?,
         private: STANDARD.encode(&object.private),
+        identity: identity.map(|it| it.json.to_string()).unwrap_or_default(),
+        identity_schema_version: identity.map_or(0, |it| it.schema_version),
         ..PortableState::default()
     };
     let state = serde_json::to_vec(&state).map_err(|error| failed(error.to_string()))?;

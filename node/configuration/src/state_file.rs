@@ -8,7 +8,9 @@ use anneal_hcl_config::address::{
     ConfigResource, DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ModuleInstance,
     ProviderAddress, ProviderConfigAddress, ResourceAddress, ResourceMode,
 };
-use anneal_hcl_plan::{Context, ProviderInstance, State, StateObject, resource_schema};
+use anneal_hcl_plan::{
+    Context, ProviderInstance, ResourceIdentity, State, StateObject, resource_schema,
+};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Marks, Name, Path, Step, Value, json};
 use anneal_terraform::state_file::{Instance, Output, Provider, Resource, StateFile};
@@ -101,6 +103,10 @@ impl Reader<'_> {
             value: mark_sensitive(&value, &instance.sensitive_attributes)?,
             schema_version: instance.schema_version,
             private: private.map_err(|_| "`private` is not valid base64")?,
+            identity: instance.identity.as_ref().map(|raw| ResourceIdentity {
+                schema_version: instance.identity_schema_version.unwrap_or_default(),
+                json: raw.get().into(),
+            }),
             tainted: match instance.status.as_deref() {
                 None | Some("") => false,
                 Some("tainted") => true,

@@ -9,7 +9,9 @@ use anneal_definition::{KnownValue, Lookup};
 use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
 use anneal_hcl_config::address::{InstanceAddress, ProviderConfigAddress, ResourceMode};
 use anneal_hcl_host::providers::StoredPrograms;
-use anneal_hcl_plan::{ProviderInstance, Providers, State, StateObject, resource_schema};
+use anneal_hcl_plan::{
+    ProviderInstance, Providers, ResourceIdentity, State, StateObject, resource_schema,
+};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Marks, Path, Step, Value, json};
 use anneal_planner::configuration::{StoredInstance, StoredStack};
@@ -139,6 +141,10 @@ fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
         value,
         schema_version: portable.schema_version,
         private: private.map_err(|it| it.to_string())?,
+        identity: (!portable.identity.is_empty()).then(|| ResourceIdentity {
+            schema_version: portable.identity_schema_version,
+            json: portable.identity.as_str().into(),
+        }),
         tainted: instance.is_tainted || portable.half_made,
         create_before_destroy: record.as_ref().is_some_and(|it| it.create_before_destroy),
         dependencies: Arc::new(record.map(|it| it.dependency_blocks()).unwrap_or_default()),

@@ -5,6 +5,7 @@
 //! Plugins are children of this process and die with it.
 
 mod calls;
+mod identity;
 mod install;
 mod lock_file;
 mod plugin;

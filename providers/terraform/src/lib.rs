@@ -13,6 +13,7 @@ mod data_source;
 mod diagnostics;
 mod digest;
 mod host;
+mod identity;
 pub mod install;
 mod installed;
 pub mod plan;

@@ -1,8 +1,8 @@
 //! Resource identities in the lifecycle of `rehearsal_thing`.
 //!
-//! If `REHEARSAL_IDENTITY_VERSION` is set, a create returns an identity, and later updates and
-//! deletes fail unless the host sends that identity back. Every identity schema version has its own
-//! value, so an identity that was not upgraded is rejected too.
+//! If `REHEARSAL_IDENTITY_VERSION` is set, a create returns an identity, and later plans, updates
+//! and deletes fail unless the host sends that identity back. Every identity schema version has its
+//! own value, so an identity that was not upgraded is rejected too.
 
 use anneal_terraform::value::{Type, Value, ValueExt as _};
 use anneal_terraform::wire::{

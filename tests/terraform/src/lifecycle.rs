@@ -231,6 +231,9 @@ impl Provider {
                     None,
                 ));
             }
+            if !prior.is_null() {
+                check_identity(request.prior_identity.as_ref())?;
+            }
             if planned.is_null() || mode() == "null_plan" {
                 return Ok((null(), Vec::new(), ty));
             }
@@ -327,11 +330,8 @@ impl Provider {
         if operation != Operation::Delete && request.planned_private != PLAN_PRIVATE {
             return Err(error_diagnostic("the plan's private data is missing", None));
         }
-        if operation != Operation::Create && request.planned_identity != identity::current() {
-            return Err(error_diagnostic(
-                "the identity is missing or outdated",
-                None,
-            ));
+        if operation != Operation::Create {
+            check_identity(request.planned_identity.as_ref())?;
         }
         let fault = active_fault(object, operation).await;
         match fault {
@@ -557,4 +557,14 @@ fn plan_computed(planned: &mut Value, config: &Value, is_new: bool) {
 
 fn is_legacy(type_name: &str) -> bool {
     type_name == LEGACY_TYPE || std::env::var_os("REHEARSAL_LEGACY").is_some()
+}
+
+fn check_identity(sent: Option<&ResourceIdentityData>) -> ProviderResult<()> {
+    match sent == identity::current().as_ref() {
+        true => Ok(()),
+        false => Err(error_diagnostic(
+            "the identity is missing or outdated",
+            None,
+        )),
+    }
 }

@@ -34,6 +34,7 @@ fn prior_state() -> State {
             value: Value::object(nulls.into_iter().chain([("id", name.into())])),
             schema_version: 0,
             private: Vec::new(),
+            identity: None,
             tainted: false,
             create_before_destroy: false,
             dependencies: Arc::default(),

@@ -31,8 +31,11 @@ fn attributes(object: &Value) -> [Value; 4] {
 }
 
 fn respond(value: Value) -> Response<ProviderObject> {
-    let private = Vec::new();
-    Response::ok(ProviderObject { value, private })
+    Response::ok(ProviderObject {
+        value,
+        private: Vec::new(),
+        identity: None,
+    })
 }
 
 pub(super) fn upgrade(request: &UpgradeRequest) -> Response<Value> {

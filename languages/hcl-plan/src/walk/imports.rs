@@ -13,6 +13,7 @@ use super::{Mode, Walk};
 use crate::expansion::{Item, expand, instance_key, unknown_error};
 use crate::providers::{ImportRequest, Providers};
 use crate::scope::{InstanceScope, Site};
+use crate::state::StateObject;
 
 /// An import that no resource instance has claimed yet.
 pub(super) struct PendingImport {
@@ -67,7 +68,10 @@ impl<'a> Walk<'a> {
             })
         };
         self.call(tasks, request, Providers::import, |task, object| {
-            task.prior = Some(task.state_object(object.value, object.private));
+            task.prior = Some(StateObject {
+                identity: object.identity,
+                ..task.state_object(object.value, object.private)
+            });
         });
         let request = |task: &InstanceTask<'a>| {
             task.detail.import_id.as_ref()?;

@@ -18,9 +18,14 @@ impl<'a> Walk<'a> {
         };
         self.call(tasks, move_request, move_all, update);
         self.call(tasks, upgrade_request, Providers::upgrade, |task, value| {
-            let private = task.prior.as_ref().map(|prior| prior.private.clone());
-            let private = private.unwrap_or_default();
-            update(task, ProviderObject { value, private });
+            if let Some(prior) = &task.prior {
+                let object = ProviderObject {
+                    value,
+                    private: prior.private.clone(),
+                    identity: prior.identity.clone(),
+                };
+                update(task, object);
+            }
         });
         if self.options.skip_refresh {
             return;
@@ -88,6 +93,7 @@ pub(super) fn update<D>(task: &mut Task<'_, D>, object: ProviderObject) {
     if let Some(prior) = &mut task.prior {
         prior.value = task.resource_type.mark(&object.value, &prior.value);
         prior.private = object.private;
+        prior.identity = object.identity;
         prior.schema_version = task.resource_type.schema.version;
         prior.provider = task.provider.clone();
     }

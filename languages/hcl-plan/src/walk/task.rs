@@ -76,6 +76,7 @@ impl<'a, D> Task<'a, D> {
             value,
             schema_version: self.resource_type.schema.version,
             private,
+            identity: None,
             tainted: false,
             create_before_destroy: false,
             dependencies: Arc::default(),
@@ -103,6 +104,7 @@ impl<'a, D> Task<'a, D> {
         let creation = || ProviderObject {
             value: self.resource_type.null.clone(),
             private: Vec::new(),
+            identity: None,
         };
         PlanRequest {
             provider: self.provider.clone(),
@@ -133,6 +135,7 @@ pub(super) fn provider_object(object: &StateObject) -> ProviderObject {
     ProviderObject {
         value: object.value.unmark_deep().0,
         private: object.private.clone(),
+        identity: object.identity.clone(),
     }
 }
 

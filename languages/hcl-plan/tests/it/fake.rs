@@ -105,8 +105,11 @@ fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
 }
 
 fn respond(value: Value) -> Response<ProviderObject> {
-    let private = Vec::new();
-    Response::ok(ProviderObject { value, private })
+    Response::ok(ProviderObject {
+        value,
+        private: Vec::new(),
+        identity: None,
+    })
 }
 
 impl Fake {

@@ -82,6 +82,7 @@ impl Setup {
                     value: set(&value, "output", input.unmark_deep().0).unknown_as_null(),
                     schema_version: change.schema.version,
                     private: Vec::new(),
+                    identity: None,
                     tainted: false,
                     create_before_destroy: change.action == Action::CreateThenDelete,
                     dependencies: plan.dependencies[&change.address.config_resource()].clone(),

@@ -134,13 +134,17 @@ impl Call {
         reporter: &mut Reporter,
     ) -> Result<ProviderObject, String> {
         let (type_name, typed) = self.resource(&request.address)?;
+        let identity = self
+            .session
+            .encode_identity(&type_name, &request.object, reporter);
+        let current_identity = identity.await?;
         let message = wire::ReadResourceRequest {
             type_name,
             current_state: Some(encode(&request.object.value, &typed.ty)?),
             private: request.object.private.clone().into(),
             provider_meta: self.meta(request.provider_meta.as_ref())?,
             client_capabilities: CAPABILITIES,
-            current_identity: None,
+            current_identity,
         };
         let response = self
             .session
@@ -148,8 +152,13 @@ impl Call {
             .await?;
         reporter.check(&response.diagnostics)?;
         reject_deferral(response.deferred, reporter)?;
+        let identity = response.new_identity.or(message.current_identity);
+        let identity = self
+            .session
+            .decode_identity(&message.type_name, identity.as_ref());
         Ok(ProviderObject {
             value: state(response.new_state.as_ref(), &typed, reporter)?,
+            identity: identity.await?,
             private: response.private.into(),
         })
     }
@@ -173,6 +182,10 @@ impl Call {
             true => config.clone(),
             false => proposed(block, prior, config),
         };
+        let identity = self
+            .session
+            .encode_identity(&type_name, &request.prior, reporter);
+        let prior_identity = identity.await?;
         let message = wire::PlanResourceChangeRequest {
             type_name,
             prior_state: Some(encode(prior, &typed.ty)?),
@@ -181,7 +194,7 @@ impl Call {
             prior_private: request.prior.private.clone().into(),
             provider_meta: self.meta(request.provider_meta.as_ref())?,
             client_capabilities: CAPABILITIES,
-            prior_identity: None,
+            prior_identity,
         };
         let response = self
             .session
@@ -281,8 +294,12 @@ impl Call {
             );
             return Err(reporter.error("cannot import the object", detail));
         };
+        let identity = self
+            .session
+            .decode_identity(&message.type_name, object.identity.as_ref());
         Ok(ProviderObject {
             value: state(object.state.as_ref(), &typed, reporter)?,
+            identity: identity.await?,
             private: object.private.to_vec(),
         })
     }
@@ -319,6 +336,8 @@ impl Call {
         Ok(ProviderObject {
             value: present(value, reporter)?,
             private: response.target_private.into(),
+            // The refresh that follows supplies the identity of the new type.
+            identity: None,
         })
     }
 

@@ -1,10 +1,11 @@
 //! A running plugin process and the state that belongs to that process.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use anneal_hcl_value::Value;
-use anneal_terraform::wire::{CloseEphemeralResourceRequest, Diagnostic};
+use anneal_terraform::wire::{CloseEphemeralResourceRequest, Diagnostic, IdentitySchema};
 use anneal_terraform::{CallError, ChildPlugin};
 use tokio::sync::OnceCell;
 
@@ -21,6 +22,8 @@ pub(super) struct Session {
     /// The provider configuration for which the process is reserved.
     pub(super) config: OnceLock<Value>,
     pub(super) has_sent_schemas: OnceCell<()>,
+    /// The identity schemas by resource type, requested when an object first has an identity.
+    pub(super) identities: OnceCell<BTreeMap<String, IdentitySchema>>,
     /// The diagnostics of the only request to configure the process.
     pub(super) configuration: OnceCell<Vec<Diagnostic>>,
     /// The open ephemeral resources, in the order of their opening.
@@ -35,6 +38,7 @@ impl Session {
             started: Instant::now(),
             config: OnceLock::new(),
             has_sent_schemas: OnceCell::new(),
+            identities: OnceCell::new(),
             configuration: OnceCell::new(),
             ephemerals: Mutex::default(),
         }

@@ -185,6 +185,32 @@ fn import_upgrades_objects_of_an_older_schema() {
 }
 
 #[test]
+fn import_keeps_and_upgrades_the_resource_identity() {
+    let project = Project::new(
+        r#"terraform {
+             required_providers {
+               rehearsal = { source = "hashicorp/rehearsal", version = "1.1.0" }
+             }
+           }
+           resource "rehearsal_thing" "a" { name = "a" }"#,
+    )
+    .with_provider();
+    project.install_provider("1.1.0", "REHEARSAL_IDENTITY_VERSION=1");
+    project.install_provider("1.2.0", "REHEARSAL_IDENTITY_VERSION=2");
+    project.apply();
+    export(&project);
+    project.ok(&["stack", "abandon", "app", "--wait"]);
+    project.edit("1.1.0", "1.2.0");
+    project.ok(&IMPORT);
+    let mut state = export(&project);
+    let object = &resource(&mut state, "a")["instances"][0];
+    assert_eq!(object["identity_schema_version"], 2);
+    assert_eq!(object["identity"]["name"], "identity 2");
+    project.destroy();
+    assert_eq!(project.cloud.names(), [""; 0]);
+}
+
+#[test]
 fn import_rejects_deposed_objects_and_encrypted_states() {
     let (project, mut deposed) = moved_out();
     resource(&mut deposed, "base")["instances"][0]["deposed"] = "0000abcd".into();

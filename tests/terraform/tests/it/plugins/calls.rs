@@ -177,6 +177,7 @@ fn stored_object_is_upgraded_moved_and_replaced() {
     let prior = ProviderObject {
         value: ok(upgrade(0)),
         private: b"of a rehearsal".to_vec(),
+        identity: None,
     };
     assert_eq!(prior.value.part("name").as_str(), Some("a"));
     assert_eq!(prior.value.part("port").to_json(), json!([]));
@@ -201,6 +202,7 @@ fn stored_object_is_upgraded_moved_and_replaced() {
         source: ProviderObject {
             value: value(json!({"id": "2", "name": "b"})),
             private: vec![7],
+            identity: None,
         },
     }));
     assert_eq!(

@@ -133,6 +133,7 @@ fn creation(plugins: &Plugins, address: &str, name: &str) -> PlanRequest {
         prior: ProviderObject {
             value: Value::null(Type::Dynamic),
             private: Vec::new(),
+            identity: None,
         },
         provider_meta: None,
     }

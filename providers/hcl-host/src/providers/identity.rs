@@ -1,0 +1,72 @@
+//! Passes resource identities between the planner and a plugin process.
+
+use anneal_hcl_plan::{ProviderObject, ResourceIdentity};
+use anneal_terraform::CallError;
+use anneal_terraform::wire::{
+    IdentitySchema, ResourceIdentityData, UpgradeResourceIdentityRequest,
+};
+
+use super::response::Reporter;
+use super::session::Session;
+
+impl Session {
+    /// Encodes the identity of `object`, upgraded to the provider's current identity schema.
+    pub(super) async fn encode_identity(
+        &self,
+        type_name: &str,
+        object: &ProviderObject,
+        reporter: &mut Reporter,
+    ) -> Result<Option<ResourceIdentityData>, String> {
+        let Some(ResourceIdentity {
+            schema_version,
+            json,
+        }) = &object.identity
+        else {
+            return Ok(None);
+        };
+        // An older provider cannot use the identity, and locates the object by its state.
+        let schema = self.identity_schema(type_name).await?;
+        let Some(schema) = schema.filter(|schema| schema.version >= *schema_version) else {
+            return Ok(None);
+        };
+        if schema.version == *schema_version {
+            return Ok(schema.to_wire(json));
+        }
+        let request = UpgradeResourceIdentityRequest::new(type_name, *schema_version, json);
+        let response = self.process.client().upgrade_identity(&request).await;
+        let response = self.response(response).await?;
+        reporter.check(&response.diagnostics)?;
+        Ok(response.upgraded_identity)
+    }
+
+    /// Decodes an identity that the provider has returned.
+    pub(super) async fn decode_identity(
+        &self,
+        type_name: &str,
+        identity: Option<&ResourceIdentityData>,
+    ) -> Result<Option<ResourceIdentity>, String> {
+        let Some(identity) = identity else {
+            return Ok(None);
+        };
+        let schema = self.identity_schema(type_name).await?;
+        Ok(schema.and_then(|schema| {
+            Some(ResourceIdentity {
+                schema_version: schema.version,
+                json: schema.to_state(identity)?.into(),
+            })
+        }))
+    }
+
+    async fn identity_schema(&self, type_name: &str) -> Result<Option<&IdentitySchema>, String> {
+        let request = async || match self.process.client().identity_schemas().await {
+            // The provider predates resource identity.
+            Err(CallError::Refused { .. }) => Ok(Default::default()),
+            response => self.response(response).await.map(|it| it.identity_schemas),
+        };
+        Ok(self
+            .identities
+            .get_or_try_init(request)
+            .await?
+            .get(type_name))
+    }
+}

@@ -1,0 +1,46 @@
+//! Converts resource identities between the JSON of a state file and the wire encoding.
+
+use crate::value::{Type, TypeExt as _, Value, ValueExt as _};
+use crate::wire::{IdentitySchema, RawState, ResourceIdentityData, UpgradeResourceIdentityRequest};
+
+impl IdentitySchema {
+    /// Returns the JSON to store. Returns `None` for an identity that is unknown or entirely null,
+    /// as after a failed create, because the provider would reject the real identity as a change.
+    pub fn to_state(&self, identity: &ResourceIdentityData) -> Option<String> {
+        let ty = self.implied_type()?;
+        let value = Value::from_wire(identity.identity_data.as_ref(), &ty).ok()?;
+        let is_set = value.entries().values().any(|it| !it.is_null());
+        value.to_state(&ty).ok().filter(|_| is_set)
+    }
+
+    /// Encodes a stored identity of this schema version. Returns `None` if `json` does not conform:
+    /// providers have changed identity schemas without a new version, and the next read then
+    /// supplies the identity again.
+    pub fn to_wire(&self, json: &str) -> Option<ResourceIdentityData> {
+        let ty = self.implied_type()?;
+        let value = Value::from_state(json.as_bytes(), &ty).ok()?;
+        Some(ResourceIdentityData {
+            identity_data: Some(value.to_wire(&ty).ok()?),
+        })
+    }
+
+    fn implied_type(&self) -> Option<Type> {
+        let attributes = self.identity_attributes.iter();
+        let types = attributes.map(|it| Some((&*it.name, Type::from_json(&it.r#type).ok()?)));
+        Some(Type::object(types.collect::<Option<Vec<_>>>()?))
+    }
+}
+
+impl UpgradeResourceIdentityRequest {
+    /// Returns a request to upgrade `json`, which conforms to the identity schema `version`.
+    pub fn new(type_name: &str, version: i64, json: &str) -> Self {
+        Self {
+            type_name: type_name.to_owned(),
+            version,
+            raw_identity: Some(RawState {
+                json: json.to_owned().into(),
+                ..RawState::default()
+            }),
+        }
+    }
+}
