@@ -28,6 +28,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import TypedDict
 
+from moto_gaps import RequestedSettings
+
 MOTO_START_SECONDS = 120
 REGISTRY_HOSTS = ("registry.opentofu.org", "registry.terraform.io")
 REGISTRY_PATH = re.compile(r"/modules\.v1/([\w-]+/[\w-]+/[\w-]+)/(?:(\d[\w.-]*)/)?([\w.]+)")
@@ -55,6 +57,7 @@ class Moto:
         self.port = 0
         self.request_count = 0
         self.lock = threading.Lock()
+        self.requested = RequestedSettings()
 
     def start(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -85,6 +88,8 @@ class Moto:
             content = reply.read()
             connection.close()
         copied = {k: v for k, v in reply.getheaders() if k.lower() not in TRANSPORT_HEADERS}
+        if reply.status == 200:
+            content = self.requested.complete(method, path, body, content)
         # Moto reports unimplemented operations as 500, which the AWS SDK retries for minutes.
         return response(min(reply.status, 499), content, copied)
 
