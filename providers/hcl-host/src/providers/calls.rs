@@ -43,10 +43,16 @@ impl Call {
         config: &Value,
         reporter: &mut Reporter,
     ) -> Result<(), String> {
-        let config = encode(config, &self.schema(SchemaKind::Config, "")?.ty)?;
         reporter.check(self.schemas.cache.warnings())?;
-        let response = self.client().prepare_config(config).await;
-        reporter.check(&self.session.response(response).await?.diagnostics)
+        if let Some(warnings) = self.session.accepted_config(config) {
+            return reporter.check(&warnings);
+        }
+        let encoded = encode(config, &self.schema(SchemaKind::Config, "")?.ty)?;
+        let response = self.client().prepare_config(encoded).await;
+        let diagnostics = self.session.response(response).await?.diagnostics;
+        reporter.check(&diagnostics)?;
+        self.session.remember_accepted_config(config, diagnostics);
+        Ok(())
     }
 
     pub(super) async fn configure(

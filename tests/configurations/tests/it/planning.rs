@@ -1,5 +1,7 @@
 //! Plans against an existing stack.
 
+use std::collections::BTreeMap;
+
 use anneal_test_configurations::{Project, ROOT};
 use serde_json::json;
 
@@ -201,6 +203,16 @@ fn import_block_adopts_the_object_and_then_updates_it() {
     project.apply();
     assert_eq!(project.cloud.take_changes(), ["update a"]);
     project.assert_no_changes();
+}
+
+#[test]
+fn plan_without_changes_makes_no_call_to_a_running_plugin() {
+    let project = Project::new(THING).with_provider().served();
+    project.ok(&["apply", "--yes", "--observe-interval", "1000h"]);
+    project.ok(&["stack", "check", ROOT]);
+    project.take_calls();
+    assert_eq!(project.actions(&[]), [""; 0]);
+    assert_eq!(project.take_calls(), BTreeMap::new());
 }
 
 #[test]
