@@ -37,12 +37,16 @@ OBJECTS = {
     "ingress rules": 40,
     "parameters": 80,
 }
+OBJECT_COUNT = sum(OBJECTS.values())
+ONE_CHANGE = "0 to add, 1 to change, 0 to destroy"
 EDITED_PARAMETER = "/beside/production-api/release"
 MEMBER_START_SECONDS = 60
+POLL_SECONDS = 0.1
 
 CREATE, PLAN, APPLY, DESTROY = "create", "plan a change", "apply a change", "destroy"
 TARGET_RATIOS = {CREATE: 1, PLAN: 20, APPLY: 20, DESTROY: 1}
 NO_REFRESH = "-refresh=false"
+AFTER_PAUSE = "apply a change after a pause"
 
 
 @dataclass
@@ -107,28 +111,32 @@ class Tool:
         if exist and (value := inventory.parameter(EDITED_PARAMETER)) != f"release-{self.release}":
             raise SystemExit(f"{EDITED_PARAMETER} is {value}, but expected release-{self.release}")
 
-    def change(self, flag: str) -> None:
-        """Edits a line that sets a single parameter, two modules down. Plans, and then applies."""
+    def edit(self) -> None:
+        """Edits a line that sets a single parameter, two modules down."""
         file = self.directory / "main.tf"
         file.write_text(re.sub(r"release-\d+", f"release-{self.release + 1}", file.read_text()))
-        summary = "0 to add, 1 to change, 0 to destroy"
-        self.measure(PLAN, flag, summary, "plan")
-        self.expect_objects(True)
-        self.measure(APPLY, flag, summary, "apply", "-auto-approve")
+
+    def apply_edit(self, step: str, flag: str = "") -> None:
+        self.measure(step, flag, ONE_CHANGE, "apply", "-auto-approve")
         self.release += 1
         self.expect_objects(True)
 
-    def life_cycle(self, change_flags: list[str]) -> None:
-        count = sum(OBJECTS.values())
+    def change(self, flag: str = "") -> None:
+        self.edit()
+        self.measure(PLAN, flag, ONE_CHANGE, "plan")
+        self.expect_objects(True)
+        self.apply_edit(APPLY, flag)
+
+    def create(self) -> None:
         self.run("init")
         # Also starts moto, which loads each service with its first request.
         self.expect_objects(False)
-        summary = f"{count} to add, 0 to change, 0 to destroy"
+        summary = f"{OBJECT_COUNT} to add, 0 to change, 0 to destroy"
         self.measure(CREATE, "", summary, "apply", "-auto-approve")
         self.expect_objects(True)
-        for flag in change_flags:
-            self.change(flag)
-        summary = f"0 to add, 0 to change, {count} to destroy"
+
+    def destroy(self) -> None:
+        summary = f"0 to add, 0 to change, {OBJECT_COUNT} to destroy"
         self.measure(DESTROY, "", summary, "destroy", "-auto-approve")
         self.expect_objects(False)
 
@@ -148,8 +156,8 @@ def prepared(program: str, args: argparse.Namespace) -> Iterator[Tool]:
         yield Tool(program, workspace.copy(CONFIGURATION, scratch), env, services)
 
 
-def start_member(anneal: Tool) -> None:
-    """Starts a member with default settings, and directs the commands of `anneal` to the member."""
+def start_member(anneal: Tool) -> int:
+    """Starts a member with default settings for the commands of `anneal`. Returns its PID."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"
     scratch = anneal.directory.parent
@@ -168,35 +176,49 @@ def start_member(anneal: Tool) -> None:
     while not run([anneal.program, "stack", "list"], str(scratch), anneal.env)[0]:
         if member.poll() is not None or time.monotonic() > deadline:
             raise SystemExit(f"the member did not start:\n{log.read_text()}")
+    return member.pid
+
+
+def stop_planning_plugins(member_pid: int) -> None:
+    """Stops the plugins of a member's planner, as the member does two minutes after a plan."""
+    while plugins := [it for it in descendants.running() if it.parent == member_pid]:
+        for plugin in plugins:
+            descendants.kill(plugin)
+        time.sleep(POLL_SECONDS)
 
 
 def report(tofu: Tool, anneal: Tool, runs: int) -> bool:
     """Prints a Markdown table. Returns whether all targets are met."""
     print(
-        f"\n{sum(OBJECTS.values())} objects, default flags, median of {runs} changes. OpenTofu "
+        f"\n{OBJECT_COUNT} objects, default flags, median of {runs} changes. OpenTofu "
         "refreshes every object in every plan,\nwhereas a member relies on its background drift "
         f"checks. The rows with {NO_REFRESH}\npass that flag to OpenTofu only. CPU time includes "
-        "the member and all plugins, but not moto.\n\n"
+        "the member and all plugins, but not moto.\nAfter a pause, the member has to start the "
+        "provider plugin again.\n\n"
         "| Step | OpenTofu | Anneal | Ratio | Target | CPU time | API calls |\n"
         "|---|---|---|---|---|---|---|"
     )
+    rows = [(step, tofu.median(step), anneal.median(step)) for step in TARGET_RATIOS]
+    rows += [
+        (f"{step}, `{NO_REFRESH}`", tofu.median(step, NO_REFRESH), anneal.median(step))
+        for step in (PLAN, APPLY)
+    ]
+    rows.append((AFTER_PAUSE, tofu.median(APPLY), anneal.median(AFTER_PAUSE)))
     met = []
-    rows = [(step, "") for step in TARGET_RATIOS] + [(PLAN, NO_REFRESH), (APPLY, NO_REFRESH)]
-    for step, flag in rows:
-        theirs, ours = tofu.median(step, flag), anneal.median(step)
+    for label, theirs, ours in rows:
         ratio = theirs.seconds / ours.seconds
         cells = [
-            f"{step}, `{flag}`" if flag else step,
+            label,
             f"{theirs.seconds:.2f} s",
             f"{ours.seconds:.2f} s",
             f"{ratio:.1f}",
-            "none" if flag else str(TARGET_RATIOS[step]),
+            str(TARGET_RATIOS.get(label, "none")),
             f"{theirs.cpu_seconds:.2f} / {ours.cpu_seconds:.2f} s",
             f"{theirs.api_calls:.0f} / {ours.api_calls:.0f}",
         ]
         print(f"| {' | '.join(cells)} |")
-        if not flag:
-            met.append(ratio >= TARGET_RATIOS[step])
+        if label in TARGET_RATIOS:
+            met.append(ratio >= TARGET_RATIOS[label])
     print(f"\n{sum(met)} of {len(met)} targets met")
     return all(met)
 
@@ -211,10 +233,20 @@ def main() -> int:
     if args.runs < 1:
         parser.error("--runs must be at least 1")
     with prepared(str(args.anneal), args) as anneal:
-        start_member(anneal)
-        anneal.life_cycle([""] * args.runs)
+        member_pid = start_member(anneal)
+        anneal.create()
+        for _ in range(args.runs):
+            stop_planning_plugins(member_pid)
+            anneal.edit()
+            anneal.apply_edit(AFTER_PAUSE)
+            anneal.change()
+        anneal.destroy()
     with prepared(args.tofu, args) as tofu:
-        tofu.life_cycle(["", NO_REFRESH] * args.runs)
+        tofu.create()
+        for _ in range(args.runs):
+            tofu.change()
+            tofu.change(NO_REFRESH)
+        tofu.destroy()
     return 0 if report(tofu, anneal, args.runs) else 1
 
 

@@ -43,6 +43,11 @@ def cpu_seconds(excluded: Collection[int]) -> float:
     return ticks / os.sysconf("SC_CLK_TCK") + finished.children_user + finished.children_system
 
 
+def kill(process: Process) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(process.pid, signal.SIGKILL)
+
+
 @contextlib.contextmanager
 def adopted() -> Iterator[None]:
     """Keeps daemons among the descendants, and kills the remaining descendants at the end."""
@@ -53,6 +58,5 @@ def adopted() -> Iterator[None]:
     finally:
         while remaining := running():
             for process in remaining:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(process.pid, signal.SIGKILL)
+                kill(process)
             os.wait()
