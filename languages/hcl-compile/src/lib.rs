@@ -25,11 +25,13 @@
 mod data;
 mod encode;
 mod evaluator;
+pub mod late;
 mod operation;
 mod record;
 mod stack;
 mod symbolic;
 mod term;
+pub mod trace;
 
 pub use encode::is_hcl_body;
 pub use evaluator::{HclEvaluator, output_value};

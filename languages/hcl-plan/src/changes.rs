@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anneal_hcl_config::address::{
     AbsResource, ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, Name,
+    ProviderConfigAddress,
 };
 use anneal_hcl_value::schema::Schema;
 use anneal_hcl_value::{Path, Value};
@@ -44,6 +45,8 @@ pub struct Plan {
     pub configs: BTreeMap<InstanceAddress, Value>,
     /// The evaluated configuration of each provider instance that is not deferred.
     pub provider_configs: BTreeMap<ProviderInstance, Value>,
+    /// The arguments of each provider block whose values come from a plugin's data source.
+    pub provider_data_arguments: BTreeMap<ProviderConfigAddress, BTreeSet<Name>>,
     /// The blocks that have `create_before_destroy`, or inherit the setting from a dependent.
     pub create_before_destroy: BTreeSet<ConfigResource>,
     /// Replaced objects whose deletion is still pending. The caller adds them for display.

@@ -14,6 +14,7 @@ mod changes;
 mod coverage;
 mod expansion;
 mod graph;
+mod late;
 mod moves;
 mod object;
 mod options;
@@ -32,6 +33,7 @@ pub use changes::{
     OutputChange, Plan, ResourceChange,
 };
 pub use coverage::{Coverage, DeferralReason};
+pub use late::{LateError, LateRequest, LateTarget};
 pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};
 pub use provider_function::call_provider_function;
 pub use providers::{
@@ -39,5 +41,5 @@ pub use providers::{
     ProviderObject, Providers, ReadRequest, RefreshRequest, ResourceIdentity, Response,
     UpgradeRequest, ValidateRequest,
 };
-pub use run::{Console, plan, resource_schema, validate};
+pub use run::{Console, evaluate_late, plan, resource_schema, validate};
 pub use state::{State, StateObject};

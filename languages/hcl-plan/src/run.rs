@@ -6,11 +6,13 @@ use anneal_definition::budget;
 use anneal_hcl_config::address::{ConfigResource, ProviderAddress, ResourceMode};
 use anneal_hcl_eval::Scope;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::Value;
 use anneal_hcl_value::schema::Schema;
 
 use crate::builtin::WithBuiltin;
 use crate::changes::Plan;
 use crate::graph::Graph;
+use crate::late::{LateError, LateRequest};
 use crate::moves::Refactorings;
 use crate::options::{Context, Options};
 use crate::providers::Providers;
@@ -87,6 +89,26 @@ fn try_plan(
     };
     let walk = Walk::new(&graph, report, mode, options, prior);
     Some(walk.plan(&refactorings, objects, &providers))
+}
+
+/// Evaluates a part of a configuration against the stored objects. Only the data sources and the
+/// ephemeral resources that the part needs are read, and only their providers are configured.
+///
+/// # Errors
+///
+/// Returns an error if the part or one of its dependencies cannot be evaluated.
+pub fn evaluate_late(
+    context: Context<'_>,
+    options: &Options,
+    request: &LateRequest,
+) -> Result<Value, LateError> {
+    let (report, state) = (Report::default(), State::default());
+    let graph = Graph::new(context, &[], &report).filter(|_| report.error_count() == 0);
+    let walk = (graph.as_ref()).map(|it| Walk::new(it, &report, Mode::Late, options, &state));
+    match walk.map(|walk| walk.evaluate_late(request)) {
+        Some(result) if report.error_count() == 0 && budget::exhausted().is_none() => result,
+        _ => Err(LateError::Failed(finish(report))),
+    }
 }
 
 fn finish(report: Report) -> Diagnostics {

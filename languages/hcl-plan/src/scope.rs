@@ -47,6 +47,8 @@ pub(crate) struct Values {
     pub(crate) nodes: Vec<Vec<Value>>,
     /// Results of subexpressions, such as `x[*].id`, that many instances evaluate.
     memo: Memo,
+    /// The value of `terraform.applying`.
+    pub(crate) is_applying: bool,
 }
 
 impl Values {
@@ -62,6 +64,7 @@ impl Values {
             calls: vec![Vec::new(); graph.modules.len()],
             nodes: vec![Vec::new(); graph.nodes.len()],
             memo: Memo::default(),
+            is_applying: false,
         }
     }
 
@@ -74,7 +77,7 @@ impl Values {
     }
 
     /// Returns an unknown value if the node has failed or was not evaluated.
-    fn get(&self, node: NodeId, instance: usize) -> Value {
+    pub(crate) fn get(&self, node: NodeId, instance: usize) -> Value {
         (self.nodes[node].get(instance).cloned()).unwrap_or_else(Value::dynamic)
     }
 
@@ -202,7 +205,7 @@ impl Scope for InstanceScope<'_> {
             Referent::PathRoot => directory(ROOT).into(),
             Referent::PathCwd => self.graph.context.cwd.into(),
             Referent::Workspace => self.graph.context.workspace.into(),
-            Referent::Applying => Value::bool(false).with_marks(Marks::EPHEMERAL),
+            Referent::Applying => Value::bool(self.values.is_applying).with_marks(Marks::EPHEMERAL),
         };
         Ok(Resolved { value, consumed })
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
+use anneal_hcl_compile::late::{LATE_KEY, LatePath, LateProvider, pointer, step_name};
 use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
 use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
 use anneal_hcl_value::schema::{Block, Nesting};
@@ -19,7 +20,10 @@ pub(crate) struct Applied(BTreeMap<InstanceAddress, AppliedConfig>);
 struct AppliedConfig {
     properties: Values,
     provider: ProviderInstance,
+    /// The stored provider configuration, with null in place of each of the `late` parts.
     provider_config: Values,
+    /// The credentials that are evaluated for each call. A new token changes no object.
+    late: Vec<LatePath>,
 }
 
 impl Applied {
@@ -32,13 +36,20 @@ impl Applied {
             let program = programs.get(&provider.config.provider)?;
             let config = ProviderConfig::of(&instance.body).ok()??;
             let secrets = config.secrets(&stored.stack.parameters)?;
-            let Json::Object(provider_config) = config.with_secrets(secrets) else {
+            let mut config = config.with_secrets(secrets);
+            let late = config[LATE_KEY].as_str().and_then(LateProvider::parse);
+            let late = Vec::from_iter(late.iter().flat_map(LateProvider::paths).cloned());
+            for path in &late {
+                config.pointer_mut(&pointer(path)).map(Json::take);
+            }
+            let Json::Object(provider_config) = config else {
                 return None;
             };
             let config = AppliedConfig {
                 properties: instance.properties.clone()?,
                 provider,
                 provider_config,
+                late,
             };
             (config.provider_config.get(PLUGIN_KEY) == Some(program)).then_some((address, config))
         });
@@ -54,8 +65,9 @@ impl AppliedConfigs for Applied {
         provider_config: &Value,
     ) -> bool {
         self.0.get(address).is_some_and(|applied| {
-            applied.provider == *provider
-                && members_equal(provider_config, &applied.provider_config, None)
+            let config =
+                (applied.late.iter()).fold(provider_config.clone(), |it, path| without(&it, path));
+            applied.provider == *provider && members_equal(&config, &applied.provider_config, None)
         })
     }
 
@@ -64,6 +76,17 @@ impl AppliedConfigs for Applied {
         let applied = self.0.get(instance.address);
         applied.is_some_and(|applied| members_equal(instance.config, &applied.properties, block))
     }
+}
+
+/// Sets the part of `value` at `path` to null.
+fn without(value: &Value, path: &[String]) -> Value {
+    let Some((first, rest)) = path.split_first() else {
+        return Value::null(value.ty().clone());
+    };
+    value.map_children(|step, part| match step_name(&step) == *first {
+        true => without(part, rest),
+        false => part.clone(),
+    })
 }
 
 /// Compares an object with stored JSON, from which null arguments and absent blocks may be missing.

@@ -12,6 +12,7 @@ mod data_sources;
 mod directory;
 mod document;
 mod files;
+mod late;
 mod load;
 mod partial_destroy;
 mod pin;
@@ -22,11 +23,11 @@ mod run;
 mod state_file;
 mod state_import;
 mod stored;
+mod thread;
 
 use std::path::PathBuf;
-use std::{panic, thread};
+use std::sync::Arc;
 
-use anneal_definition::Budget;
 use anneal_hcl_host::providers::PluginPool;
 use anneal_planner::configuration::{
     ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
@@ -34,10 +35,8 @@ use anneal_planner::configuration::{
 use anneal_planner::submit::SubmitError;
 
 use crate::directory::WorkingDirectory;
-
-/// Stack size of the planning thread, in bytes. The parser, the evaluator and values each have a
-/// depth limit, but their depths add up. Untouched pages cost no memory.
-const STACK_BYTES: usize = 256 << 20;
+pub use crate::late::LateInputs;
+use crate::thread::on_large_stack;
 
 /// The settings of a member that affect plans.
 #[derive(Clone, Debug)]
@@ -52,12 +51,24 @@ pub struct Settings {
 pub struct Configurations {
     settings: Settings,
     pool: PluginPool,
+    late: Option<Arc<LateInputs>>,
 }
 
 impl Configurations {
     pub fn new(settings: Settings) -> Self {
         let pool = PluginPool::default();
-        Self { settings, pool }
+        Self {
+            settings,
+            pool,
+            late: None,
+        }
+    }
+
+    /// Sets the evaluator of late inputs, which keeps the ephemeral variables of each apply.
+    #[must_use]
+    pub fn with_late_inputs(mut self, late: Arc<LateInputs>) -> Self {
+        self.late = Some(late);
+        self
     }
 
     /// Plans a configuration only to display the plan. The result has a summary and a document, but
@@ -70,7 +81,7 @@ impl Configurations {
         &self,
         request: &ConfigurationRequest<'_>,
     ) -> Result<ConfigurationPlan, SubmitError> {
-        on_large_stack(request, || self.run(request, true))
+        on_large_stack(request.limits, || self.run(request, true))?
     }
 
     fn run(
@@ -97,6 +108,7 @@ impl Configurations {
             directory: &directory,
             host_directory,
             pool: &self.pool,
+            late: self.late.as_deref(),
             is_display_only,
         };
         run.execute()
@@ -105,22 +117,6 @@ impl Configurations {
 
 impl ConfigurationPlanner for Configurations {
     fn plan(&self, request: &ConfigurationRequest<'_>) -> Result<ConfigurationPlan, SubmitError> {
-        on_large_stack(request, || self.run(request, false))
+        on_large_stack(request.limits, || self.run(request, false))?
     }
-}
-
-/// Runs `job` on a new thread, under the request's limits.
-fn on_large_stack(
-    request: &ConfigurationRequest<'_>,
-    job: impl FnOnce() -> Result<ConfigurationPlan, SubmitError> + Send,
-) -> Result<ConfigurationPlan, SubmitError> {
-    let budget = Budget::child(request.limits);
-    thread::scope(|scope| {
-        let thread = thread::Builder::new()
-            .name("configuration".into())
-            .stack_size(STACK_BYTES)
-            .spawn_scoped(scope, || budget.run(job))
-            .map_err(|error| SubmitError::Internal(format!("cannot start a thread: {error}")))?;
-        thread.join().unwrap_or_else(|it| panic::resume_unwind(it))
-    })
 }

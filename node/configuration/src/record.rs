@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anneal_hcl_config::Config;
 use anneal_hcl_config::address::InstanceAddress;
+use anneal_hcl_config::{InputValues, Loaded};
 use anneal_hcl_plan::{Plan, ResourceChange};
+use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::json;
 use anneal_planner::configuration::{
     ConfigurationRequest, InstanceAction, PlannedInstance, Purpose,
@@ -57,6 +58,9 @@ pub(crate) struct Record {
     /// The resources that had work pending or in progress.
     #[prost(string, repeated, tag = "11")]
     unfinished: Vec<String>,
+    /// The names of the ephemeral variables that were set. The apply may use other values.
+    #[prost(string, repeated, tag = "20")]
+    pub(crate) ephemeral_variables: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -115,6 +119,24 @@ impl Record {
 
     pub(crate) fn seed(&self) -> [u8; 32] {
         self.seed[..].try_into().unwrap_or_default()
+    }
+
+    /// Fails if the `reviewed` plan has an ephemeral variable that `given` lacks.
+    pub(crate) fn set_ephemeral_variables(
+        &mut self,
+        given: &InputValues,
+        reviewed: Option<&Self>,
+    ) -> Result<(), Diagnostic> {
+        self.ephemeral_variables = given.keys().map(ToString::to_string).collect();
+        let mut expected = reviewed.into_iter().flat_map(|it| &it.ephemeral_variables);
+        let Some(name) = expected.find(|name| !given.contains_key(name.as_str())) else {
+            return Ok(());
+        };
+        let summary = format!("the ephemeral variable `{name}` must be set again");
+        Err(Diagnostic::error(summary).with_detail(format!(
+            "A saved plan contains no ephemeral values. Pass -var {name}=VALUE or -var-file to \
+             `anneal apply`, or set TF_VAR_{name}."
+        )))
     }
 
     /// Records the actions. Attributes that were unknown in the `reviewed` plan are not digested.
@@ -235,10 +257,11 @@ pub(crate) fn stale(reason: &str) -> SubmitError {
     SubmitError::PlanOutdated(reason.to_owned())
 }
 
-/// Returns the digest of everything that the user supplies, except files that functions read.
+/// Returns the digest of everything that the user supplies, except files that functions read and
+/// the values of ephemeral variables.
 pub(crate) fn digest_inputs(
     request: &ConfigurationRequest<'_>,
-    config: &Config,
+    loaded: &Loaded,
     lock_file: Option<&str>,
 ) -> Vec<u8> {
     let header = request.header;
@@ -247,6 +270,7 @@ pub(crate) fn digest_inputs(
         terraform_json: false,
         accept_changes: false,
         executables: Vec::new(),
+        variables: Vec::new(),
         ..it
     });
     let relevant = v1::SubmitHeader {
@@ -262,7 +286,21 @@ pub(crate) fn digest_inputs(
     add(&mut hasher, request.cluster_id.as_bytes());
     add(&mut hasher, request.terraform_state.unwrap_or_default());
     add(&mut hasher, lock_file.unwrap_or_default().as_bytes());
-    for source in config.modules().flat_map(|node| &node.module.sources) {
+    let declared = &loaded.config.root().module.variables;
+    for (name, input) in &loaded.inputs {
+        if !declared.get(name).is_some_and(|it| it.ephemeral) {
+            add(&mut hasher, name.as_bytes());
+            add(
+                &mut hasher,
+                json::encode(&input.value).unwrap_or_default().as_bytes(),
+            );
+        }
+    }
+    for source in loaded
+        .config
+        .modules()
+        .flat_map(|node| &node.module.sources)
+    {
         add(&mut hasher, source.name().as_bytes());
         add(&mut hasher, source.text().as_bytes());
     }

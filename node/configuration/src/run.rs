@@ -1,6 +1,7 @@
 //! The steps of a preview or an apply.
 
 mod changes;
+mod late;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ use crate::applied::Applied;
 use crate::data_sources::{Recorder, Results};
 use crate::directory::WorkingDirectory;
 use crate::files::TrackingHost;
+use crate::late::LateInputs;
 use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
 use crate::stored::{self, Stored};
@@ -44,6 +46,7 @@ pub(crate) struct Run<'a> {
     pub(crate) directory: &'a WorkingDirectory<'a>,
     pub(crate) host_directory: &'a Path,
     pub(crate) pool: &'a PluginPool,
+    pub(crate) late: Option<&'a LateInputs>,
     /// Whether to stop after planning, without compiling.
     pub(crate) is_display_only: bool,
 }
@@ -83,7 +86,9 @@ impl Run<'_> {
         let loaded = load::load(root, self.configuration, &host, diagnostics);
         let loaded = loaded.ok_or_else(Diagnostics::new)?;
         let lock_file = fs::read_to_string(root.join(LOCK_FILE)).ok();
-        record.inputs = record::digest_inputs(self.request, &loaded.config, lock_file.as_deref());
+        record.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
+        let ephemeral = late::ephemeral_variables(&loaded);
+        record.set_ephemeral_variables(&ephemeral, reviewed)?;
         if reviewed.is_some_and(|reviewed| reviewed.inputs != record.inputs) {
             let reason = "the configuration, its variables or its options have changed";
             return Err(record::stale(reason).into());
@@ -113,7 +118,8 @@ impl Run<'_> {
         diagnostics.extend(found);
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
-        let changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
+        let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
+        let late = (changes.as_mut()).and_then(|it| self.store_late(&session, &plan, &record, it));
         record.files = host.digests();
         record.data_sources = recorder.results.take();
         if let Some(changes) = &changes {
@@ -123,6 +129,10 @@ impl Run<'_> {
         let mut document = Vec::new();
         if let Some(reviewed) = reviewed {
             self.approve(&plan, &record, reviewed)?;
+            if let Some((inputs, settings)) = self.late.zip(late) {
+                let header = self.request.header;
+                inputs.keep(&settings.apply, &header.namespace, &header.name, ephemeral);
+            }
         } else {
             let (inputs, notes) = (&options.variables, self.notes(&plan));
             document = document::write(self.configuration, context, inputs, &plan, &notes)?;

@@ -14,6 +14,7 @@ pub mod host;
 #[cfg(test)]
 #[path = "../../../providers/provider/src/hostile.rs"]
 mod hostile;
+pub mod late;
 pub mod lease;
 pub mod observe;
 pub mod plugins;

@@ -6,19 +6,22 @@
 use std::sync::Arc;
 
 use anneal_api::{access::sessions::Sessions, service};
-use anneal_configuration::{Configurations, Settings};
+use anneal_configuration::{Configurations, LateInputs, Settings};
 use anneal_definition::Frontend;
 use anneal_planner::{
+    configuration::StoredStacks,
     machine::MemoryMonitor,
     preview::plan_cascade,
     submit::{Compiler, Pool},
     submitter::Submitter,
 };
+use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
 use anneal_provider::{Registry, default_host_dir};
 use anneal_runtime::{
     dispatch::AutoReviser,
     engine::{self, Part},
     host::Host,
+    late::{self, LateEvaluator},
     plugins, worker,
 };
 use anneal_store::replica::Replica;
@@ -70,20 +73,44 @@ pub(super) async fn start(
     );
     compiler.limits = Arc::new(context.config.limits.clone());
     let memory = Pool::of(MemoryMonitor::local(context.config.memory_bytes));
+    let stacks = StoredStacks::new(context.replica.clone());
+    let limits = context.config.limits.clone();
+    let late_inputs = Arc::new(LateInputs::new(stacks, default_host_dir(), limits));
     let configurations = Configurations::new(Settings {
         host_directory: default_host_dir(),
         allows_local_directory: context.config.allows_local_directory,
     });
     let submitter = Submitter::new(context.replica.clone(), compiler)
         .with_memory(memory)
-        .with_configurations(Arc::new(configurations));
+        .with_configurations(Arc::new(
+            configurations.with_late_inputs(Arc::clone(&late_inputs)),
+        ));
     let revisions: Arc<dyn AutoReviser> = Arc::new(Revisions(submitter.clone()));
-    let runtime = runtime_context(context);
+    let mut runtime = runtime_context(context);
+    let evaluator = Arc::new(ConfigurationInputs(late_inputs));
+    let late = late::mount(&context.replica, evaluator, &mut runtime.providers, routes);
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
     let workers = worker::mount(&runtime, routes, handles.hub);
     plugins::mount(&context.replica, &context.providers, routes);
     service::mount(api_context(context), routes, submitter, handles.observer);
-    Ok(vec![engine, workers])
+    Ok(vec![engine, workers, late])
+}
+
+/// Connects the runtime to the evaluator of Terraform configurations.
+struct ConfigurationInputs(Arc<LateInputs>);
+
+impl LateEvaluator for ConfigurationInputs {
+    fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse {
+        self.0.evaluate(request)
+    }
+
+    fn sweep(&self) {
+        self.0.sweep();
+    }
+
+    fn close(&self) {
+        self.0.close();
+    }
 }
 
 fn runtime_context(context: &Context) -> engine::Context {

@@ -99,6 +99,13 @@ impl Registry {
         self.hosts = Some(Hosted { hosts, entry });
     }
 
+    /// Wraps the provider that handles the calls for all plugin types, if a plugin host is set.
+    pub fn wrap_hosted(&mut self, wrap: impl FnOnce(Arc<dyn Provider>) -> Arc<dyn Provider>) {
+        if let Some(hosted) = &mut self.hosts {
+            hosted.entry.provider = wrap(Arc::clone(&hosted.entry.provider));
+        }
+    }
+
     /// Returns the plugin host, if configured.
     pub fn hosts(&self) -> Option<&Arc<dyn Hosts>> {
         self.hosts.as_ref().map(|hosted| &hosted.hosts)

@@ -21,6 +21,13 @@ pub const BUILTIN_PROGRAM: &str = "builtin";
 pub const DIRECTORY: &str = "$directory";
 /// The configuration key that lists the resource blocks with a destroy-time provisioner.
 pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
+/// The configuration key that identifies a provider whose credentials are renewed regularly.
+const LATE: &str = "$late";
+
+/// Returns a name that all versions of the configuration share, if its credentials are renewed.
+pub(crate) fn renewed_name(config: &Json) -> Option<&str> {
+    config[LATE].as_str()
+}
 
 /// Returns the entry `name` of the [`METADATA`] property, unless the entry is missing or null.
 pub(crate) fn metadata<'a>(properties: &'a Values, name: &str) -> Option<&'a Json> {
@@ -46,7 +53,7 @@ pub(crate) fn is_hcl(config: &Json, properties: Option<&Values>) -> bool {
 /// Returns the provider's own arguments.
 pub(crate) fn provider_arguments(config: &Json) -> Values {
     let mut arguments = config.as_object().cloned().unwrap_or_default();
-    for key in [PROGRAM, DIRECTORY, DESTROY_PROVISIONERS] {
+    for key in [PROGRAM, DIRECTORY, DESTROY_PROVISIONERS, LATE] {
         arguments.remove(key);
     }
     arguments

@@ -17,7 +17,7 @@ use crate::call_error::CallError;
 use crate::client::Client;
 use crate::diagnostics::{call_failure, error_summary, format_problems};
 use crate::digest::digest;
-use crate::host::Host;
+use crate::host::{Host, PluginTimeouts};
 use crate::install::{Error, ProviderSources, SelectedProvider};
 use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
 use crate::reserved::{self, PROGRAM};
@@ -38,6 +38,10 @@ const ACKNOWLEDGED_MAX: usize = 50_000;
 /// the largest providers takes seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
+/// Idle time after which a plugin with renewed credentials stops. Each renewal starts another
+/// process, so the processes of earlier credentials must not accumulate.
+const RENEWED_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A connection to a configured provider.
 pub(crate) struct Session {
     pub(crate) program: Arc<InstalledPlugin>,
@@ -48,6 +52,8 @@ pub(crate) struct Session {
     acknowledge: Mutex<HashSet<String>>,
     /// Whether the session has been used since the last idle check.
     is_used: AtomicBool,
+    /// The [`reserved::renewed_name`] of the configuration. A newer session replaces this session.
+    renewed_name: Option<String>,
 }
 
 impl Session {
@@ -193,7 +199,15 @@ impl Sessions {
         let entry = cell(&self.sessions, &key);
         let found = entry
             .get_or_try_init(|| async {
-                let client = self.connect(place, &program, &digest, directory).await?;
+                let renewed_name = reserved::renewed_name(config);
+                let mut host = self.host(place).in_directory(directory);
+                if renewed_name.is_some() {
+                    host = host.with_timeouts(PluginTimeouts {
+                        idle: RENEWED_IDLE_TIMEOUT,
+                        ..PluginTimeouts::default()
+                    });
+                }
+                let client = connect(&host, &program, &digest).await?;
                 configure(&program, &client, &settings).await?;
                 let session = Arc::new(Session {
                     identities: identity_schemas(&program, &client).await?,
@@ -201,7 +215,16 @@ impl Sessions {
                     client,
                     acknowledge: Mutex::default(),
                     is_used: AtomicBool::new(true),
+                    renewed_name: renewed_name.map(str::to_owned),
                 });
+                if renewed_name.is_some() {
+                    // Running calls keep their sessions until they finish.
+                    let mut all = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+                    all.retain(|_, it| {
+                        it.get()
+                            .is_none_or(|it| it.renewed_name != session.renewed_name)
+                    });
+                }
                 tokio::spawn(expire_when_idle(
                     Arc::clone(&self.sessions),
                     Arc::downgrade(&session),
@@ -220,19 +243,7 @@ impl Sessions {
         place: &CallEnvironment,
         program: &InstalledPlugin,
     ) -> Result<Client, Failure> {
-        self.connect(place, program, NOT_CONFIGURED, None).await
-    }
-
-    async fn connect(
-        &self,
-        place: &CallEnvironment,
-        program: &InstalledPlugin,
-        digest: &str,
-        directory: Option<WorkingDirectory>,
-    ) -> Result<Client, Failure> {
-        let host = self.host(place).in_directory(directory);
-        let connected = host.connect(&program.executable, digest).await;
-        connected.map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
+        connect(&self.host(place), program, NOT_CONFIGURED).await
     }
 
     /// Drops the session if `error` indicates a broken connection, so that the next call
@@ -243,6 +254,11 @@ impl Sessions {
             sessions.retain(|_, entry| entry.get().is_none_or(|it| !Arc::ptr_eq(it, session)));
         }
     }
+}
+
+async fn connect(host: &Host, program: &InstalledPlugin, digest: &str) -> Result<Client, Failure> {
+    let connected = host.connect(&program.executable, digest).await;
+    connected.map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
 }
 
 /// Drops a session after it has been idle for a while, because an open connection keeps the plugin

@@ -49,6 +49,7 @@ impl CloudClient {
         if self.key != current_key() {
             return Err("ExpiredToken: the key is no longer valid".to_owned());
         }
+        crate::login::check_token()?;
         let stack = text(object, "stack").unwrap_or_default();
         let name = text(object, "name").unwrap_or_default();
         let mut request = self

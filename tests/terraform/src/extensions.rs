@@ -9,6 +9,7 @@ use anneal_terraform::wire::{
     FunctionParameter, FunctionReturn, OpenEphemeralResourceRequest, OpenEphemeralResourceResponse,
 };
 
+use crate::login;
 use crate::objects::{set, text};
 use crate::schemas::{meta_schema, token_schema};
 
@@ -74,8 +75,14 @@ pub(crate) fn default_comment(meta: Option<&DynamicValue>) -> Option<Value> {
     text(&meta, "comment").map(Value::string)
 }
 
-/// Opens a `rehearsal_token`, whose value is derived from its name.
+/// Opens a `rehearsal_login`, or a `rehearsal_token`, whose value is derived from its name.
 pub(crate) fn open_token(request: &OpenEphemeralResourceRequest) -> OpenEphemeralResourceResponse {
+    if request.type_name == login::LOGIN {
+        return OpenEphemeralResourceResponse {
+            result: login::log_in(request.config.as_ref()),
+            ..OpenEphemeralResourceResponse::default()
+        };
+    }
     let ty = token_schema().block.implied_type();
     let result = Value::from_wire(request.config.as_ref(), &ty).and_then(|mut token| {
         let value = format!("token of {}", text(&token, "name").unwrap_or_default());

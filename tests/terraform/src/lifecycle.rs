@@ -256,7 +256,7 @@ impl Provider {
                 if planned.get("note").is_some_and(Value::is_null) {
                     set(&mut planned, "note", Value::string(""));
                 }
-            } else if prior.is_null() || !config.get("password").is_none_or(Value::is_null) {
+            } else if prior.is_null() || sends_password(&config, &prior, &planned) {
                 set(&mut planned, "password_length", Value::dynamic());
             }
             if request.type_name == THING {
@@ -520,6 +520,13 @@ impl Provider {
             },
         }
     }
+}
+
+/// Returns whether an update sends the write-only password. In the mode `keep_password`, the
+/// password is sent only if `value` changes, which plays the part of a version argument.
+fn sends_password(config: &Value, prior: &Value, planned: &Value) -> bool {
+    !config.get("password").is_none_or(Value::is_null)
+        && (mode() != "keep_password" || prior.get("value") != planned.get("value"))
 }
 
 /// Fills in the computed attributes of a plan. A new object's `id` and a disk's unset `kind` stay

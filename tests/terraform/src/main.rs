@@ -11,8 +11,9 @@
 //! | `REHEARSAL_IDENTITY_VERSION` | identity schema version; if set, the host must store identities (see [`identity`]) |
 //! | `REHEARSAL_TYPES` | number of extra resource types, to simulate the schemas of the largest providers |
 //! | `REHEARSAL_CREDENTIALS` | file read at configuration; once its contents change, calls fail to authenticate |
+//! | `REHEARSAL_LOGIN` | if set, `rehearsal_login` issues tokens that expire (see [`login`]) |
 //! | `REHEARSAL_LEGACY` | if set, plans and results claim to come from the legacy SDK |
-//! | `REHEARSAL_MODE` | file read on every call: `null_plan`, `rename_in_plan`, `defer_read`, `null_upgrade`, `reject_import`, or `account=ID` for the account in ARNs |
+//! | `REHEARSAL_MODE` | file read on every call: `null_plan`, `rename_in_plan`, `defer_read`, `null_upgrade`, `reject_import`, `keep_password`, or `account=ID` for the account in ARNs |
 //! | `REHEARSAL_SCHEMA_VERSION` | schema version of `rehearsal_thing`; 1 by default |
 //! | `REHEARSAL_CALLS` | file to which each call appends the process ID and method name |
 //!
@@ -23,6 +24,7 @@ mod extensions;
 mod fault;
 mod identity;
 mod lifecycle;
+mod login;
 mod objects;
 mod schemas;
 mod serve;

@@ -8,6 +8,8 @@ use anneal_terraform::schema::{
 use anneal_terraform::value::{Type, TypeExt as _};
 use anneal_terraform::wire::{IdentityAttribute, IdentitySchema, IdentitySchemasResponse};
 
+use crate::login;
+
 /// Resource type with every kind of attribute and every block nesting mode.
 pub(crate) const THING: &str = "rehearsal_thing";
 /// Resource type that imitates the legacy SDK, which treats null and the empty string as equal.
@@ -196,6 +198,20 @@ pub(crate) fn token_schema() -> Schema {
     ])
 }
 
+pub(crate) fn login_schema() -> Schema {
+    let token = Attribute {
+        sensitive: true,
+        ..text(ValueSource::Computed)
+    };
+    flat_schema([("file", text(ValueSource::Required)), ("token", token)])
+}
+
+pub(crate) fn ephemerals() -> BTreeMap<String, Schema> {
+    let mut schemas = named([("rehearsal_token", token_schema())]);
+    schemas.extend(login::is_enabled().then(|| (login::LOGIN.to_owned(), login_schema())));
+    schemas
+}
+
 fn generated_schema() -> Schema {
     let attributes = (0..GENERATED_ATTRIBUTES).map(|number| {
         let attribute = Attribute {
@@ -223,7 +239,7 @@ pub(crate) fn schemas(protocol: u32, extra_types: usize) -> ProviderSchema {
     let mut resources = named([(THING, thing(protocol)), (LEGACY_TYPE, old)]);
     resources
         .extend((0..extra_types).map(|number| (format!("rehearsal_{number}"), generated_schema())));
-    ProviderSchema {
+    let mut schemas = ProviderSchema {
         config: flat_schema([
             ("endpoint", text(ValueSource::Optional)),
             ("region", text(ValueSource::Optional)),
@@ -246,7 +262,11 @@ pub(crate) fn schemas(protocol: u32, extra_types: usize) -> ProviderSchema {
             ]),
         )]),
         plans_deletions: false,
+    };
+    if login::is_enabled() {
+        (schemas.data_sources).insert(login::LOGIN.to_owned(), login_schema());
     }
+    schemas
 }
 
 /// Returns the identity schema of `rehearsal_thing`: a required name and an optional stack.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_terraform::wire::{
-    DiagnosticsResponse, Empty, ListResourceRequest, PrepareProviderConfigResponse, StdioData,
-    StopResponse, ValidateConfigRequest, ValidateProviderConfigRequest,
-    ValidateProviderConfigResponse,
+    DiagnosticsResponse, Empty, ListResourceRequest, PrepareProviderConfigResponse,
+    ReadDataSourceRequest, ReadDataSourceResponse, StdioData, StopResponse, ValidateConfigRequest,
+    ValidateProviderConfigRequest, ValidateProviderConfigResponse,
 };
 use axum::Router;
 use axum::body::Body;
@@ -26,6 +26,7 @@ use tonic_prost::ProstCodec;
 use crate::extensions::{call_function, open_token};
 use crate::identity;
 use crate::lifecycle::Provider;
+use crate::login;
 use crate::schemas::{identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
 
@@ -112,7 +113,10 @@ async fn handle(
             })
         }
         "Configure" | "ConfigureProvider" => {
-            call!(request, async |message| provider.configure(message).await)
+            call!(request, async |message| {
+                login::remember_token(&provider.schemas, &message);
+                provider.configure(message).await
+            })
         }
         "ValidateResourceTypeConfig" | "ValidateResourceConfig" => {
             call!(request, async |message| provider.validate(&message))
@@ -134,7 +138,15 @@ async fn handle(
                 DiagnosticsResponse::default()
             })
         }
-        "ReadDataSource" => call!(request, async |message| provider.read_data(message).await),
+        "ReadDataSource" => call!(request, async |message: ReadDataSourceRequest| {
+            match message.type_name == login::LOGIN {
+                true => ReadDataSourceResponse {
+                    state: login::log_in(message.config.as_ref()),
+                    ..ReadDataSourceResponse::default()
+                },
+                false => provider.read_data(message).await,
+            }
+        }),
         "MoveResourceState" => call!(request, async |message| provider.move_state(message)),
         "CallFunction" => call!(request, async |message| call_function(&message)),
         "OpenEphemeralResource" => call!(request, async |message| open_token(&message)),

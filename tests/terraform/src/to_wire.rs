@@ -25,11 +25,10 @@ macro_rules! schemas {
                     }),
                     provider_meta: Some(schema(&crate::schemas::meta_schema())),
                     functions: crate::extensions::functions(),
-                    ephemeral_resource_schemas: [(
-                        "rehearsal_token".to_owned(),
-                        schema(&crate::schemas::token_schema()),
-                    )]
-                    .into(),
+                    ephemeral_resource_schemas: crate::schemas::ephemerals()
+                        .iter()
+                        .map(named)
+                        .collect(),
                 }
             }
 

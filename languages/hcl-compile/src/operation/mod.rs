@@ -75,8 +75,11 @@ pub(crate) enum Obstacle {
 }
 
 impl Obstacle {
-    pub(crate) const EPHEMERAL: Self = Self::Transient("an ephemeral value");
-    pub(crate) const WRITE_ONLY: Self = Self::Transient("a write-only argument");
+    pub(crate) const EPHEMERAL: Self = Self::Transient(
+        "an ephemeral value in a file function, a provider function or an undecided condition",
+    );
+    pub(crate) const WRITE_ONLY: Self =
+        Self::Transient("a write-only attribute within a value that is computed during the apply");
 
     pub(crate) fn invalid(message: impl ToString) -> Self {
         Diagnostic::error(message.to_string()).into()

@@ -62,19 +62,21 @@ impl<'a> Dependencies<'a> {
     ///
     /// A dependency that the body references is narrowed to the referenced instances, unless
     /// `depends_on` names the dependency. Any other dependency counts with all its instances in the
-    /// module instances that both blocks share.
+    /// module instances that both blocks share. Nothing is narrowed if the instance `is_late`,
+    /// because the body omits the references of late inputs.
     pub(super) fn unreferenced(
         &mut self,
         address: &InstanceAddress,
         block: &Resource,
         references: &BTreeSet<Reference>,
+        is_late: bool,
     ) -> Result<Vec<String>, Diagnostic> {
         let own = address.config_resource();
         let referenced: BTreeSet<&str> = references.iter().map(|it| &*it.resource).collect();
         let narrowed = referenced
             .iter()
             .filter_map(|name| self.blocks_by_name.get(*name));
-        let narrowed: BTreeSet<_> = narrowed.cloned().collect();
+        let narrowed: BTreeSet<_> = narrowed.filter(|_| !is_late).cloned().collect();
         let mut names = BTreeSet::new();
         let mut visited = BTreeSet::new();
         let plan = self.plan;

@@ -1,6 +1,7 @@
 //! Assembles the definitions, outputs and head of a stack.
 
 mod conditions;
+mod credentials;
 mod dependencies;
 mod instances;
 mod outputs;
@@ -9,6 +10,7 @@ mod provisioners;
 mod resource;
 mod settings;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::{
@@ -25,6 +27,7 @@ use self::dependencies::{BARRIER, Dependencies};
 use self::instances::Instance;
 use self::providers::ProviderConfigs;
 use crate::data::to_plain;
+use crate::late::LATE_KEY;
 use crate::operation::Obstacle;
 use crate::symbolic::{Effects, Symbolic};
 
@@ -75,9 +78,11 @@ pub struct Compilation {
 /// A data source that depends on a managed resource becomes a definition even if the plan could
 /// read it, so that the definitions are the same before and after an apply.
 ///
+/// If the stack has late inputs, the parameter [`LATE_KEY`] is null, for the caller to fill in.
+///
 /// # Errors
 ///
-/// Returns an error if an ephemeral or write-only value would be stored, or if a limit is exceeded.
+/// Returns an error if an ephemeral or write-only value cannot be left out, or if a limit is exceeded.
 pub fn compile(
     context: Context<'_>,
     plan: &Plan,
@@ -155,6 +160,8 @@ struct Compiler<'a> {
     plan: &'a Plan,
     options: &'a CompileOptions,
     symbolic: Symbolic<'a>,
+    /// The evaluator for the provisioners that use ephemeral values.
+    late: OnceCell<Symbolic<'a>>,
     dependencies: Dependencies<'a>,
     providers: ProviderConfigs<'a>,
     /// The settings that all resources share.
@@ -185,6 +192,7 @@ impl<'a> Compiler<'a> {
             plan,
             options,
             symbolic: Symbolic::new(context, plan, terms, effects),
+            late: OnceCell::new(),
             dependencies: Dependencies::new(context.config, plan, instances),
             providers: ProviderConfigs::new(context, plan, options),
             meta,
@@ -300,6 +308,14 @@ impl<'a> Compiler<'a> {
             }
         }
         let mut parameters = std::mem::take(&mut self.providers.parameters);
+        if self.providers.has_late_inputs {
+            let placeholder = ParameterValue {
+                value: Json::Null,
+                hidden: true,
+                given: false,
+            };
+            parameters.insert(LATE_KEY.to_owned(), placeholder);
+        }
         for (name, value) in &self.plan.variables {
             let declared = self.context.config.root().module.variables.get(name);
             let default = declared.and_then(|variable| variable.default.as_ref());
@@ -318,13 +334,11 @@ impl<'a> Compiler<'a> {
 fn rejection(obstacle: Obstacle) -> Diagnostic {
     match obstacle {
         Obstacle::Deferred(reason) => Diagnostic::error(reason),
-        Obstacle::Transient(feature) => Diagnostic::error(format!(
-            "{feature} cannot be applied yet"
-        ))
-        .with_detail(
-            "Anneal stores every argument in the stack before the apply, and this value must never \
-             be stored. Use an ordinary argument with a sensitive value instead.",
-        ),
+        Obstacle::Transient(feature) => Diagnostic::error(format!("{feature} is not supported"))
+            .with_detail(
+                "Anneal would have to store the value. Pass the value directly to a write-only \
+             argument, a provider or a provisioner.",
+            ),
         Obstacle::Invalid(error) => *error,
     }
 }

@@ -1,7 +1,8 @@
 //! Splits provider configurations into the part in each body and the part in a hidden parameter.
 //!
 //! The hidden part is not fingerprinted. It holds credentials and the arguments that come from
-//! resources or data sources, so a new token changes no definition.
+//! resources or data sources, so a new token changes no definition. Ephemeral values are
+//! left out, and are described as late inputs.
 
 use std::collections::BTreeMap;
 
@@ -13,32 +14,16 @@ use anneal_definition::{ParameterValue, ParameterValues, body};
 use anneal_hcl_config::address::ConfigResource;
 use anneal_hcl_config::{Config, ProvisionerWhen};
 use anneal_hcl_plan::{Context, Plan, ProviderInstance};
-use anneal_hcl_value::schema::Block;
-use anneal_hcl_value::{Marks, Value};
+use anneal_hcl_value::Marks;
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 
+use super::credentials::{LateParts, is_secret};
 use super::{CompileOptions, check_depth};
 use crate::data::to_plain;
+use crate::late::{LATE_KEY, LateProvider};
 use crate::operation::Obstacle;
 use crate::symbolic::{Effects, Symbolic, not_planned};
-
-/// Parts of the names of arguments that hold credentials. Many schemas do not mark these.
-const CREDENTIAL_WORDS: [&str; 13] = [
-    "_key",
-    "apikey",
-    "assume_role",
-    "auth_login",
-    "cert",
-    "client_id",
-    "credential",
-    "pass",
-    "profile",
-    "secret",
-    "token",
-    "user_name",
-    "username",
-];
 
 /// Bytes of the digest of the public part in the name of the hidden parameter.
 const DIGEST_BYTES: usize = 8;
@@ -53,18 +38,26 @@ pub(super) struct ProviderConfigs<'a> {
     /// The `provider` member of the bodies that use each instance.
     encoded: BTreeMap<&'a ProviderInstance, String>,
     pub(super) parameters: ParameterValues,
+    /// Whether any provider or resource has late inputs.
+    pub(super) has_late_inputs: bool,
 }
 
 impl<'a> ProviderConfigs<'a> {
     pub(super) fn new(context: Context<'a>, plan: &'a Plan, options: &'a CompileOptions) -> Self {
+        let effects = Effects {
+            time: options.time,
+            seed: options.seed,
+            ..Effects::default()
+        };
         Self {
             context,
             plan,
             options,
-            constants: Symbolic::new(context, plan, BTreeMap::new(), Effects::default()),
+            constants: Symbolic::new(context, plan, BTreeMap::new(), effects),
             destroy_provisioners: destroy_provisioners(context.config),
             encoded: BTreeMap::new(),
             parameters: ParameterValues::new(),
+            has_late_inputs: false,
         }
     }
 
@@ -74,6 +67,7 @@ impl<'a> ProviderConfigs<'a> {
             return Ok(encoded.clone());
         }
         let (public, mut hidden) = self.split(provider)?;
+        self.has_late_inputs |= hidden.contains_key(LATE_KEY);
         let public = Plain::Map(public);
         check_depth(body::provider_depth(&public))?;
         let source = &provider.config.provider;
@@ -123,60 +117,45 @@ impl<'a> ProviderConfigs<'a> {
         let site = site.instance(&provider.key, block.for_each.as_ref());
         let members = || self.constants.body(&site, &block.body, schema, Marks::NONE);
         let config = self.plan.provider_configs.get(provider);
+        let from_data = self.plan.provider_data_arguments.get(address);
+        let mut late = LateProvider {
+            provider: provider.to_string(),
+            ..LateProvider::default()
+        };
         for (name, term) in self.constants.run(members)? {
             let planned = config.and_then(|config| config.get(&name));
-            let Some(value) = planned.filter(|value| value.is_wholly_known()) else {
-                return Err(Obstacle::Deferred(format!(
-                    "`{name}` of `{provider}` is not known until apply"
-                )));
-            };
-            match term.known() {
-                _ if value.is_null() => {}
-                _ if value.deep_marks().ephemeral => {
-                    return Err(Obstacle::Transient(
-                        "an ephemeral value in a provider configuration",
-                    ));
-                }
-                Some(constant) if !is_secret(schema, &name, value) => {
+            let planned = planned.ok_or_else(|| {
+                Obstacle::Deferred(format!("`{name}` of `{provider}` is not known until apply"))
+            })?;
+            let value = match term.known().filter(|_| !planned.deep_marks().ephemeral) {
+                Some(_) if planned.is_null() => continue,
+                Some(constant)
+                    if planned.is_wholly_known() && !is_secret(schema, &name, planned) =>
+                {
                     public.insert(name.to_string(), to_plain(constant));
+                    continue;
                 }
-                constant => {
-                    hidden.insert(
-                        name.to_string(),
-                        to_plain(constant.unwrap_or(value)).to_json(),
-                    );
+                // The plan does not know the results of `timestamp`, `uuid` and `bcrypt`.
+                Some(constant) => constant.clone(),
+                None => {
+                    let mut parts = LateParts {
+                        found: &mut late,
+                        path: vec![name.to_string()],
+                        reads_data: from_data.is_some_and(|it| it.contains(&name)),
+                    };
+                    let attribute = schema.attributes.get(&*name);
+                    parts.remove(planned, attribute.is_some_and(|it| it.sensitive))
                 }
+            };
+            if !value.is_null() {
+                hidden.insert(name.to_string(), to_plain(&value).to_json());
             }
+        }
+        if late.paths().next().is_some() {
+            hidden.insert(LATE_KEY.to_owned(), late.to_text().into());
         }
         Ok((public, hidden))
     }
-}
-
-fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
-    value.contains_marks()
-        || schema
-            .attributes
-            .get(name)
-            .is_some_and(|it| it.has_secrets())
-        || schema
-            .blocks
-            .get(name)
-            .is_some_and(|it| it.block.has_secrets())
-        || holds_credentials(name, value)
-}
-
-/// Judges by the name of a value, and by the names of its parts.
-fn holds_credentials(name: &str, value: &Value) -> bool {
-    if value.is_null() || value.as_bool().is_some() {
-        return false;
-    }
-    let name = name.to_lowercase();
-    CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
-        || value.items().iter().any(|item| holds_credentials("", item))
-        || value
-            .entries()
-            .iter()
-            .any(|(name, part)| holds_credentials(name, part))
 }
 
 /// Returns the addresses of the blocks that declare a destroy-time provisioner.

@@ -9,6 +9,8 @@
 //! PROVISIONER = {"type", "destroy", "optional", "arguments": BLOCK, "connection"?: BLOCK}
 //! BLOCK       = {"body", "self": NAME, "inputs": [{"resource", "attribute", "value", "sensitive"}]}
 //! ```
+//!
+//! The `value` of an ephemeral input is stored as null, and is filled in as a late input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use anneal_hcl_value::{Marks, Name, Type, Value};
 use super::check_depth;
 use super::instances::Instance;
 use crate::encode::{encode, with_language};
+use crate::late::is_late_value;
 use crate::operation::{AttributeRef, Obstacle, Operation};
 use crate::symbolic::{Outcome, Site, Symbolic, not_planned};
 use crate::term::{Kind, Term};
@@ -194,6 +197,14 @@ fn inspect(term: &Term) -> (Leaves, Marks) {
 fn input(reference: &Reference, leaves: &Leaves) -> Term {
     let resource = reference.resource.clone();
     let key = (resource, reference.attribute.clone().unwrap_or_default());
+    if is_late_value(&key.0) {
+        return Term::from(Value::object([
+            ("resource", Value::string(key.0)),
+            ("attribute", Value::string(key.1)),
+            ("value", Value::null(Type::Dynamic)),
+            ("sensitive", Value::bool(true)),
+        ]));
+    }
     // The only attribute without a term is the one that holds the types of the others.
     let value = leaves.get(&key).cloned().unwrap_or_else(|| {
         let types = AttributeRef {

@@ -7,15 +7,16 @@ use anneal_definition::value::Entries;
 use anneal_definition::{CompiledResource, Definition, Fragment, Meta, body, budget};
 use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_plan::ProviderInstance;
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Nesting};
+use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Marks, Name, Value};
 
 use super::instances::Instance;
 use super::{Compiler, check_depth, provisioners, settings};
 use crate::encode::{encode, with_language};
+use crate::late::{LATE_MEMBER, write_only_values};
 use crate::operation::{Obstacle, Operation};
 use crate::record::{InstanceRecord, sensitive_steps};
-use crate::symbolic::Site;
+use crate::symbolic::{Site, Symbolic};
 use crate::term::Term;
 
 pub(super) type Members = BTreeMap<Name, Term>;
@@ -32,6 +33,8 @@ impl<'a> Compiler<'a> {
         let site = site.instance(&address.key, block.repetition.expr());
         let members = self.arguments(&site, instance)?;
         let reserved = self.reserved(&site, instance, &members)?;
+        let is_late = reserved.contains_key(LATE_MEMBER);
+        self.providers.has_late_inputs |= is_late;
         let type_name = match address.resource.mode {
             ResourceMode::Data => format!("data.{}", address.resource.type_name).into(),
             _ => address.resource.type_name.clone(),
@@ -41,9 +44,9 @@ impl<'a> Compiler<'a> {
         let mut definition =
             self.definition(type_name, instance.provider, members, reserved, meta)?;
         let references = definition.references.iter().cloned().collect();
-        definition.depends_on = self
-            .dependencies
-            .unreferenced(address, block, &references)?;
+        definition.depends_on =
+            self.dependencies
+                .unreferenced(address, block, &references, is_late)?;
         let conditions = self.instance_conditions(&site, instance, &mut definition)?;
         let resource = CompiledResource {
             name: instance.name.to_string(),
@@ -95,21 +98,38 @@ impl<'a> Compiler<'a> {
 
     fn arguments(&self, site: &Site<'a>, instance: &Instance<'a>) -> Result<Members, Obstacle> {
         let (body, schema) = (&instance.block.body, &instance.schema.block);
-        let mut members = self
-            .symbolic
-            .run(|| self.symbolic.body(site, body, schema, Marks::NONE))?;
-        // Only the plan knows whether an ephemeral value is null.
+        let members = || self.symbolic.body(site, body, schema, Marks::NONE);
+        Ok(self.symbolic.run(members)?)
+    }
+
+    /// Returns the names of the arguments and blocks that contain a write-only value. Only the plan
+    /// knows whether an ephemeral value is null.
+    fn write_only_members(&self, instance: &Instance<'a>) -> BTreeSet<String> {
         let config = self.plan.configs.get(instance.address);
-        for (name, attribute) in &schema.attributes {
-            match config.and_then(|config| config.get(name)) {
-                Some(value) if sets_write_only(attribute, value) => {
-                    return Err(Obstacle::WRITE_ONLY);
-                }
-                Some(_) if attribute.write_only => drop(members.remove(name.as_str())),
-                _ => {}
-            }
+        let values = config.map(|config| write_only_values(&instance.schema.block, config));
+        let paths = values.into_iter().flatten().map(|(path, _)| path);
+        paths.filter_map(|path| path.into_iter().next()).collect()
+    }
+
+    /// Returns the provisioners, and whether they use ephemeral values.
+    fn provisioners(
+        &self,
+        site: &Site<'a>,
+        instance: &Instance<'a>,
+    ) -> Result<Option<(Term, bool)>, Diagnostic> {
+        let compile =
+            |with: &Symbolic<'a>| with.run(|| provisioners::compile(with, site, instance));
+        let Some(steps) = compile(&self.symbolic)? else {
+            return Ok(None);
+        };
+        if !matches!(
+            encode(&steps, &mut BTreeSet::new()),
+            Err(Obstacle::Transient(_))
+        ) {
+            return Ok(Some((steps, false)));
         }
-        Ok(members)
+        let late = self.late.get_or_init(|| self.symbolic.with_late_inputs());
+        Ok(compile(late)?.map(|steps| (steps, true)))
     }
 
     fn reserved(
@@ -133,10 +153,13 @@ impl<'a> Compiler<'a> {
         }
         let meta = self.provider_meta(site, instance)?;
         reserved.extend(meta.map(|meta| ("provider_meta".into(), meta)));
-        let steps = self
-            .symbolic
-            .run(|| provisioners::compile(&self.symbolic, site, instance))?;
+        let (steps, is_late) = self.provisioners(site, instance)?.unzip();
         reserved.extend(steps.map(|steps| ("provisioners".into(), steps)));
+        let write_only = self.write_only_members(instance);
+        if is_late == Some(true) || !write_only.is_empty() {
+            let names = Value::tuple(write_only.into_iter().map(Value::string));
+            reserved.insert(LATE_MEMBER.into(), names.into());
+        }
         Ok(reserved)
     }
 
@@ -184,31 +207,5 @@ fn type_of(term: &Term) -> Term {
     match term.is_failure() {
         true => term.clone(),
         false => Term::apply(Operation::TypeOf, vec![term.clone()]),
-    }
-}
-
-/// Returns whether `value` may set the attribute, or one of its nested attributes, that is
-/// write-only.
-fn sets_write_only(attribute: &Attribute, value: &Value) -> bool {
-    let AttributeKind::Nested {
-        nesting,
-        attributes,
-    } = &attribute.kind
-    else {
-        return attribute.write_only && !value.is_null();
-    };
-    let sets = |object: &Value| {
-        !object.is_null()
-            && attributes
-                .iter()
-                .any(|(name, nested)| sets_write_only(nested, object.get(name).unwrap_or(object)))
-    };
-    match nesting {
-        _ if value.is_null() => false,
-        _ if attribute.write_only => true,
-        Nesting::List | Nesting::Set | Nesting::Map if value.is_known() => {
-            value.children().any(sets)
-        }
-        _ => sets(value),
     }
 }

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 
 use anneal_hcl_plan::{argument_constraint, attribute_as_blocks};
 use anneal_hcl_syntax::{Block as SyntaxBlock, Body, Expr};
-use anneal_hcl_value::schema::{Block, NestedBlock, Nesting};
-use anneal_hcl_value::{Marks, Name, Value};
+use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use anneal_hcl_value::{Marks, Name, Type, Value};
 
 use super::iteration::{Row, Shape};
 use super::{Outcome, Site, Symbolic, not_planned};
+use crate::late::has_write_only;
 use crate::operation::Obstacle;
 use crate::term::Term;
 
@@ -21,8 +22,57 @@ fn is_absent(term: &Term) -> bool {
     term.known().is_some_and(Value::is_null)
 }
 
+/// Sets the write-only attributes within the value of a nested attribute to null.
+fn without_write_only(attribute: &Attribute, term: Term) -> Term {
+    let AttributeKind::Nested {
+        nesting,
+        attributes,
+    } = &attribute.kind
+    else {
+        return term;
+    };
+    if !has_write_only(attribute) {
+        return term;
+    }
+    let object = |object: Term| {
+        map_parts(&object, |name, part| {
+            match name.and_then(|it| attributes.get(it)) {
+                Some(nested) if nested.write_only => Value::null(Type::Dynamic).into(),
+                Some(nested) => without_write_only(nested, part),
+                None => part,
+            }
+        })
+    };
+    match nesting {
+        Nesting::Single | Nesting::Group => object(term),
+        _ => map_parts(&term, |_, item| object(item)),
+    }
+}
+
+/// Replaces each part of a collection or object. `replace` receives the part's key, if any.
+fn map_parts(term: &Term, replace: impl Fn(Option<&str>, Term) -> Term) -> Term {
+    let Some(parts) = term.parts() else {
+        return match is_absent(term) || term.is_failure() {
+            true => term.clone(),
+            false => Term::blocked(Obstacle::WRITE_ONLY),
+        };
+    };
+    let replaced = match term.estimate().as_entries() {
+        Some(entries) => {
+            let entries = entries.keys().zip(parts);
+            Term::object(
+                entries
+                    .map(|(key, it)| (key.clone(), replace(Some(key), it)))
+                    .collect(),
+            )
+        }
+        None => Term::tuple(parts.into_iter().map(|it| replace(None, it)).collect()),
+    };
+    replaced.marked(term.estimate().marks())
+}
+
 impl<'a> Symbolic<'a> {
-    /// `marks` are those of the collection that generated the block.
+    /// Omits write-only arguments. `marks` are those of the collection that generated the block.
     pub(crate) fn body(
         &self,
         site: &Site<'a>,
@@ -40,13 +90,10 @@ impl<'a> Symbolic<'a> {
             let attribute = schema.attributes.get(argument.name.as_str());
             let attribute = attribute.ok_or_else(|| not_planned(&argument.name))?;
             let term = self.evaluate(site, &argument.expr)?;
-            if is_absent(&term) {
+            if is_absent(&term) || attribute.write_only {
                 continue;
             }
-            let term = match attribute.write_only {
-                true => Term::blocked(Obstacle::WRITE_ONLY),
-                false => term.convert(&argument_constraint(attribute)),
-            };
+            let term = without_write_only(attribute, term).convert(&argument_constraint(attribute));
             members.insert(argument.name.name.clone(), term.marked(marks));
         }
         let mut groups = BTreeMap::<&Name, Vec<&SyntaxBlock>>::new();

@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use super::{Interruption, Outcome, Site, Symbolic};
 use crate::encode::encode_nodes;
 use crate::evaluator::evaluate_nodes;
+use crate::late::is_late_value;
 use crate::operation::{AttributeRef, FixedEffects, Obstacle, Operation, call_of_positions};
 use crate::term::{Term, as_key};
 
@@ -19,7 +20,7 @@ use crate::term::{Term, as_key};
 const MAX_TEMPLATE_NESTING: usize = 32;
 
 /// The inputs of the calls with effects.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Effects<'a> {
     /// The planned object of each resource, by name.
     pub(crate) planned: BTreeMap<Arc<str>, &'a Value>,
@@ -39,7 +40,11 @@ impl<'a> Symbolic<'a> {
         if site.level > 0 {
             return Err(Interruption::NeedsElements);
         }
-        let nodes = match encode_nodes(term, &mut BTreeSet::new()) {
+        let mut references = BTreeSet::new();
+        let nodes = match encode_nodes(term, &mut references) {
+            Ok(_) if references.iter().any(|it| is_late_value(&it.resource)) => {
+                return Ok(Term::blocked(Obstacle::EPHEMERAL));
+            }
             Ok(nodes) => nodes,
             Err(obstacle) => return Ok(Term::blocked(obstacle)),
         };

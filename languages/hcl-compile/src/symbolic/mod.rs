@@ -98,6 +98,8 @@ pub(crate) struct Symbolic<'a> {
     templates: RefCell<BTreeMap<String, Expr>>,
     /// Counts the calls that draw random bytes, whose results instances must not share.
     random_calls: Cell<usize>,
+    /// Whether an ephemeral value becomes a reference to a late input, instead of an obstacle.
+    has_late_inputs: bool,
 }
 
 impl<'a> Symbolic<'a> {
@@ -117,6 +119,16 @@ impl<'a> Symbolic<'a> {
             effects,
             templates: RefCell::default(),
             random_calls: Cell::new(0),
+            has_late_inputs: false,
+        }
+    }
+
+    /// Returns an evaluator for provisioners, whose ephemeral values are supplied when they run.
+    pub(crate) fn with_late_inputs(&self) -> Self {
+        let (instances, effects) = (self.instances.clone(), self.effects.clone());
+        Self {
+            has_late_inputs: true,
+            ..Self::new(self.context, self.plan, instances, effects)
         }
     }
 

@@ -1,6 +1,7 @@
 //! Resolves references to variables, locals, modules and resources.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use anneal_hcl_config::address::{AbsResource, InstanceKey, ResourceAddress, ResourceMode};
 use anneal_hcl_config::{Repetition, Variable};
@@ -8,7 +9,8 @@ use anneal_hcl_syntax::{StepKind, Traversal};
 use anneal_hcl_value::{Marks, Name, Type, Value};
 
 use super::{Outcome, Site, Symbolic, not_planned};
-use crate::operation::Obstacle;
+use crate::late::{VALUE_ATTRIBUTE, VALUE_PREFIX};
+use crate::operation::{AttributeRef, Obstacle, Operation};
 use crate::term::Term;
 
 /// A value that has a name in a module.
@@ -28,14 +30,6 @@ fn key_value(key: &InstanceKey) -> Value {
         InstanceKey::None => Value::null(Type::Dynamic),
         InstanceKey::Int(index) => Value::number(*index),
         InstanceKey::String(key) => Value::string(&**key),
-    }
-}
-
-/// Hides the value of an ephemeral variable or output, unless the value is null.
-fn ephemeral(term: Term) -> Term {
-    match term.known().is_some_and(Value::is_null) {
-        true => term,
-        false => Term::blocked(Obstacle::EPHEMERAL),
     }
 }
 
@@ -79,13 +73,40 @@ impl<'a> Symbolic<'a> {
             ("path", "root") => text(&self.context.config.root().directory),
             ("path", _) => text(self.context.cwd),
             ("terraform" | "tofu", "workspace") => text(self.context.workspace),
+            ("terraform" | "tofu", _) if self.has_late_inputs => Value::bool(true).into(),
             ("terraform" | "tofu", _) => Term::blocked(Obstacle::EPHEMERAL),
-            ("ephemeral", _) => return Ok((Term::blocked(Obstacle::EPHEMERAL), 2)),
+            ("ephemeral", kind) => {
+                let address = ResourceAddress::new(ResourceMode::Ephemeral, kind, name(1)?);
+                return Ok((self.ephemeral(site, &address), 2));
+            }
             ("data", kind) => return Ok((resource(ResourceMode::Data, kind, name(1)?)?, 2)),
             ("resource", kind) => return Ok((resource(ResourceMode::Managed, kind, name(1)?)?, 2)),
             (kind, name) => resource(ResourceMode::Managed, kind, name)?,
         };
         Ok((term, 1))
+    }
+
+    /// Returns the term of an ephemeral resource, variable or output.
+    fn ephemeral(&self, site: &Site<'a>, address: &ResourceAddress) -> Term {
+        if !self.has_late_inputs {
+            return Term::blocked(Obstacle::EPHEMERAL);
+        }
+        let address = address.instance(&site.module, InstanceKey::None);
+        let value = AttributeRef {
+            resource: format!("{VALUE_PREFIX}{}", address.to_resource_name()).into(),
+            attribute: VALUE_ATTRIBUTE.into(),
+            ty: Type::Dynamic,
+            sensitive: true,
+        };
+        let estimate = value.unknown();
+        Term::leaf(Operation::Attribute(Arc::new(value)), estimate)
+    }
+
+    /// Hides the value of an ephemeral variable or output, unless the value is null.
+    fn hide(&self, site: &Site<'a>, kind: &str, name: &str, term: Option<Term>) -> Term {
+        let address = ResourceAddress::new(ResourceMode::Managed, kind, name);
+        let null = term.filter(|term| term.known().is_some_and(Value::is_null));
+        null.unwrap_or_else(|| self.ephemeral(site, &address))
     }
 
     fn each_value(&self, site: &Site<'a>) -> Outcome {
@@ -164,7 +185,12 @@ impl<'a> Symbolic<'a> {
                     return Ok(Term::failure(format!("the module has no output `{name}`")));
                 };
                 if output.ephemeral {
-                    return Ok(ephemeral(self.evaluate(site, &output.value)?));
+                    return Ok(self.hide(
+                        site,
+                        "output",
+                        name,
+                        Some(self.evaluate(site, &output.value)?),
+                    ));
                 }
                 let marks = if output.sensitive {
                     Marks::SENSITIVE
@@ -183,8 +209,13 @@ impl<'a> Symbolic<'a> {
         let variable = variable.ok_or_else(|| not_planned(name))?;
         Ok(match variable.ephemeral {
             // The plan omits the ephemeral variables of the root module.
-            true if site.module.is_root() => Term::blocked(Obstacle::EPHEMERAL),
-            true => ephemeral(self.variable_value(site, variable)?),
+            true if site.module.is_root() => self.hide(site, "var", name, None),
+            true => self.hide(
+                site,
+                "var",
+                name,
+                Some(self.variable_value(site, variable)?),
+            ),
             false => self.variable_value(site, variable)?,
         })
     }

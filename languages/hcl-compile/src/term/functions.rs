@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anneal_hcl_value::{Step, Type, Value};
 
 use super::{Kind, Term, as_key};
+use crate::late::is_late_value;
 use crate::operation::{Obstacle, Operation};
 
 impl Term {
@@ -24,9 +25,7 @@ impl Term {
         match (name, arguments.as_slice()) {
             ("try", _) => return Self::first_success(arguments),
             ("can", [argument]) if argument.0.is_total => return Value::bool(true).into(),
-            ("ephemeralasnull", [value])
-                if matches!(value.kind(), Kind::Blocked(Obstacle::Transient(_))) =>
-            {
+            ("ephemeralasnull", [value]) if is_ephemeral(value) => {
                 return Value::null(Type::Dynamic).into();
             }
             // The evaluator would take a marked value of unknown type for a single element.
@@ -161,4 +160,12 @@ fn flatten(list: &Term, into: &mut Vec<Term>) -> Option<()> {
         }
     }
     Some(())
+}
+
+fn is_ephemeral(term: &Term) -> bool {
+    match term.kind() {
+        Kind::Blocked(obstacle) => matches!(obstacle, Obstacle::Transient(_)),
+        Kind::Pending(Operation::Attribute(it), _) => is_late_value(&it.resource),
+        _ => false,
+    }
 }

@@ -3,6 +3,7 @@
 use anneal_definition::Compiled;
 use anneal_definition::provider::ProviderConfig;
 use anneal_hcl_compile::compile_destroy;
+use anneal_hcl_compile::late::{LATE_KEY, LateProvider};
 use serde_json::{Value as Json, json};
 
 use crate::harness::Setup;
@@ -129,15 +130,43 @@ fn null_write_only_arguments_and_unused_ephemeral_values_are_left_out() {
 }
 
 #[test]
-fn values_that_must_not_be_stored_are_rejected_by_name() {
-    for (argument, provider, feature) in [
-        ("token = \"t\"", "", "a write-only argument"),
-        ("token = var.set", "", "a write-only argument"),
-        ("", "region = var.set", "an ephemeral value in a provider"),
-    ] {
-        let error = rejection(&Setup::new(&format!(
-            "{EPHEMERAL}provider \"fake\" {{ {provider} }}\nresource \"fake_server\" \"a\" {{ {argument} }}"
-        )));
-        assert!(error.contains(feature), "{error}");
-    }
+fn write_only_value_is_neither_stored_nor_fingerprinted() {
+    let [constant, ephemeral] = ["\"hunter3\"", "var.set"].map(|token| {
+        let source = format!("{EPHEMERAL}resource \"fake_server\" \"a\" {{ token = {token} }}");
+        compiled(&Setup::new(&source))
+    });
+    assert_eq!(
+        definition(&constant, "fake_server.a").body,
+        definition(&ephemeral, "fake_server.a").body
+    );
+    let properties = properties(&ephemeral, "fake_server.a", json!({}));
+    assert_eq!(properties["$terraform"]["late"], json!(["token"]));
+    assert_eq!(properties.get("token"), None);
+}
+
+#[test]
+fn ephemeral_provider_argument_is_described_instead_of_stored() {
+    let compiled = compiled(&Setup::new(&format!(
+        "{EPHEMERAL}provider \"fake\" {{ region = var.set }}\nresource \"fake_server\" \"a\" {{}}"
+    )));
+    let (public, hidden) = parts(&compiled, "fake_server.a");
+    let late = LateProvider::parse(hidden[LATE_KEY].as_str().unwrap()).unwrap();
+    assert_eq!(late.required, [["region"]]);
+    assert_eq!((public, hidden.get("region")), (json!({}), None));
+}
+
+#[test]
+fn region_from_a_data_source_keeps_its_reviewed_value() {
+    let compiled = compiled(&with_region("sensitive(local.token)"));
+    assert!(!compiled.parameters.contains_key(LATE_KEY));
+}
+
+#[test]
+fn ephemeral_path_in_a_provisioner_is_rejected() {
+    let error = rejection(&Setup::new(&format!(
+        "{EPHEMERAL}resource \"fake_server\" \"a\" {{
+          provisioner \"local-exec\" {{ command = fileexists(var.set) }}
+        }}"
+    )));
+    assert!(error.contains("an ephemeral value in a file"), "{error}");
 }

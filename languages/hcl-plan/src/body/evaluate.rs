@@ -38,6 +38,32 @@ impl Template {
         }
     }
 
+    /// Returns an object with only the members `names`, which may contain ephemeral values.
+    pub(crate) fn evaluate_members(
+        &self,
+        scope: &dyn Scope,
+        names: &[Name],
+    ) -> Result<Value, Diagnostics> {
+        let mut evaluator = Evaluator {
+            scope,
+            storage: Storage::Transient,
+            iterators: Vec::new(),
+            errors: Vec::new(),
+        };
+        let selected = self.members.iter().filter(|(name, _)| names.contains(name));
+        let members = selected.filter_map(|(name, member)| {
+            Some((
+                name.clone(),
+                evaluator.member(name, member, self, Marks::NONE)?,
+            ))
+        });
+        let object = Value::object(members);
+        match evaluator.errors.is_empty() {
+            true => Ok(object),
+            false => Err(evaluator.errors),
+        }
+    }
+
     /// Returns the object in which every member that the body sets is unknown.
     fn unknown_object(&self) -> Value {
         let members = self.members.iter().map(|(name, member)| {
@@ -95,14 +121,24 @@ impl<'a> Evaluator<'a> {
         self.record(charge.map_err(|e| Diagnostic::error(e.to_string()).at(&template.span)))?;
         let mut members = Vec::with_capacity(template.members.len());
         for (name, member) in &template.members {
-            let value = match member {
-                Member::Absent(value) => Some(value.clone()),
-                Member::Argument(argument) => self.record(self.argument(name, argument, marks)),
-                Member::Blocks(blocks) => self.blocks(name, blocks, template),
-            };
+            let value = self.member(name, member, template, marks);
             members.extend(value.map(|value| (name.clone(), value)));
         }
         (members.len() == template.members.len()).then(|| Value::object_like(&template.ty, members))
+    }
+
+    fn member(
+        &mut self,
+        name: &str,
+        member: &'a Member,
+        owner: &Template,
+        marks: Marks,
+    ) -> Option<Value> {
+        match member {
+            Member::Absent(value) => Some(value.clone()),
+            Member::Argument(argument) => self.record(self.argument(name, argument, marks)),
+            Member::Blocks(blocks) => self.blocks(name, blocks, owner),
+        }
     }
 
     fn argument(&self, name: &str, argument: &Argument, marks: Marks) -> Result<Value, Diagnostic> {

@@ -66,8 +66,18 @@ struct Dynamic {
 impl Template {
     /// Returns the references of all expressions, without the iterators of `dynamic` blocks.
     pub(crate) fn traversals(&self) -> Vec<&Traversal> {
+        self.traversals_of(|_| true)
+    }
+
+    /// Returns the names of all attributes and block types of the schema.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Name> {
+        self.members.iter().map(|(name, _)| name)
+    }
+
+    /// Like [`Self::traversals`], for the members whose names are `selected`.
+    pub(crate) fn traversals_of(&self, selected: impl Fn(&Name) -> bool) -> Vec<&Traversal> {
         let mut found = Vec::new();
-        for (_, member) in &self.members {
+        for (_, member) in self.members.iter().filter(|(name, _)| selected(name)) {
             match member {
                 Member::Absent(_) => {}
                 Member::Argument(argument) => found.extend(argument.expr.traversals()),

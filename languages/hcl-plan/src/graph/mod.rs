@@ -4,6 +4,7 @@
 //! not a node, so two modules may use each other's outputs.
 
 mod analysis;
+mod closure;
 mod declare;
 mod link;
 mod order;
@@ -58,7 +59,7 @@ pub(crate) struct ModuleSymbols<'a> {
     pub(crate) close: NodeId,
     pub(crate) outputs: BTreeMap<&'a str, NodeId>,
     children: BTreeMap<&'a str, ModuleId>,
-    variables: BTreeMap<&'a str, NodeId>,
+    pub(crate) variables: BTreeMap<&'a str, NodeId>,
     locals: BTreeMap<&'a str, NodeId>,
     resources: BTreeMap<(ResourceMode, &'a str, &'a str), NodeId>,
 }

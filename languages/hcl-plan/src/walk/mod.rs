@@ -8,6 +8,7 @@ mod data;
 mod deferral;
 mod deletions;
 mod imports;
+mod late;
 mod managed;
 mod modules;
 mod prior;
@@ -33,6 +34,7 @@ use anneal_hcl_value::Value;
 use crate::changes::Plan;
 use crate::coverage::DeferralReason;
 use crate::graph::{Graph, NodeId, NodeKind};
+use crate::late::LateRequest;
 use crate::moves::{MovedObject, Refactorings};
 use crate::options::Options;
 use crate::providers::ProviderInstance;
@@ -53,6 +55,8 @@ pub(crate) enum Mode {
     Destroy,
     /// Resources have the values of the stored state, and no provider is configured.
     Console,
+    /// Managed resources have the values of the stored state, and only some nodes are evaluated.
+    Late,
 }
 
 pub(crate) struct Walk<'a> {
@@ -85,6 +89,7 @@ pub(crate) struct Walk<'a> {
     create_before_destroy: Vec<bool>,
     checks: RefCell<conditions::Results>,
     plan: Plan,
+    late: Option<&'a LateRequest>,
 }
 
 impl<'a> Walk<'a> {
@@ -116,6 +121,7 @@ impl<'a> Walk<'a> {
             create_before_destroy: graph.create_before_destroy(),
             checks: RefCell::default(),
             plan: Plan::default(),
+            late: None,
         }
     }
 
@@ -216,6 +222,7 @@ impl<'a> Walk<'a> {
             });
             match self.mode {
                 Mode::Validate => self.validate_resources(&batch),
+                Mode::Late => self.read_resources(batch),
                 _ => self.plan_resources(&batch),
             }
         }
@@ -224,7 +231,7 @@ impl<'a> Walk<'a> {
     /// A plan skips the dependents of a failed node. Otherwise, the failed value is unknown.
     fn is_ready(&mut self, id: NodeId) -> bool {
         let mut dependencies = self.graph.nodes[id].dependencies.iter();
-        let is_planning = matches!(self.mode, Mode::Plan | Mode::Destroy);
+        let is_planning = matches!(self.mode, Mode::Plan | Mode::Destroy | Mode::Late);
         self.failed[id] = self.should_stop()
             || (is_planning && dependencies.any(|dependency| self.failed[*dependency]));
         !self.failed[id]

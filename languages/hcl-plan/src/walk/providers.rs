@@ -39,6 +39,12 @@ impl Walk<'_> {
         }
         self.providers.extend(configured);
         self.plan.provider_configs.extend(configs);
+        if let (ProviderBody::Written(template), Mode::Plan | Mode::Destroy) =
+            (&node.body, self.mode)
+        {
+            let names = self.graph.data_members(site.module, template);
+            (self.plan.provider_data_arguments).insert(node.address.clone(), names);
+        }
     }
 
     /// Returns whether the instances or the arguments of a provider are unknown.
@@ -144,7 +150,7 @@ impl Walk<'_> {
     }
 }
 
-fn repetition(node: &ProviderNode<'_>) -> Repetition {
+pub(super) fn repetition(node: &ProviderNode<'_>) -> Repetition {
     let for_each = node.block.and_then(|block| block.for_each.clone());
     for_each.map_or(Repetition::Single, Repetition::ForEach)
 }

@@ -104,7 +104,8 @@ impl<'a> Walk<'a> {
             let is_limited = self.mode == Mode::Plan
                 && !targets.is_empty()
                 && self.graph.is_targeted(id, targets);
-            for item in items.into_iter().flatten() {
+            let is_needed = !self.is_beside_late_target(site);
+            for item in items.into_iter().flatten().filter(|_| is_needed) {
                 if !is_limited || self.is_selected(&self.address(node, site, &item.key)) {
                     tasks.extend(self.task(id, node, site, item));
                 }

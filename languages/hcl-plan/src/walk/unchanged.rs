@@ -13,7 +13,7 @@ impl<'a> Walk<'a> {
         match self.mode {
             Mode::Plan => {}
             Mode::Destroy => return self.skip_refresh_of_current(tasks),
-            Mode::Validate | Mode::Console => return,
+            Mode::Validate | Mode::Console | Mode::Late => return,
         }
         for task in tasks.iter_mut().filter(|task| !task.failed) {
             let Some(value) = self.unchanged_value(task) else {

@@ -7,6 +7,7 @@ mod actions;
 mod declare;
 mod interface;
 mod prepare;
+mod stacks;
 mod stored;
 
 pub use interface::{
@@ -14,3 +15,4 @@ pub use interface::{
     Purpose, RecordedDrift, StoredInstance, StoredStack,
 };
 pub(crate) use prepare::{ConfigurationSources, PreparedConfiguration};
+pub use stacks::StoredStacks;

@@ -31,7 +31,7 @@ pub(crate) mod prepare;
 pub(crate) mod reader;
 pub(crate) mod receive;
 pub(crate) mod renamed;
-mod replica;
+pub(crate) mod replica;
 pub(crate) mod revert;
 pub(crate) mod rollback;
 pub(crate) mod scaling;

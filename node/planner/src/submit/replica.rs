@@ -256,7 +256,7 @@ fn filter_declared(
     names.into_iter().filter(still_matches).collect()
 }
 
-fn current_stack(id: StackId, row: &StackRow) -> CurrentStack {
+pub(crate) fn current_stack(id: StackId, row: &StackRow) -> CurrentStack {
     let is_pending_change = |step: &PendingStep| {
         matches!(
             step,

@@ -9,6 +9,7 @@ use anneal_provider::Failure;
 
 use super::{ExistingObject, Resource};
 use crate::digest::digest;
+use crate::plan::storable;
 use crate::stored::ReplaceGuard;
 use crate::value::{Value, ValueExt as _};
 
@@ -48,6 +49,11 @@ impl Resource<'_> {
 
     fn request_digest(&self, config: &Value) -> String {
         let program = &self.session.program.executable.digest;
+        // A write-only value may differ at every attempt, and not even its digest may be stored.
+        let config = match self.is_hcl {
+            true => &storable(&self.schema.block, config),
+            false => config,
+        };
         digest([program.as_bytes(), config.to_json().to_string().as_bytes()])
     }
 }

@@ -1,6 +1,10 @@
 //! Computed provider configurations, and ephemeral and write-only values.
 
-use anneal_test_configurations::Project;
+use std::fs;
+use std::path::Path;
+
+use anneal_test_configurations::{Project, ROOT};
+use serde_json::json;
 
 #[test]
 fn provider_is_configured_from_a_resource() {
@@ -37,46 +41,271 @@ fn new_credentials_change_no_object() {
     assert_eq!(project.cloud.take_changes(), ["create a", "create b"]);
 }
 
-#[test]
-fn write_only_argument_is_accepted_only_while_null() {
-    let project = Project::new(
+const PASSWORD: &str = r#"
+    variable "password" {
+      type      = string
+      default   = null
+      ephemeral = true
+    }
+    resource "rehearsal_thing" "a" {
+      name     = "a"
+      password = var.password
+    }
+    output "length" { value = rehearsal_thing.a.password_length }"#;
+
+const APPLY_WITH_PASSWORD: [&str; 4] = ["apply", "--yes", "-var", "password=hunter2"];
+
+/// Creates a project whose provider, like real providers, sends a password only with other changes.
+fn with_password(source: &str) -> Project {
+    let project = Project::new(source).with_provider();
+    project.write("../mode", "keep_password");
+    project
+}
+
+/// Creates a project whose provider's token comes from `rehearsal_login` in a block of this `mode`.
+fn with_login(mode: &str) -> Project {
+    let project = Project::new(r#"resource "rehearsal_thing" "a" { name = "a" }"#);
+    project.install_provider("1.0.0", "REHEARSAL_LOGIN=1");
+    expire_token(&project, "first-secret");
+    let file = project.path("../login");
+    let providers = format!(
         r#"
-        variable "password" {
-          type      = string
-          default   = null
-          ephemeral = true
-        }
-        resource "rehearsal_thing" "a" {
-          name     = "a"
-          password = var.password
-        }"#,
-    )
-    .with_provider();
-    let text = project.fails(&["apply", "--yes", "-var", "password=hunter2"]);
-    assert!(
-        text.contains("a write-only argument") && !text.contains("hunter2"),
-        "{text}"
+        provider "rehearsal" {{ alias = "login" }}
+        {mode} "rehearsal_login" "this" {{
+          provider = rehearsal.login
+          file     = {file:?}
+        }}
+        locals {{ token = {mode}.rehearsal_login.this.token }}
+        provider "rehearsal" {{
+          endpoint = "@ENDPOINT@"
+          token    = local.token
+        }}"#
     );
-    assert!(project.cloud.names().is_empty());
-    project.apply();
-    assert_eq!(project.cloud.names(), ["a"]);
+    project.write("provider.tf", &providers);
+    project
+}
+
+fn expire_token(project: &Project, next: &str) {
+    project.write("../login", next);
+}
+
+/// Returns whether any file at or below `path` contains `text`.
+fn contains(path: &Path, text: &str) -> bool {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().any(|it| contains(&it.path(), text)),
+        Err(_) => {
+            path.is_file() && {
+                let bytes = fs::read(path).unwrap_or_default();
+                bytes.windows(text.len()).any(|it| it == text.as_bytes())
+            }
+        }
+    }
+}
+
+/// Asserts that neither the stack nor the host directory contains `secret`.
+fn assert_not_stored(project: &Project, secret: &str) {
+    let state = project.path(project.member.as_ref().map_or(".anneal", |_| "../member"));
+    assert!(contains(&state, "rehearsal_thing"), "the state is readable");
+    assert!(!contains(&state, secret), "the state contains {secret}");
+    assert!(!contains(&project.path("../host"), secret));
+}
+
+fn assert_no_drift(project: &Project) {
+    let out = project.ok(&["stack", "check", ROOT, "--report-only"]).out;
+    assert!(out.contains("0 drifted, 0 could not be read"), "{out}");
 }
 
 #[test]
-fn ephemeral_provider_argument_is_rejected() {
+fn write_only_value_reaches_only_the_provider() {
+    for project in [with_password(PASSWORD), with_password(PASSWORD).served()] {
+        let plan = project.plan_json(&APPLY_WITH_PASSWORD[2..]);
+        let applied = project.ok(&APPLY_WITH_PASSWORD);
+        assert_eq!(project.output("length"), 7);
+        let shown = project.ok(&["resource", "show", ROOT, "rehearsal_thing.a"]);
+        assert!(!format!("{plan} {applied:?} {shown:?}").contains("hunter2"));
+        assert_not_stored(&project, "hunter2");
+        assert_no_drift(&project);
+        project.destroy();
+        assert_eq!(project.cloud.take_changes(), ["create a", "delete a"]);
+    }
+}
+
+#[test]
+fn new_write_only_value_is_sent_only_with_another_change() {
+    let project = with_password(PASSWORD);
+    project.ok(&APPLY_WITH_PASSWORD);
+    let apply = ["apply", "--yes", "-var", "password=swordfish"];
+    assert!(project.ok(&apply).out.contains("No changes"));
+    assert_eq!(project.cloud.take_changes(), ["create a"]);
+    project.edit("password = var", "value = 2\npassword = var");
+    project.ok(&apply);
+    assert_eq!(project.cloud.take_changes(), ["update a"]);
+    assert_eq!(project.output("length"), 9);
+}
+
+#[test]
+fn write_only_value_in_a_module_uses_each_value_and_other_resources() {
+    let project = with_password(
+        r#"
+        variable "suffix" { default = "" }
+        resource "terraform_data" "seed" { input = "abc" }
+        module "user" {
+          source   = "./user"
+          for_each = toset(["x", "yy"])
+          prefix   = "${terraform_data.seed.output}${each.key}${var.suffix}"
+        }
+        output "lengths" { value = [for user in module.user : user.length] }"#,
+    );
+    project.write(
+        "user/main.tf",
+        r#"
+        variable "prefix" {}
+        ephemeral "rehearsal_token" "this" { name = var.prefix }
+        resource "rehearsal_thing" "this" {
+          for_each = { only = "!" }
+          name     = var.prefix
+          password = "${ephemeral.rehearsal_token.this.value}${each.value}"
+        }
+        output "length" { value = rehearsal_thing.this["only"].password_length }"#,
+    );
+    project.ok(&["apply", "--yes", "-var", "suffix=${s}"]);
+    let lengths = ["token of abcx${s}!".len(), "token of abcyy${s}!".len()];
+    assert_eq!(project.output("lengths"), json!(lengths));
+    assert_not_stored(&project, "token of abc");
+}
+
+#[test]
+fn ephemeral_resource_is_opened_once_for_an_apply_and_closed() {
+    let project = with_password(
+        r#"
+        ephemeral "rehearsal_token" "shared" { name = "shared" }
+        resource "rehearsal_thing" "a" {
+          count    = 5
+          name     = "a${count.index}"
+          password = ephemeral.rehearsal_token.shared.value
+        }"#,
+    );
+    project.apply();
+    // The reviewed plan and the repeated plan each open the resource too.
+    let calls = project.take_calls();
+    assert_eq!(calls["OpenEphemeralResource"], 3);
+    assert_eq!(calls["CloseEphemeralResource"], 3);
+}
+
+#[test]
+fn saved_plan_takes_its_ephemeral_variables_again() {
+    let source = format!("{PASSWORD}\nvariable \"zone\" {{ type = list(string) }}");
+    for project in [with_password(&source), with_password(&source).served()] {
+        project.write("../given.tfvars", "password = \"hunter2\"\nzone = [\"a\"]");
+        project.ok(&["plan", "-out=../saved", "-var-file=../given.tfvars"]);
+        assert!(!contains(&project.path("../saved"), "hunter2"));
+        let apply = ["apply", "--yes", "../saved", "-var", "password=swordfish"];
+        let text = project.fails(&apply[..3]);
+        assert!(text.contains("`password` must be set again"), "{text}");
+        let text = project.fails(&[&apply[..], &["-var", "zone=[]"]].concat());
+        assert!(text.contains("its variables"), "{text}");
+        project.ok(&apply);
+        assert_eq!(project.output("length"), 9);
+    }
+}
+
+#[test]
+fn lost_variable_stops_a_repair_until_the_next_apply() {
+    let project = with_password(PASSWORD);
+    project.ok(&[&APPLY_WITH_PASSWORD[..], &["--drift", "heal"]].concat());
+    project.cloud.remove("a");
+    let check = project.anneal().run(&["stack", "check", ROOT]);
+    let shown = project.anneal().run(&["stack", "show", ROOT]);
+    let text = format!("{check:?} {shown:?}");
+    assert!(text.contains("`password` is no longer in memory"), "{text}");
+    assert!(project.cloud.names().is_empty());
+    project.ok(&APPLY_WITH_PASSWORD);
+    assert_eq!(project.cloud.names(), ["a"]);
+    assert_eq!(project.output("length"), 7);
+}
+
+#[test]
+fn provisioner_combines_self_with_ephemeral_values() {
+    let project = with_password(
+        r#"
+        variable "password" { ephemeral = true }
+        ephemeral "rehearsal_token" "this" { name = "job" }
+        resource "rehearsal_thing" "a" {
+          name = "a"
+          provisioner "local-exec" {
+            command = "echo ${self.name} ${var.password} $TOKEN ${terraform.applying} | tee ../out"
+            environment = { TOKEN = ephemeral.rehearsal_token.this.value }
+          }
+        }"#,
+    );
+    let applied = project.ok(&APPLY_WITH_PASSWORD);
+    assert_eq!(project.read("../out"), "a hunter2 token of job true\n");
+    assert!(!format!("{applied:?}").contains("hunter2"));
+    assert_not_stored(&project, "hunter2");
+    assert_not_stored(&project, "token of job");
+}
+
+#[test]
+fn expired_token_is_read_again_and_changes_no_object() {
+    for mode in ["data", "ephemeral"] {
+        for project in [with_login(mode), with_login(mode).served()] {
+            project.apply();
+            expire_token(&project, "second-secret");
+            assert_no_drift(&project);
+            project.assert_no_changes();
+            expire_token(&project, "third-secret");
+            project.edit("name = \"a\"", "\nname = \"a\"\nvalue = 2\n");
+            project.apply();
+            assert_not_stored(&project, "second-secret");
+            if mode == "ephemeral" {
+                assert_not_stored(&project, "third-secret");
+            }
+            expire_token(&project, "fourth-secret");
+            project.destroy();
+            let changes = project.cloud.take_changes();
+            assert_eq!(changes, ["create a", "update a", "delete a"]);
+        }
+    }
+}
+
+#[test]
+fn token_that_expires_during_an_apply_is_renewed_once_for_all_resources() {
+    let project = with_login("data");
+    project.write(
+        "main.tf",
+        r#"
+        resource "rehearsal_thing" "first" {
+          name = "first"
+          provisioner "local-exec" { command = "printf second > ../login" }
+        }
+        resource "rehearsal_thing" "later" {
+          count = 8
+          name  = "${rehearsal_thing.first.id}-${count.index}"
+        }"#,
+    );
+    project.apply();
+    assert_eq!(project.cloud.names().len(), 9);
+    // The plan, the first call and the renewal each read the token.
+    assert_eq!(project.take_calls()["ReadDataSource"], 3);
+}
+
+#[test]
+fn provider_takes_an_ephemeral_variable_and_an_impure_function() {
     let project = Project::new(
         r#"
-        variable "token" { ephemeral = true }
+        variable "endpoint" { ephemeral = true }
         provider "rehearsal" {
-          endpoint = "@ENDPOINT@"
-          token    = var.token
+          endpoint = var.endpoint
+          token    = "session-${timestamp()}-${uuid()}"
         }
         resource "rehearsal_thing" "a" { name = "a" }"#,
     );
-    let text = project.fails(&["apply", "--yes", "-var", "token=hunter2"]);
-    assert!(
-        text.contains("an ephemeral value in a provider configuration"),
-        "{text}"
-    );
-    assert!(project.cloud.names().is_empty());
+    let endpoint = format!("endpoint={}", project.cloud.endpoint());
+    project.ok(&["apply", "--yes", "-var", &endpoint]);
+    assert_not_stored(&project, project.cloud.endpoint());
+    let check = (project.anneal()).run(&["stack", "check", ROOT, "--report-only"]);
+    let text = format!("{check:?}");
+    assert!(text.contains("`endpoint` is no longer in memory"), "{text}");
+    project.ok(&["destroy", "--yes", "-var", &endpoint]);
+    assert_eq!(project.cloud.take_changes(), ["create a", "delete a"]);
 }

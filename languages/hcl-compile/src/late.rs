@@ -1,0 +1,218 @@
+//! The stored description of late inputs: the values that a member evaluates from the stack's
+//! sources just before a provider call, because they must not be stored or because they expire.
+//!
+//! | late input | stored description |
+//! |---|---|
+//! | provider argument | a [`LateProvider`] under [`LATE_KEY`] in the hidden configuration |
+//! | write-only argument | its top-level name in [`LATE_MEMBER`] of the reserved property |
+//! | ephemeral value in a provisioner | an input whose resource starts with `$late/` |
+
+use std::collections::BTreeMap;
+
+use anneal_definition::body::TYPES_ATTRIBUTE;
+use anneal_definition::push_pointer;
+use anneal_hcl_config::address::InstanceAddress;
+use anneal_hcl_value::json::encode_type;
+use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use anneal_hcl_value::{Step, Value};
+use serde_json::{Value as Json, json};
+
+use crate::data::to_plain;
+
+/// The key of a [`LateProvider`], and the name of the stack's parameter for late inputs.
+pub const LATE_KEY: &str = "$late";
+
+/// The member of the reserved property that a resource has if the resource has late inputs.
+pub const LATE_MEMBER: &str = "late";
+
+/// The start of the resource name by which a provisioner references an ephemeral value.
+pub(crate) const VALUE_PREFIX: &str = "$late/";
+
+/// The attribute that holds such a value.
+pub(crate) const VALUE_ATTRIBUTE: &str = "value";
+
+/// The names, keys and indexes that lead to a part of a body.
+pub type LatePath = Vec<String>;
+
+/// The late parts of a provider configuration.
+#[derive(Debug, Default)]
+pub struct LateProvider {
+    /// The address of the provider instance.
+    pub provider: String,
+    /// The parts that are ephemeral, or that the plan did not know. They are stored as null.
+    pub required: Vec<LatePath>,
+    /// The credentials that come from data sources. Their planned values are stored as a fallback.
+    pub renewable: Vec<LatePath>,
+}
+
+impl LateProvider {
+    /// Returns `None` if `text` is not a stored description.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut json: Json = serde_json::from_str(text).ok()?;
+        Some(Self {
+            provider: json.get("provider")?.as_str()?.to_owned(),
+            required: serde_json::from_value(json["required"].take()).ok()?,
+            renewable: serde_json::from_value(json["renewable"].take()).ok()?,
+        })
+    }
+
+    /// Returns a single string, because each string of a hidden parameter is masked in messages.
+    pub(crate) fn to_text(&self) -> String {
+        let (required, renewable) = (&self.required, &self.renewable);
+        json!({ "provider": self.provider, "required": required, "renewable": renewable })
+            .to_string()
+    }
+
+    pub fn paths(&self) -> impl Iterator<Item = &LatePath> {
+        self.required.iter().chain(&self.renewable)
+    }
+}
+
+pub(crate) fn is_late_value(resource: &str) -> bool {
+    resource.starts_with(VALUE_PREFIX)
+}
+
+/// Returns the JSON pointer for a path.
+pub fn pointer(path: &[String]) -> String {
+    let mut pointer = String::new();
+    path.iter()
+        .for_each(|step| push_pointer(&mut pointer, step));
+    pointer
+}
+
+/// Converts a step to its form in a [`LatePath`].
+pub fn step_name(step: &Step) -> String {
+    match step {
+        Step::Attribute(name) | Step::Key(name) => name.to_string(),
+        Step::Index(index) => index.to_string(),
+    }
+}
+
+/// Converts a value to the JSON of properties and provider configurations.
+pub fn to_json(value: &Value) -> Json {
+    to_plain(value).to_json()
+}
+
+/// An input of a stored provisioner that stands for an ephemeral value.
+pub struct ProvisionerInput {
+    /// The path of the input's `value` within the list of provisioners.
+    pub path: LatePath,
+    /// The ephemeral resource. The type names `var` and `output` denote variables and outputs.
+    pub address: InstanceAddress,
+    is_type: bool,
+}
+
+impl ProvisionerInput {
+    /// Returns the ephemeral inputs in the value of `provisioners`.
+    pub fn find_all(provisioners: &Json) -> Vec<Self> {
+        let mut found = Vec::new();
+        for (position, provisioner) in provisioners.as_array().into_iter().flatten().enumerate() {
+            for block in ["arguments", "connection"] {
+                let inputs = provisioner[block]["inputs"]
+                    .as_array()
+                    .into_iter()
+                    .flatten();
+                found.extend(inputs.enumerate().filter_map(|(index, input)| {
+                    let name = input["resource"].as_str()?.strip_prefix(VALUE_PREFIX)?;
+                    let (position, index) = (position.to_string(), index.to_string());
+                    Some(Self {
+                        path: [&position, block, "inputs", &index, "value"]
+                            .map(String::from)
+                            .into(),
+                        address: InstanceAddress::from_resource_name(name)?,
+                        is_type: input["attribute"] == TYPES_ATTRIBUTE,
+                    })
+                }));
+            }
+        }
+        found
+    }
+
+    /// Returns the input's `value`, given the ephemeral value.
+    pub fn encode(&self, value: &Value) -> Json {
+        match self.is_type {
+            true => json!({ VALUE_ATTRIBUTE: encode_type(value.ty()) }),
+            false => to_json(value),
+        }
+    }
+}
+
+/// Returns the write-only values in the evaluated body `config` that are not null. An unknown block
+/// that may contain such a value counts as a whole.
+pub fn write_only_values<'v>(schema: &Block, config: &'v Value) -> Vec<(LatePath, &'v Value)> {
+    let mut search = Search::default();
+    search.object(&schema.attributes, &schema.blocks, config);
+    search.found
+}
+
+#[derive(Default)]
+struct Search<'v> {
+    path: LatePath,
+    found: Vec<(LatePath, &'v Value)>,
+}
+
+type Attributes = BTreeMap<String, Attribute>;
+type Blocks = BTreeMap<String, NestedBlock>;
+
+impl<'v> Search<'v> {
+    fn object(&mut self, attributes: &Attributes, blocks: &Blocks, object: &'v Value) {
+        for (name, value) in object.entries().iter().filter(|it| !it.1.is_null()) {
+            let (attribute, block) = (attributes.get(&**name), blocks.get(&**name));
+            if !attribute.is_some_and(has_write_only) && !block.is_some_and(is_write_only_parent) {
+                continue;
+            }
+            self.path.push(name.to_string());
+            match (attribute.map(|it| (it.write_only, &it.kind)), block) {
+                (
+                    Some((
+                        false,
+                        AttributeKind::Nested {
+                            nesting,
+                            attributes,
+                        },
+                    )),
+                    _,
+                ) if value.is_known() => {
+                    self.nested(*nesting, attributes, &Blocks::new(), value);
+                }
+                (_, Some(NestedBlock { nesting, block, .. })) if value.is_known() => {
+                    self.nested(*nesting, &block.attributes, &block.blocks, value);
+                }
+                _ => self.found.push((self.path.clone(), value)),
+            }
+            self.path.pop();
+        }
+    }
+
+    fn nested(
+        &mut self,
+        nesting: Nesting,
+        attributes: &Attributes,
+        blocks: &Blocks,
+        value: &'v Value,
+    ) {
+        if matches!(nesting, Nesting::Single | Nesting::Group) {
+            return self.object(attributes, blocks, value);
+        }
+        for (step, item) in value.steps() {
+            self.path.push(step_name(&step));
+            self.object(attributes, blocks, item);
+            self.path.pop();
+        }
+    }
+}
+
+/// Returns whether the attribute, or one of its nested attributes, is write-only.
+pub(crate) fn has_write_only(attribute: &Attribute) -> bool {
+    match &attribute.kind {
+        AttributeKind::Nested { attributes, .. } if !attribute.write_only => {
+            attributes.values().any(has_write_only)
+        }
+        _ => attribute.write_only,
+    }
+}
+
+fn is_write_only_parent(nested: &NestedBlock) -> bool {
+    nested.block.attributes.values().any(has_write_only)
+        || nested.block.blocks.values().any(is_write_only_parent)
+}

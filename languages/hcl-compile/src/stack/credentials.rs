@@ -1,0 +1,96 @@
+//! Recognizes the credentials and the late inputs in a provider configuration.
+
+use anneal_hcl_value::schema::Block;
+use anneal_hcl_value::{Type, Value};
+
+use crate::late::{LateProvider, step_name};
+
+/// Parts of the names of arguments that hold credentials. Many schemas do not mark these.
+const CREDENTIAL_WORDS: [&str; 13] = [
+    "_key",
+    "apikey",
+    "assume_role",
+    "auth_login",
+    "cert",
+    "client_id",
+    "credential",
+    "pass",
+    "profile",
+    "secret",
+    "token",
+    "user_name",
+    "username",
+];
+
+/// The credentials that select an account, and therefore keep their reviewed values.
+const ACCOUNT_WORDS: [&str; 2] = ["assume_role", "profile"];
+
+pub(super) fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
+    value.contains_marks()
+        || schema
+            .attributes
+            .get(name)
+            .is_some_and(|it| it.has_secrets())
+        || schema
+            .blocks
+            .get(name)
+            .is_some_and(|it| it.block.has_secrets())
+        || holds_credentials(name, value)
+}
+
+/// Judges by the name of a value, and by the names of its parts.
+fn holds_credentials(name: &str, value: &Value) -> bool {
+    if value.is_null() || value.as_bool().is_some() {
+        return false;
+    }
+    let name = name.to_lowercase();
+    CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
+        || value.items().iter().any(|item| holds_credentials("", item))
+        || value
+            .entries()
+            .iter()
+            .any(|(name, part)| holds_credentials(name, part))
+}
+
+/// Collects the late parts of a provider's argument.
+pub(super) struct LateParts<'a> {
+    pub(super) found: &'a mut LateProvider,
+    /// The path of the current part, which starts with the argument's name.
+    pub(super) path: Vec<String>,
+    /// Whether the argument's value comes from a data source, so that credentials may expire.
+    pub(super) reads_data: bool,
+}
+
+impl LateParts<'_> {
+    /// Returns `value` with null in place of the parts that cannot be stored.
+    pub(super) fn remove(&mut self, value: &Value, is_sensitive: bool) -> Value {
+        let is_storable = value.is_wholly_known() && !value.deep_marks().ephemeral;
+        // The elements of a set have no stable positions.
+        let is_set = matches!(value.ty(), Type::Set(_));
+        if !is_storable && (is_set || value.is_unknown() || value.marks().ephemeral) {
+            self.found.required.push(self.path.clone());
+            return Value::null(value.ty().clone());
+        }
+        let name = self
+            .path
+            .last()
+            .map_or_else(String::new, |it| it.to_lowercase());
+        let is_credential = match value.children().next() {
+            Some(_) if !is_set => is_sensitive,
+            _ if ACCOUNT_WORDS.iter().any(|word| name.contains(word)) => false,
+            _ => (is_sensitive && !value.is_null()) || holds_credentials(&name, value),
+        };
+        if is_storable && is_credential && self.reads_data {
+            self.found.renewable.push(self.path.clone());
+        }
+        if is_storable && (is_credential || is_set) {
+            return value.clone();
+        }
+        value.map_children(|step, part| {
+            self.path.push(step_name(&step));
+            let stored = self.remove(part, false);
+            self.path.pop();
+            stored
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds the nodes that are needed to evaluate an expression against the stored state.
+
+use std::collections::BTreeSet;
+
+use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_syntax::{Expr, Traversal};
+use anneal_hcl_value::Name;
+
+use super::{Graph, ModuleId, NodeId, NodeKind, Referent};
+use crate::body::Template;
+
+impl Graph<'_> {
+    /// Returns the nodes that `traversals` name in `module`.
+    pub(crate) fn referenced(&self, module: ModuleId, traversals: &[&Traversal]) -> Vec<NodeId> {
+        let node = |traversal: &&Traversal| match self.lookup(module, traversal).ok()?.0 {
+            Referent::Node(id) => Some(id),
+            Referent::Module(child) => {
+                let output = self.selected_output(child, traversal);
+                Some(output.unwrap_or(self.modules[child].close))
+            }
+            _ => None,
+        };
+        traversals.iter().filter_map(node).collect()
+    }
+
+    /// Returns `start` and the nodes from which their values are computed.
+    pub(crate) fn value_closure(&self, mut start: Vec<NodeId>) -> BTreeSet<NodeId> {
+        let mut closure = BTreeSet::new();
+        while let Some(id) = start.pop() {
+            if closure.insert(id) {
+                start.extend(self.value_dependencies(id));
+            }
+        }
+        closure
+    }
+
+    /// Omits the dependencies of a managed resource, whose value is stored, and the dependencies
+    /// that only `depends_on` adds.
+    fn value_dependencies(&self, id: NodeId) -> Vec<NodeId> {
+        let node = &self.nodes[id];
+        let module = &self.modules[node.module];
+        let referenced = match &node.kind {
+            _ if node.is_managed() => return vec![module.expand],
+            NodeKind::Close => {
+                let outputs = module.outputs.values().copied();
+                return outputs.chain([module.expand]).collect();
+            }
+            NodeKind::Expand => module.caller.map_or_else(Vec::new, |(parent, call)| {
+                self.referenced(parent, &traversals(call.repetition.expr()))
+            }),
+            NodeKind::Output(output) => self.referenced(node.module, &output.value.traversals()),
+            NodeKind::Resource(resource) => {
+                let mut all = resource.body.traversals();
+                all.extend(traversals(resource.block.repetition.expr()));
+                self.referenced(node.module, &all)
+            }
+            _ => Vec::new(),
+        };
+        let is_needed = |it: &NodeId| !node.awaited.contains(it) || referenced.contains(it);
+        let dependencies = node.dependencies.iter().copied();
+        dependencies.filter(is_needed).collect()
+    }
+
+    /// Returns the members of a body whose values come from a plugin's data source.
+    pub(crate) fn data_members(&self, module: ModuleId, body: &Template) -> BTreeSet<Name> {
+        let is_data = |id: &NodeId| {
+            self.nodes[*id].resource().is_some_and(|resource| {
+                let provider = &self.nodes[resource.provider].kind;
+                resource.block.address.mode == ResourceMode::Data
+                    && matches!(provider, NodeKind::Provider(it) if !it.address.provider.is_builtin())
+            })
+        };
+        let reads_data = |name: &&Name| {
+            let start = self.referenced(module, &body.traversals_of(|it| it == *name));
+            self.value_closure(start).iter().any(is_data)
+        };
+        body.names().filter(reads_data).cloned().collect()
+    }
+}
+
+fn traversals(expr: Option<&Expr>) -> Vec<&Traversal> {
+    expr.map(Expr::traversals).unwrap_or_default()
+}

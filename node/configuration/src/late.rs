@@ -1,0 +1,177 @@
+//! Evaluates late inputs from a stack's stored sources: ephemeral values, write-only arguments and
+//! credentials that expire. Their stored description is defined in [`anneal_hcl_compile::late`].
+//!
+//! The values exist only in the memory of this member, and belong to a single apply. Each ephemeral
+//! resource is opened once for an apply, so that all resources get the same generated password.
+
+mod evaluation;
+mod reads;
+mod session;
+mod settings;
+mod sources;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use anneal_definition::Limits;
+use anneal_hcl_config::InputValues;
+use anneal_hcl_host::providers::PluginPool;
+use anneal_planner::configuration::StoredStacks;
+use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
+
+use self::evaluation::{Evaluation, EvaluationError};
+use self::session::Session;
+pub(crate) use self::settings::{LateSettings, is_needed};
+
+/// How long the variables of an apply are kept while the apply is not committed.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+/// Idle time after which the ephemeral resources of a converged stack are closed.
+const CONVERGED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Idle time after which the ephemeral resources of an unfinished apply are closed. Longer than the
+/// slowest creates, so that their dependents and their retries get the same values.
+const UNFINISHED_IDLE_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
+
+/// The late inputs that this member evaluates. All methods block.
+pub struct LateInputs {
+    stacks: StoredStacks,
+    host_directory: PathBuf,
+    limits: Limits,
+    pool: PluginPool,
+    /// By [`LateSettings::apply`].
+    applies: Mutex<BTreeMap<String, Arc<Apply>>>,
+}
+
+/// The values of an apply.
+struct Apply {
+    stack: StackKey,
+    created: Instant,
+    /// The values of the ephemeral variables. Empty if this process did not plan the apply.
+    variables: Mutex<InputValues>,
+    /// Locked during an evaluation, so that concurrent requests share its reads.
+    session: Mutex<Session>,
+}
+
+enum StackKey {
+    /// The namespace and the name of a stack that may not exist yet.
+    Planned(String, String),
+    Stored(u64),
+}
+
+impl LateInputs {
+    pub fn new(stacks: StoredStacks, host_directory: PathBuf, limits: Limits) -> Self {
+        Self {
+            stacks,
+            host_directory,
+            limits,
+            pool: PluginPool::default(),
+            applies: Mutex::default(),
+        }
+    }
+
+    /// Returns the late arguments of a provider or a resource.
+    pub fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse {
+        match self.values(request) {
+            Ok(values) => LateInputResponse {
+                values: values.into_iter().collect(),
+                ..LateInputResponse::default()
+            },
+            Err(error) => LateInputResponse {
+                error: error.message,
+                is_permanent: error.is_permanent,
+                ..LateInputResponse::default()
+            },
+        }
+    }
+
+    /// Drops the values of replaced applies and deleted stacks, closes the ephemeral resources that
+    /// are no longer in use, and renews the others.
+    pub fn sweep(&self) {
+        let applies = lock(&self.applies).clone();
+        for (id, apply) in applies {
+            // A locked session is in use.
+            let Ok(mut session) = apply.session.try_lock() else {
+                continue;
+            };
+            let stack = match &apply.stack {
+                StackKey::Planned(namespace, name) => self.stacks.find(namespace, name),
+                StackKey::Stored(id) => Some(*id),
+            };
+            let Ok(parameters) = stack.map(|id| self.stacks.parameters(id)).transpose() else {
+                continue;
+            };
+            let settings = parameters.as_ref().and_then(LateSettings::read);
+            if let Some((settings, stack)) = settings.filter(|it| it.apply == id).zip(stack) {
+                session.is_committed = true;
+                session.maintain(
+                    match self.stacks.is_converged(stack) && !settings.continues {
+                        true => CONVERGED_IDLE_TIMEOUT,
+                        false => UNFINISHED_IDLE_TIMEOUT,
+                    },
+                );
+            } else if session.is_committed || apply.created.elapsed() > COMMIT_TIMEOUT {
+                session.close();
+                lock(&self.applies).remove(&id);
+            }
+        }
+    }
+
+    /// Closes all ephemeral resources.
+    pub fn close(&self) {
+        let applies = std::mem::take(&mut *lock(&self.applies));
+        for apply in applies.values() {
+            // A running evaluation closes its resources when it drops the last reference.
+            if let Ok(mut session) = apply.session.try_lock() {
+                session.close();
+            }
+        }
+    }
+
+    pub(crate) fn member_id(&self) -> u64 {
+        self.stacks.member_id()
+    }
+
+    /// Keeps the ephemeral variables of an apply that is about to be committed.
+    pub(crate) fn keep(&self, id: &str, namespace: &str, name: &str, variables: InputValues) {
+        let stack = StackKey::Planned(namespace.to_owned(), name.to_owned());
+        *lock(&self.apply(id, stack).variables) = variables;
+    }
+
+    fn apply(&self, id: &str, stack: StackKey) -> Arc<Apply> {
+        let mut applies = lock(&self.applies);
+        let apply = applies.entry(id.to_owned()).or_insert_with(|| {
+            Arc::new(Apply {
+                stack,
+                created: Instant::now(),
+                variables: Mutex::default(),
+                session: Mutex::default(),
+            })
+        });
+        Arc::clone(apply)
+    }
+
+    fn values(&self, request: &LateInputRequest) -> evaluation::Outcome {
+        let settings = LateSettings::read(&self.stacks.parameters(request.stack_id)?);
+        let settings = settings.ok_or_else(EvaluationError::undeclared)?;
+        let apply = self.apply(&settings.apply, StackKey::Stored(request.stack_id));
+        let mut session = lock(&apply.session);
+        session.is_committed = true;
+        let evaluation = Evaluation {
+            inputs: self,
+            request,
+            settings: &settings,
+            variables: lock(&apply.variables).clone(),
+        };
+        match request.provider.is_empty() {
+            true => session.resource(|reads| evaluation.run(reads)),
+            false => session.provider(request, |reads| evaluation.run(reads)),
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

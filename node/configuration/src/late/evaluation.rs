@@ -1,0 +1,282 @@
+//! Answers a single request for late inputs.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use anneal_definition::body::TERRAFORM_PROPERTY;
+use anneal_hcl_compile::late::{
+    LATE_MEMBER, LateProvider, ProvisionerInput, pointer, to_json, write_only_values,
+};
+use anneal_hcl_config::address::{InstanceAddress, ProviderConfigAddress};
+use anneal_hcl_config::{Config, InputValues};
+use anneal_hcl_host::files::{LocalHost, Phase};
+use anneal_hcl_host::providers::{PluginOptions, Plugins};
+use anneal_hcl_plan::{
+    Context, LateError, LateRequest, LateTarget, Options, ProviderInstance, Providers,
+    evaluate_late, resource_schema,
+};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::{Name, Value};
+use anneal_planner::submit::SubmitError;
+use anneal_proto::peer::v1::LateInputRequest;
+use serde_json::Value as Json;
+
+use super::reads::{LazyProviders, Reads};
+use super::sources::{self, StoredLoader};
+use super::{LateInputs, LateSettings};
+use crate::stored::{self, Stored};
+use crate::thread::on_large_stack;
+
+/// The JSON text of each value, by its JSON pointer.
+pub(super) type Outcome = Result<BTreeMap<String, String>, EvaluationError>;
+
+#[derive(Clone)]
+pub(super) struct EvaluationError {
+    pub(super) message: String,
+    pub(super) is_permanent: bool,
+}
+
+impl EvaluationError {
+    pub(super) fn undeclared() -> Self {
+        Self {
+            message: "the configuration no longer declares the block that supplies the ephemeral \
+                      or write-only values; restore the block and run `anneal apply` again"
+                .to_owned(),
+            is_permanent: true,
+        }
+    }
+
+    fn transient(reason: impl std::fmt::Display) -> Self {
+        Self {
+            message: format!(
+                "cannot evaluate the ephemeral, write-only or expiring values: {reason}"
+            ),
+            is_permanent: false,
+        }
+    }
+}
+
+impl From<SubmitError> for EvaluationError {
+    fn from(error: SubmitError) -> Self {
+        Self::transient(error)
+    }
+}
+
+impl From<Diagnostics> for EvaluationError {
+    /// Omits the source excerpt, which viewers of the stack's events may not see.
+    fn from(diagnostics: Diagnostics) -> Self {
+        let describe = |error: &Diagnostic| {
+            let span = error.span.as_ref().map(|span| format!("{span}: "));
+            format!(
+                "{}{}\n{}",
+                span.unwrap_or_default(),
+                error.summary,
+                error.detail
+            )
+        };
+        let first = diagnostics.iter().find(|it| it.is_error()).map(describe);
+        Self::transient(first.unwrap_or_default().trim_end())
+    }
+}
+
+impl From<LateError> for EvaluationError {
+    fn from(error: LateError) -> Self {
+        match error {
+            LateError::Undeclared => Self::undeclared(),
+            LateError::Failed(diagnostics) => diagnostics.into(),
+            LateError::LostVariable(name) => Self {
+                message: format!(
+                    "the value of the ephemeral variable `{name}` is no longer in memory; run \
+                     `anneal apply` again with the variable set"
+                ),
+                is_permanent: true,
+            },
+        }
+    }
+}
+
+pub(super) struct Evaluation<'a> {
+    pub(super) inputs: &'a LateInputs,
+    pub(super) request: &'a LateInputRequest,
+    pub(super) settings: &'a LateSettings,
+    /// The ephemeral variables that are in memory.
+    pub(super) variables: InputValues,
+}
+
+/// A loaded configuration with the stack's objects.
+struct Evaluator<'a> {
+    context: Context<'a>,
+    options: Options,
+    objects: BTreeMap<InstanceAddress, Value>,
+    lost_variables: BTreeSet<Name>,
+}
+
+impl Evaluation<'_> {
+    pub(super) fn run(&self, reads: &mut Reads) -> Outcome {
+        on_large_stack(&self.inputs.limits, || self.evaluate(reads))?
+    }
+
+    fn evaluate(&self, reads: &mut Reads) -> Outcome {
+        let settings = self.settings;
+        let (stack, files) = self.inputs.stacks.read(self.request.stack_id)?;
+        let host =
+            LocalHost::new(&settings.directory, Phase::Console).with_plan_time(settings.time);
+        let (mut loader, mut errors) = (
+            StoredLoader {
+                files: &files,
+                settings,
+            },
+            Vec::new(),
+        );
+        let (sources, workspace) = ([sources::variables(&stack.parameters)], &settings.workspace);
+        let loaded = anneal_hcl_config::load(&mut loader, &sources, &host, workspace, &mut errors);
+        let mut loaded = loaded.ok_or(errors)?;
+        loaded.inputs.extend(self.variables.clone());
+        let providers = LazyProviders {
+            plugins: Arc::new(self.plugins(&loaded.config)?),
+            reads: RefCell::new(reads),
+            remote_states: &settings.remote_states,
+            pins: self.request.provider.is_empty(),
+            unconfigured: RefCell::default(),
+        };
+        let given = settings
+            .variables
+            .iter()
+            .map(|name| Name::from(name.as_str()));
+        let evaluator = Evaluator {
+            context: Context {
+                config: &loaded.config,
+                providers: &providers,
+                host: &host,
+                workspace,
+                cwd: &settings.cwd,
+            },
+            objects: objects(&Stored::new(&stack), &providers)?,
+            lost_variables: given
+                .filter(|it| !self.variables.contains_key(it))
+                .collect(),
+            options: Options {
+                variables: loaded.inputs,
+                ..Options::default()
+            },
+        };
+        match self.request.provider.is_empty() {
+            true => evaluator.resource(self.request),
+            false => evaluator.provider(&self.request.provider),
+        }
+    }
+
+    fn plugins(&self, config: &Config) -> Result<Plugins, Diagnostics> {
+        // Only the member that planned the revision has the working directory.
+        let directory = Some(Path::new(&self.settings.directory)).filter(|it| it.is_dir());
+        let options = PluginOptions {
+            host_dir: self.inputs.host_directory.clone(),
+            ..PluginOptions::for_directory(directory.unwrap_or(Path::new("/")))
+        };
+        let requirements = config.provider_requirements();
+        let programs = requirements.keys().map(|provider| {
+            let program = self.settings.programs.get(&provider.to_string());
+            (provider.clone(), program.cloned())
+        });
+        (self.inputs.pool).plugins(&requirements, &programs.collect(), &options)
+    }
+}
+
+/// Returns the value of each managed instance. An instance that awaits its deletion is left out,
+/// unless its whole block was removed, as in a destroy.
+fn objects(
+    stored: &Stored<'_>,
+    providers: &dyn Providers,
+) -> Result<BTreeMap<InstanceAddress, Value>, Diagnostics> {
+    let mut state = stored.state()?;
+    stored::assign_types(&mut state, stored, providers);
+    let declared = stored.stack.declared.iter();
+    let declared = declared.filter_map(|name| stored::managed_address(name));
+    let mut objects: BTreeMap<_, _> = declared.map(|it| (it, Value::dynamic())).collect();
+    let blocks: BTreeSet<_> = objects.keys().map(InstanceAddress::abs_resource).collect();
+    for (address, object) in state.resources {
+        if objects.contains_key(&address) || !blocks.contains(&address.abs_resource()) {
+            objects.insert(address, object.value);
+        }
+    }
+    Ok(objects)
+}
+
+impl Evaluator<'_> {
+    fn evaluate(&self, target: LateTarget) -> Result<Value, LateError> {
+        let request = LateRequest {
+            target,
+            objects: self.objects.clone(),
+            lost_variables: self.lost_variables.clone(),
+        };
+        evaluate_late(self.context, &self.options, &request)
+    }
+
+    fn provider(&self, description: &str) -> Outcome {
+        let late = LateProvider::parse(description).ok_or(LateError::Undeclared)?;
+        let address = ProviderConfigAddress::parse_instance(&late.provider);
+        let (config, key) = address.map_err(|_| LateError::Undeclared)?;
+        let names = late
+            .paths()
+            .filter_map(|path| Some(path.first()?.as_str().into()));
+        let target = LateTarget::Provider(ProviderInstance { config, key }, names.collect());
+        let arguments = self.evaluate(target)?;
+        let values = late.paths().map(|path| {
+            let value = path.iter().try_fold(&arguments, |value, step| {
+                let element = || value.items().get(step.parse::<usize>().ok()?);
+                (value.is_unknown().then_some(value)).or_else(|| value.get(step).or_else(element))
+            });
+            entry(path, value.ok_or(LateError::Undeclared)?, to_json)
+        });
+        values.collect()
+    }
+
+    fn resource(&self, request: &LateInputRequest) -> Outcome {
+        let metadata: Json = serde_json::from_str(&request.metadata).unwrap_or_default();
+        let names = metadata[LATE_MEMBER].as_array().into_iter().flatten();
+        let names: Vec<Name> = names.filter_map(|it| Some(it.as_str()?.into())).collect();
+        let mut values = match names.is_empty() {
+            true => BTreeMap::new(),
+            false => self.write_only(&request.resource, names)?,
+        };
+        for input in ProvisionerInput::find_all(&metadata["provisioners"]) {
+            let value = self.evaluate(LateTarget::Value(input.address.clone()))?;
+            let list = [TERRAFORM_PROPERTY, "provisioners"].map(String::from);
+            let path = [&list[..], &input.path].concat();
+            values.extend([entry(&path, &value, |value| input.encode(value))?]);
+        }
+        Ok(values)
+    }
+
+    fn write_only(&self, resource: &str, names: Vec<Name>) -> Outcome {
+        let address = stored::managed_address(resource).ok_or(LateError::Undeclared)?;
+        let (config, declaration) = (self.context.config, address.config_resource());
+        let declared = (config.module(&declaration.module)).zip(config.resource(&declaration));
+        let (node, block) = declared.ok_or(LateError::Undeclared)?;
+        let provider = node.module.provider_address(&block.local_provider().name);
+        let (mode, type_name) = (address.resource.mode, &address.resource.type_name);
+        let schema = resource_schema(self.context.providers, &provider, mode, type_name);
+        let schema = schema.map_err(EvaluationError::transient)?;
+        let schema = schema.ok_or(LateError::Undeclared)?;
+        let arguments = self.evaluate(LateTarget::Arguments(address, names))?;
+        let values = write_only_values(&schema.block, &arguments).into_iter();
+        values
+            .map(|(path, value)| entry(&path, value, to_json))
+            .collect()
+    }
+}
+
+/// Returns the JSON pointer and the JSON text of a value, which must be known.
+fn entry(
+    path: &[String],
+    value: &Value,
+    encode: impl FnOnce(&Value) -> Json,
+) -> Result<(String, String), EvaluationError> {
+    if !value.is_wholly_known() {
+        let reason = format!("`{}` depends on a value that is not known", path.join("."));
+        return Err(EvaluationError::transient(reason));
+    }
+    Ok((pointer(path), encode(value).to_string()))
+}

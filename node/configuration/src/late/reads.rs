@@ -1,0 +1,205 @@
+//! Shares the results of data sources and ephemeral resources between the evaluations of an apply.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::slice;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anneal_hcl_config::address::{InstanceAddress, ProviderAddress, ResourceMode};
+use anneal_hcl_host::providers::Plugins;
+use anneal_hcl_plan::{
+    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
+    Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
+};
+use anneal_hcl_value::schema::{FunctionSchema, Schema};
+use anneal_hcl_value::{Type, Value, json};
+
+/// How long the result of a data source is reused. The shortest common tokens, those of EKS, are
+/// valid for 15 minutes.
+pub(super) const DATA_LIFETIME: Duration = Duration::from_secs(2 * 60);
+
+/// Number of replaced plugins whose ephemeral resources stay open for the calls that still run.
+const MAX_RETIRED: usize = 4;
+
+/// The results of earlier reads. Dropping this value closes the ephemeral resources, and blocks.
+#[derive(Default)]
+pub(super) struct Reads {
+    results: BTreeMap<InstanceAddress, ReadResult>,
+    retired: VecDeque<Arc<Plugins>>,
+}
+
+struct ReadResult {
+    config: Value,
+    value: Value,
+    time: Instant,
+    /// The plugins that keep an ephemeral resource open. `None` for a data source.
+    owner: Option<Arc<Plugins>>,
+    /// Whether a resource has used the value, which must then stay the same for other resources.
+    is_pinned: bool,
+}
+
+impl Reads {
+    /// Makes the next evaluation read again whatever may hold expired credentials.
+    pub(super) fn expire_credentials(&mut self) {
+        let expired = (self.results).extract_if(.., |_, it| !it.is_pinned || it.owner.is_none());
+        let owners: Vec<_> = expired.filter_map(|(_, result)| result.owner).collect();
+        owners.into_iter().for_each(|owner| self.retire(owner));
+    }
+
+    fn retire(&mut self, owner: Arc<Plugins>) {
+        if !self.retired.iter().any(|it| Arc::ptr_eq(it, &owner)) {
+            self.retired.push_back(owner);
+        }
+        if self.retired.len() > MAX_RETIRED {
+            self.retired.pop_front();
+        }
+    }
+
+    fn reuse(&mut self, request: &ReadRequest, pins: bool) -> Option<Value> {
+        let result = self.results.get_mut(&request.address).filter(|it| {
+            it.config == request.config && (it.owner.is_some() || it.time.elapsed() < DATA_LIFETIME)
+        })?;
+        result.is_pinned |= pins;
+        Some(result.value.clone())
+    }
+}
+
+/// The providers of an evaluation. A plugin is configured only if a result cannot be reused.
+pub(super) struct LazyProviders<'a> {
+    pub(super) plugins: Arc<Plugins>,
+    pub(super) reads: RefCell<&'a mut Reads>,
+    pub(super) remote_states: &'a BTreeMap<String, String>,
+    /// Whether the evaluation is for a resource, and not for a provider.
+    pub(super) pins: bool,
+    pub(super) unconfigured: RefCell<BTreeMap<ProviderInstance, Value>>,
+}
+
+impl LazyProviders<'_> {
+    fn read_one(&self, request: &ReadRequest) -> Response<Value> {
+        if request.provider.config.provider.is_builtin() {
+            let text = self.remote_states.get(&request.address.to_string());
+            let value = text.and_then(|text| json::decode_typed(text, &Type::Dynamic).ok());
+            return Response::ok(value.unwrap_or_else(Value::dynamic));
+        }
+        let mut reads = self.reads.borrow_mut();
+        if let Some(value) = reads.reuse(request, self.pins) {
+            return Response::ok(value);
+        }
+        if let Some(config) = self.unconfigured.borrow_mut().remove(&request.provider)
+            && let Response {
+                value: None,
+                diagnostics,
+            } = self.plugins.configure(&request.provider, &config)
+        {
+            return Response {
+                value: None,
+                diagnostics,
+            };
+        }
+        let response = self.plugins.read(slice::from_ref(request)).pop();
+        let response = response.unwrap_or_else(unsupported);
+        if let Some(value) = &response.value {
+            let is_ephemeral = request.address.resource.mode == ResourceMode::Ephemeral;
+            let result = ReadResult {
+                config: request.config.clone(),
+                value: value.clone(),
+                time: Instant::now(),
+                owner: is_ephemeral.then(|| Arc::clone(&self.plugins)),
+                is_pinned: self.pins,
+            };
+            let replaced = reads.results.insert(request.address.clone(), result);
+            if let Some(owner) = replaced.and_then(|it| it.owner) {
+                reads.retire(owner);
+            }
+        }
+        response
+    }
+}
+
+/// The response to a request about a managed object, which an evaluation never sends.
+fn unsupported<T>() -> Response<T> {
+    Response {
+        value: None,
+        diagnostics: Vec::new(),
+    }
+}
+
+impl Providers for LazyProviders<'_> {
+    fn read(&self, requests: &[ReadRequest]) -> Vec<Response<Value>> {
+        requests.iter().map(|it| self.read_one(it)).collect()
+    }
+
+    fn configure(&self, instance: &ProviderInstance, config: &Value) -> Response<()> {
+        (self.unconfigured.borrow_mut()).insert(instance.clone(), config.clone());
+        Response::ok(())
+    }
+
+    /// The plan has validated the provider's block.
+    fn validate_provider(&self, _provider: &ProviderAddress, _config: &Value) -> Response<()> {
+        Response::ok(())
+    }
+
+    /// The plan has validated the blocks.
+    fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {
+        requests.iter().map(|_| Response::ok(())).collect()
+    }
+
+    fn provider_schema(&self, provider: &ProviderAddress) -> Result<Arc<Schema>, String> {
+        self.plugins.provider_schema(provider)
+    }
+
+    fn meta_schema(&self, provider: &ProviderAddress) -> Result<Option<Arc<Schema>>, String> {
+        self.plugins.meta_schema(provider)
+    }
+
+    fn resource_schema(
+        &self,
+        provider: &ProviderAddress,
+        mode: ResourceMode,
+        type_name: &str,
+    ) -> Result<Option<Arc<Schema>>, String> {
+        self.plugins.resource_schema(provider, mode, type_name)
+    }
+
+    fn resource_types(&self, provider: &ProviderAddress, mode: ResourceMode) -> Vec<String> {
+        self.plugins.resource_types(provider, mode)
+    }
+
+    fn function_schema(
+        &self,
+        provider: &ProviderAddress,
+        name: &str,
+    ) -> Result<Option<Arc<FunctionSchema>>, String> {
+        self.plugins.function_schema(provider, name)
+    }
+
+    fn call_function(
+        &self,
+        provider: &ProviderAddress,
+        name: &str,
+        arguments: &[Value],
+    ) -> Result<Value, String> {
+        self.plugins.call_function(provider, name, arguments)
+    }
+
+    fn upgrade(&self, requests: &[UpgradeRequest]) -> Vec<Response<Value>> {
+        requests.iter().map(|_| unsupported()).collect()
+    }
+
+    fn refresh(&self, requests: &[RefreshRequest]) -> Vec<Response<ProviderObject>> {
+        requests.iter().map(|_| unsupported()).collect()
+    }
+
+    fn plan(&self, requests: &[PlanRequest]) -> Vec<Response<PlannedObject>> {
+        requests.iter().map(|_| unsupported()).collect()
+    }
+
+    fn import(&self, requests: &[ImportRequest]) -> Vec<Response<ProviderObject>> {
+        requests.iter().map(|_| unsupported()).collect()
+    }
+
+    fn move_state(&self, _request: &MoveRequest) -> Response<ProviderObject> {
+        unsupported()
+    }
+}

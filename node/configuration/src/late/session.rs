@@ -1,0 +1,78 @@
+//! Decides how long the evaluated values of an apply are reused.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anneal_proto::peer::v1::LateInputRequest;
+
+use super::evaluation::Outcome;
+use super::reads::{DATA_LIFETIME, Reads};
+
+/// How long a failure to evaluate a provider's arguments is reused.
+const FAILURE_LIFETIME: Duration = Duration::from_secs(2);
+
+/// Minimum time between the renewals that failed calls cause. Most failures have other causes, and
+/// each new token starts a plugin process.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(super) struct Session {
+    /// Whether the apply has been seen as the stack's current revision.
+    pub(super) is_committed: bool,
+    reads: Reads,
+    /// The late arguments of each provider with their expiry time, by their description.
+    providers: BTreeMap<String, (Outcome, Instant)>,
+    used: Option<Instant>,
+    renewed: Option<Instant>,
+}
+
+impl Session {
+    /// Evaluates the late arguments of a resource.
+    pub(super) fn resource(&mut self, evaluate: impl FnOnce(&mut Reads) -> Outcome) -> Outcome {
+        let outcome = evaluate(&mut self.reads);
+        self.used = Some(Instant::now());
+        outcome
+    }
+
+    /// Returns the late arguments of a provider, and evaluates them if necessary.
+    pub(super) fn provider(
+        &mut self,
+        request: &LateInputRequest,
+        evaluate: impl FnOnce(&mut Reads) -> Outcome,
+    ) -> Outcome {
+        let now = Instant::now();
+        self.used = Some(now);
+        if request.renew && self.renewed.is_none_or(|at| now > at + RENEWAL_INTERVAL) {
+            self.renewed = Some(now);
+            self.providers.clear();
+            self.reads.expire_credentials();
+        }
+        if let Some((outcome, _)) = self
+            .providers
+            .get(&request.provider)
+            .filter(|it| now < it.1)
+        {
+            return outcome.clone();
+        }
+        let outcome = self.resource(evaluate);
+        let lifetime = outcome.as_ref().map_or(FAILURE_LIFETIME, |_| DATA_LIFETIME);
+        let cached = (outcome.clone(), Instant::now() + lifetime);
+        self.providers.insert(request.provider.clone(), cached);
+        outcome
+    }
+
+    /// Closes the session if it has been idle for `timeout`.
+    pub(super) fn maintain(&mut self, timeout: Duration) {
+        if self.used.is_some_and(|used| used.elapsed() > timeout) {
+            self.close();
+        }
+    }
+
+    /// Closes the ephemeral resources, and forgets all values.
+    pub(super) fn close(&mut self) {
+        *self = Self {
+            is_committed: self.is_committed,
+            ..Self::default()
+        };
+    }
+}

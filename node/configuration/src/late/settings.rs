@@ -1,0 +1,74 @@
+//! The hidden parameter from which a member evaluates the late inputs of a revision.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_definition::{ParameterValue, ParameterValues};
+use anneal_hcl_compile::late::LATE_KEY;
+use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_plan::Plan;
+use anneal_hcl_value::{Type, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+/// The inputs of a plan that the head and the other parameters lack. **The format is stored.**
+#[derive(Deserialize, Serialize)]
+pub(crate) struct LateSettings {
+    /// A random id. The later plans of an apply that defers blocks have the same id.
+    pub(crate) apply: String,
+    /// Whether the plan has deferred blocks.
+    pub(crate) continues: bool,
+    /// The member that planned the revision. Engines send their requests to this member.
+    pub(crate) member: u64,
+    /// The names of the ephemeral variables that were set.
+    pub(crate) variables: BTreeSet<String>,
+    /// The root module on the member's host.
+    pub(crate) directory: String,
+    pub(crate) cwd: String,
+    pub(crate) workspace: String,
+    /// The result of `plantimestamp`, in seconds since the Unix epoch.
+    pub(crate) time: i64,
+    /// The directory and the package of each installed module, by its key.
+    pub(crate) modules: BTreeMap<String, (String, String)>,
+    /// The selected plugin of each provider, by its address.
+    pub(crate) programs: BTreeMap<String, Json>,
+    /// The typed JSON of each `terraform_remote_state`, by its address. Only a plan may read the
+    /// outputs of other stacks, with the permissions of its submitter.
+    pub(crate) remote_states: BTreeMap<String, String>,
+}
+
+impl LateSettings {
+    pub(crate) fn read(parameters: &ParameterValues) -> Option<Self> {
+        serde_json::from_str(parameters.get(LATE_KEY)?.value.as_str()?).ok()
+    }
+
+    /// Stores a single string, because each string of a hidden parameter is masked in messages.
+    pub(crate) fn store(&self, parameters: &mut ParameterValues) {
+        let parameter = ParameterValue {
+            value: serde_json::json!(self).to_string().into(),
+            hidden: true,
+            given: false,
+        };
+        parameters.insert(LATE_KEY.to_owned(), parameter);
+    }
+
+    pub(crate) fn remote_states(plan: &Plan) -> BTreeMap<String, String> {
+        let objects = plan.prior_state.resources.iter();
+        let states = objects.filter(|(address, object)| {
+            address.resource.mode == ResourceMode::Data
+                && object.provider.config.provider.is_builtin()
+        });
+        let encoded = states.filter_map(|(address, object)| {
+            let text = json::encode_typed(&object.value.unmark_deep().0, &Type::Dynamic);
+            Some((address.to_string(), text.ok()?))
+        });
+        encoded.collect()
+    }
+}
+
+/// Returns whether a new revision needs the settings. Retained definitions, and the objects of
+/// earlier provider configurations, may have late inputs that the new declaration lacks.
+pub(crate) fn is_needed(new: &ParameterValues, old: &ParameterValues, retains: bool) -> bool {
+    new.contains_key(LATE_KEY)
+        || (retains && old.contains_key(LATE_KEY))
+        || old.values().any(|it| it.value.get(LATE_KEY).is_some())
+}

@@ -1,0 +1,48 @@
+//! Loads a configuration from the sources and the variables that its stack stores.
+
+use anneal_definition::{Files, ParameterValues};
+use anneal_hcl_config::{InputSource, ModuleLoader, ModuleLocation, ModuleRequest, select_files};
+use anneal_hcl_syntax::{Diagnostic, Source};
+use serde_json::{Map, Value as Json};
+
+use super::LateSettings;
+
+pub(super) struct StoredLoader<'a> {
+    pub(super) files: &'a Files,
+    pub(super) settings: &'a LateSettings,
+}
+
+impl ModuleLoader for StoredLoader<'_> {
+    fn read(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
+        let prefix = match directory {
+            "." => String::new(),
+            _ => format!("{directory}/"),
+        };
+        let names = self.files.keys().filter_map(|it| it.strip_prefix(&prefix));
+        let selected = select_files(names.filter(|name| !name.contains('/')));
+        let sources = selected.into_iter().filter_map(|name| {
+            let path = format!("{prefix}{name}");
+            let text = String::from_utf8_lossy(self.files.get(&path)?).into_owned();
+            Some(Source::new(path, text))
+        });
+        Ok(sources.collect())
+    }
+
+    fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {
+        let key = request.path.manifest_key();
+        let module = self.settings.modules.get(&key).cloned();
+        let (directory, package) =
+            module.ok_or_else(|| Diagnostic::error(format!("module `{key}` is not stored")))?;
+        Ok(ModuleLocation { directory, package })
+    }
+}
+
+/// Returns a source that sets the root variables that do not have their default values.
+pub(super) fn variables(parameters: &ParameterValues) -> InputSource {
+    let given = (parameters.iter()).filter(|(name, it)| it.given && !name.starts_with('$'));
+    let values: Map<_, _> = given
+        .map(|(name, it)| (name.clone(), it.value.clone()))
+        .collect();
+    let text = Json::Object(values).to_string();
+    InputSource::File(Source::new("stored.tfvars.json", text))
+}

@@ -1,0 +1,57 @@
+//! Records what a member needs to evaluate the late inputs of a plan.
+
+use anneal_hcl_config::{InputValues, Loaded};
+use anneal_hcl_plan::Plan;
+
+use super::changes::Changes;
+use super::{Run, Session};
+use crate::late::{self, LateInputs, LateSettings};
+use crate::record::Record;
+
+/// Returns the values that were given to ephemeral variables.
+pub(super) fn ephemeral_variables(loaded: &Loaded) -> InputValues {
+    let declared = &loaded.config.root().module.variables;
+    let mut inputs = loaded.inputs.clone();
+    inputs.retain(|name, _| declared.get(name).is_some_and(|it| it.ephemeral));
+    inputs
+}
+
+impl Run<'_> {
+    /// Adds the settings for late inputs to the declaration, if the stack has late inputs.
+    pub(super) fn store_late(
+        &self,
+        session: &Session<'_>,
+        plan: &Plan,
+        record: &Record,
+        changes: &mut Changes,
+    ) -> Option<LateSettings> {
+        let new = &mut changes.compiled.as_mut()?.parameters;
+        let old = &session.stored.stack.parameters;
+        if !late::is_needed(new, old, !changes.retained.is_empty()) {
+            return None;
+        }
+        let unfinished = LateSettings::read(old).filter(|earlier| earlier.continues);
+        let fresh = || blake3::keyed_hash(&record.seed(), b"late inputs").to_string();
+        let modules = self.configuration.modules.iter().cloned();
+        let programs = session.programs.iter();
+        let settings = LateSettings {
+            apply: unfinished.map_or_else(fresh, |earlier| earlier.apply),
+            continues: !plan.deferred.is_empty(),
+            member: self.late.map_or(0, LateInputs::member_id),
+            variables: record.ephemeral_variables.iter().cloned().collect(),
+            directory: self.directory.apply_root.clone(),
+            cwd: session.context.cwd.to_owned(),
+            workspace: session.context.workspace.to_owned(),
+            time: record.time,
+            modules: modules
+                .map(|it| (it.key, (it.directory, it.package)))
+                .collect(),
+            programs: programs
+                .map(|it| (it.0.to_string(), it.1.clone()))
+                .collect(),
+            remote_states: LateSettings::remote_states(plan),
+        };
+        settings.store(new);
+        Some(settings)
+    }
+}

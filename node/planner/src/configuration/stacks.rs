@@ -1,0 +1,61 @@
+//! Read access to the stored stacks of configurations, for the evaluation of late inputs.
+
+use anneal_definition::{Files, ParameterValues};
+use anneal_statemachine::id::StackId;
+use anneal_store::replica::Replica;
+
+use super::{StoredStack, stored};
+use crate::submit::{
+    CurrentStack, StackReader as _, SubmitError, prepare::stored_parameters,
+    replica::current_stack, stored_head,
+};
+
+/// The stacks in a member's replica.
+pub struct StoredStacks(Replica);
+
+impl StoredStacks {
+    pub fn new(replica: Replica) -> Self {
+        Self(replica)
+    }
+
+    pub fn member_id(&self) -> u64 {
+        self.0.member_id()
+    }
+
+    /// Returns the id of a stack, if the stack exists.
+    pub fn find(&self, namespace: &str, name: &str) -> Option<u64> {
+        self.0.stack(namespace, name).map(|stack| stack.id.0)
+    }
+
+    pub fn is_converged(&self, id: u64) -> bool {
+        self.0.is_converged(StackId(id))
+    }
+
+    /// Returns the parameters of the current revision. A deleted stack has none.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if storage cannot be read.
+    pub fn parameters(&self, id: u64) -> Result<ParameterValues, SubmitError> {
+        let parameters = self.current(id).map(|it| stored_parameters(&self.0, &it));
+        parameters.unwrap_or_else(|| Ok(ParameterValues::new()))
+    }
+
+    /// Returns the current revision of a stack, with its objects and its source files.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if storage cannot be read, or if the stack changes meanwhile.
+    pub fn read(&self, id: u64) -> Result<(StoredStack, Files), SubmitError> {
+        let current = self.current(id).ok_or_else(SubmitError::stack_changed)?;
+        let head = current.head.map(|digest| stored_head(&self.0, digest));
+        let files = head.transpose()?.unwrap_or_default().files.into_iter();
+        let files = files.map(|file| (file.path, file.content[..].into()));
+        Ok((stored::read(&self.0, &current)?, files.collect()))
+    }
+
+    fn current(&self, id: u64) -> Option<CurrentStack> {
+        let id = StackId(id);
+        (self.0).read(|state| Some(current_stack(id, state.stack(id)?.row)))
+    }
+}

@@ -1,0 +1,294 @@
+//! Adds late inputs to the calls of the provider for plugin types.
+
+use std::sync::Arc;
+
+use anneal_proto::peer::v1::LateInputRequest;
+use anneal_provider::{
+    AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
+    FailureEffect, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+    PropertyPath, Provider, ReadRequest, TERRAFORM_PROPERTY, TypeSchema, Values,
+};
+use anneal_resource::secrets::{masked, texts_of};
+use async_trait::async_trait;
+use serde_json::Value as Json;
+
+use super::LATE_KEY;
+use super::relay::{LateValues, Relay};
+
+/// The member of the reserved property that a resource has if the resource has late inputs.
+const LATE_MEMBER: &str = "late";
+
+pub(super) struct LateProvider {
+    pub(super) inner: Arc<dyn Provider>,
+    pub(super) relay: Relay,
+}
+
+/// A call's context, with the late arguments of its provider.
+struct Configured {
+    ctx: CallContext,
+    values: LateValues,
+    /// The reason why the call uses the credentials that were stored with the plan.
+    fallback: Option<Failure>,
+}
+
+/// A resource's properties, with its late arguments.
+#[derive(Default)]
+struct Completed {
+    /// `None` if the resource has no late arguments.
+    properties: Option<Values>,
+    values: LateValues,
+}
+
+impl LateProvider {
+    /// Adds the write-only arguments to `properties`. Only a create runs provisioners.
+    async fn complete(
+        &self,
+        ctx: &CallContext,
+        properties: Option<&Values>,
+        is_create: bool,
+    ) -> Result<Completed, Failure> {
+        let metadata = properties.and_then(|it| it.get(TERRAFORM_PROPERTY));
+        let metadata = metadata.filter(|it| it.get(LATE_MEMBER).is_some());
+        let Some((properties, metadata)) = properties.zip(metadata) else {
+            return Ok(Completed::default());
+        };
+        let metadata = match is_create {
+            true => metadata.to_string(),
+            false => serde_json::json!({ LATE_MEMBER: metadata[LATE_MEMBER] }).to_string(),
+        };
+        let request = LateInputRequest {
+            resource: ctx.resource.to_string(),
+            metadata,
+            ..LateInputRequest::default()
+        };
+        let values = self
+            .relay
+            .request(self.relay.stack_of(ctx)?, request)
+            .await?;
+        let mut properties = Json::Object(properties.clone());
+        insert_all(&mut properties, &values);
+        Ok(Completed {
+            properties: properties.as_object_mut().map(std::mem::take),
+            values,
+        })
+    }
+
+    /// Runs `call` with the provider's late arguments. A call that fails without side effects is
+    /// repeated once if newer credentials are available.
+    async fn call<T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        ctx: &CallContext,
+        arguments: &[(String, Json)],
+        call: impl Fn(CallContext) -> F,
+    ) -> Result<T, Failure> {
+        let Some(first) = Configured::new(&self.relay, ctx, false).await? else {
+            return call(ctx.clone()).await.map_err(|it| redact(it, arguments));
+        };
+        let failure = match call(first.ctx.clone()).await {
+            Ok(result) => return Ok(result),
+            Err(failure) => first.describe(redact(failure, arguments)),
+        };
+        if failure.verdict != FailureEffect::NothingDone || !ctx.may_act() {
+            // The engine's next call benefits from the renewal, but the report must not wait.
+            let (relay, ctx) = (self.relay.clone(), ctx.clone());
+            tokio::spawn(async move { Configured::new(&relay, &ctx, true).await.map(drop) });
+            return Err(failure);
+        }
+        match Configured::new(&self.relay, ctx, true).await {
+            Ok(Some(second)) if second.values != first.values && second.fallback.is_none() => {
+                let result = call(second.ctx.clone()).await;
+                result.map_err(|failure| second.describe(redact(failure, arguments)))
+            }
+            _ => Err(failure),
+        }
+    }
+
+    /// Reads or probes an object. The provider plans with the write-only arguments in order to find
+    /// drift. If their values are unavailable, the object is compared without them.
+    async fn observe(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+        is_probe: bool,
+    ) -> Result<Observed, Failure> {
+        let mut request = request;
+        let wanted = match &mut request.aim {
+            Some(aim) => &mut aim.properties,
+            None => &mut request.prior.properties,
+        };
+        let completed = self.complete(ctx, *wanted, false).await.unwrap_or_default();
+        *wanted = completed.properties.as_ref().or(*wanted);
+        let call = |ctx| async move {
+            match is_probe {
+                true => self.inner.look(&ctx, request).await,
+                false => self.inner.read(&ctx, request).await,
+            }
+        };
+        self.call(ctx, &completed.values, call).await
+    }
+}
+
+impl Configured {
+    /// Returns `None` if the provider has no late arguments.
+    async fn new(relay: &Relay, ctx: &CallContext, renew: bool) -> Result<Option<Self>, Failure> {
+        let Some(description) = ctx.config[LATE_KEY].as_str() else {
+            return Ok(None);
+        };
+        let request = LateInputRequest {
+            provider: description.to_owned(),
+            renew,
+            ..LateInputRequest::default()
+        };
+        let stack = relay.stack_of(ctx)?;
+        let (values, fallback) = match relay.request(stack, request).await {
+            Ok(values) => (values, None),
+            Err(failure) if is_wholly_stored(description) => (LateValues::new(), Some(failure)),
+            Err(failure) => return Err(failure),
+        };
+        let mut config = Json::clone(&ctx.config);
+        insert_all(&mut config, &values);
+        // The plugin host stops the process of earlier credentials that has the same name.
+        config[LATE_KEY] = format!("{stack} {description}").into();
+        let ctx = CallContext {
+            config: Arc::new(config),
+            ..ctx.clone()
+        };
+        Ok(Some(Self {
+            ctx,
+            values,
+            fallback,
+        }))
+    }
+
+    fn describe(&self, failure: Failure) -> Failure {
+        let mut failure = redact(failure, &self.values);
+        if let Some(cause) = &self.fallback {
+            let note =
+                "\nThe call used the credentials of the plan, because renewing them failed: ";
+            failure.message = [&failure.message, note, &cause.message].concat();
+        }
+        failure
+    }
+}
+
+/// Returns whether the plan has stored a value for each late argument of a provider.
+fn is_wholly_stored(description: &str) -> bool {
+    let description: Json = serde_json::from_str(description).unwrap_or_default();
+    description["required"]
+        .as_array()
+        .is_some_and(Vec::is_empty)
+}
+
+fn redact(mut failure: Failure, values: &[(String, Json)]) -> Failure {
+    let secrets: Vec<_> = values.iter().flat_map(|(_, it)| texts_of(it)).collect();
+    failure.message = masked(failure.message, &secrets);
+    failure
+}
+
+/// Sets each value whose parent exists. `ignore_changes` may have removed a block.
+fn insert_all(target: &mut Json, values: &LateValues) {
+    for (pointer, value) in values {
+        let (parent, name) = pointer.rsplit_once('/').unwrap_or_default();
+        if let Some(Json::Object(parent)) = target.pointer_mut(parent) {
+            parent.insert(name.replace("~1", "/").replace("~0", "~"), value.clone());
+        } else if let Some(element) = target.pointer_mut(pointer) {
+            element.clone_from(value);
+        }
+    }
+}
+
+#[async_trait]
+impl Provider for LateProvider {
+    fn schemas(&self) -> &[TypeSchema] {
+        self.inner.schemas()
+    }
+
+    async fn validate(
+        &self,
+        type_name: &str,
+        properties: &Values,
+        unknown: &[PropertyPath],
+    ) -> Vec<Diagnostic> {
+        self.inner.validate(type_name, properties, unknown).await
+    }
+
+    fn is_same_place(&self, previous: &Json, now: &Json) -> bool {
+        self.inner.is_same_place(previous, now)
+    }
+
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        self.inner.plan(request).await
+    }
+
+    async fn apply(
+        &self,
+        ctx: &CallContext,
+        request: ApplyRequest<'_>,
+    ) -> Result<Applied, Failure> {
+        let completed = match request {
+            ApplyRequest::Create { properties, .. } => self.complete(ctx, Some(properties), true),
+            ApplyRequest::Update { properties, .. } => self.complete(ctx, Some(properties), false),
+            ApplyRequest::Delete { .. } => self.complete(ctx, None, false),
+        };
+        let (completed, mut request) = (completed.await?, request);
+        if let ApplyRequest::Create { properties, .. } | ApplyRequest::Update { properties, .. } =
+            &mut request
+        {
+            *properties = completed.properties.as_ref().unwrap_or(properties);
+        }
+        let call = |ctx| async move { self.inner.apply(&ctx, request).await };
+        self.call(ctx, &completed.values, call).await
+    }
+
+    async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
+        self.observe(ctx, request, false).await
+    }
+
+    async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
+        self.observe(ctx, request, true).await
+    }
+
+    async fn accept_changes(
+        &self,
+        ctx: &CallContext,
+        request: AcceptRequest<'_>,
+    ) -> Result<Option<Accepted>, Failure> {
+        // The accepted properties are stored, so they get no write-only arguments.
+        let call = |ctx| async move { self.inner.accept_changes(&ctx, request).await };
+        self.call(ctx, &[], call).await
+    }
+
+    async fn look_up(
+        &self,
+        ctx: &CallContext,
+        request: LookUpRequest<'_>,
+    ) -> Result<Option<String>, Failure> {
+        self.inner.look_up(ctx, request).await
+    }
+
+    async fn left_by_another_cluster(
+        &self,
+        ctx: &CallContext,
+        request: LookUpRequest<'_>,
+    ) -> Result<Option<String>, Failure> {
+        let call = |ctx| async move { self.inner.left_by_another_cluster(&ctx, request).await };
+        self.call(ctx, &[], call).await
+    }
+
+    fn handed_on(&self, private: &[u8]) -> Option<Json> {
+        self.inner.handed_on(private)
+    }
+
+    fn identity(&self, known: &[u8]) -> String {
+        self.inner.identity(known)
+    }
+
+    async fn import(
+        &self,
+        ctx: &CallContext,
+        request: ImportRequest<'_>,
+    ) -> Result<ObjectState, Failure> {
+        let call = |ctx| async move { self.inner.import(&ctx, request).await };
+        self.call(ctx, &[], call).await
+    }
+}

@@ -1,0 +1,55 @@
+//! Tokens that expire. `rehearsal_login` is both a data source and an ephemeral resource. Its
+//! `token` is valid for as long as the contents of its `file` stay the same.
+
+use std::sync::{Mutex, PoisonError};
+
+use anneal_terraform::schema::ProviderSchema;
+use anneal_terraform::value::{Value, ValueExt as _};
+use anneal_terraform::wire::{ConfigureRequest, DynamicValue};
+
+use crate::objects::{set, text};
+use crate::schemas::login_schema;
+
+pub(crate) const LOGIN: &str = "rehearsal_login";
+
+/// The start of a token, which continues with `FILE:CONTENTS`.
+const PREFIX: &str = "login:";
+
+/// The provider's `token` argument.
+static TOKEN: Mutex<String> = Mutex::new(String::new());
+
+/// Returns whether the provider offers [`LOGIN`].
+pub(crate) fn is_enabled() -> bool {
+    std::env::var_os("REHEARSAL_LOGIN").is_some()
+}
+
+fn current_token(file: &str) -> String {
+    let contents = std::fs::read_to_string(file).unwrap_or_default();
+    format!("{PREFIX}{file}:{contents}")
+}
+
+/// Returns the result of the data source or of the ephemeral resource.
+pub(crate) fn log_in(config: Option<&DynamicValue>) -> Option<DynamicValue> {
+    let ty = login_schema().block.implied_type();
+    let mut login = Value::from_wire(config, &ty).ok()?;
+    let token = current_token(text(&login, "file")?);
+    set(&mut login, "token", Value::string(token));
+    login.to_wire(&ty).ok()
+}
+
+pub(crate) fn remember_token(schemas: &ProviderSchema, request: &ConfigureRequest) {
+    let ty = schemas.config.block.implied_type();
+    let config = Value::from_wire(request.config.as_ref(), &ty).ok();
+    let token = config.as_ref().and_then(|config| text(config, "token"));
+    *TOKEN.lock().unwrap_or_else(PoisonError::into_inner) = token.unwrap_or_default().to_owned();
+}
+
+/// Fails if the provider is configured with a token that has expired. Like some real providers,
+/// the message quotes the token.
+pub(crate) fn check_token() -> Result<(), String> {
+    let token = TOKEN.lock().unwrap_or_else(PoisonError::into_inner);
+    match token.strip_prefix(PREFIX).and_then(|it| it.split_once(':')) {
+        Some((file, _)) if *token != current_token(file) => Err(format!("{token} has expired")),
+        _ => Ok(()),
+    }
+}
