@@ -41,12 +41,13 @@ pub fn load(
     installer: &mut Installer,
     diagnostics: &mut Diagnostics,
 ) -> Option<Loaded> {
-    load_with_inputs(request, installer, diagnostics).map(|(loaded, _)| loaded)
+    load_with_inputs(request, installer, true, diagnostics).map(|(loaded, _)| loaded)
 }
 
 pub(crate) fn load_with_inputs(
     request: &Request<'_>,
     installer: &mut Installer,
+    checks_required_version: bool,
     diagnostics: &mut Diagnostics,
 ) -> Option<(Loaded, Inputs)> {
     let mut reader = Reader::new(request.root);
@@ -55,6 +56,7 @@ pub(crate) fn load_with_inputs(
     let mut loader = Loader {
         reader,
         installer,
+        checks_required_version,
         modules: Vec::new(),
     };
     let (host, workspace) = (request.host, request.workspace);
@@ -69,12 +71,18 @@ pub(crate) fn load_with_inputs(
 struct Loader<'a> {
     reader: Reader<'a>,
     installer: &'a mut Installer,
+    checks_required_version: bool,
     modules: Vec<InstalledModule>,
 }
 
 impl ModuleLoader for Loader<'_> {
     fn read(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
-        self.reader.module(directory)
+        let mut sources = self.reader.module(directory)?;
+        if !self.checks_required_version && !sources.is_empty() {
+            let text = "terraform { required_version = \">= 0\" }\n";
+            sources.push(Source::new("any_version_override.tf", text));
+        }
+        Ok(sources)
     }
 
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {

@@ -10,7 +10,8 @@ use std::{env, fs, panic, thread};
 
 use anneal_definition::budget::{self, Exhausted};
 use anneal_definition::{Budget, Limits};
-use anneal_hcl_config::select_files;
+use anneal_hcl_config::{InputValues, select_files};
+use anneal_hcl_plan::Context;
 use anneal_hcl_syntax::{
     Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Source, has_errors, parse_native,
 };
@@ -106,6 +107,29 @@ pub fn prepare(invocation: &Invocation, options: &RequestOptions<'_>) -> Option<
         note_step_limit();
         prepared.ok()
     })
+}
+
+/// Loads the configuration, installs missing modules, and calls `job` with the configuration and
+/// its variables. `required_version` is ignored, because `job` applies nothing.
+///
+/// Blocks, and changes the working directory of the process until the function returns.
+///
+/// # Errors
+///
+/// Returns the diagnostics if the configuration cannot be loaded.
+pub fn inspect<T: Send>(
+    invocation: &Invocation,
+    job: impl FnOnce(Context<'_>, &InputValues) -> T + Send,
+) -> Result<T, Diagnostics> {
+    let work = || {
+        let original = env::current_dir();
+        let result = tasks::inspect(enter(invocation)?, job);
+        original.and_then(env::set_current_dir).map_err(|error| {
+            Diagnostic::error(format!("cannot return to the working directory: {error}"))
+        })?;
+        result
+    };
+    evaluate(invocation, || Some(work())).unwrap_or(Err(Diagnostics::new()))
 }
 
 /// Runs `work` within the budget, on a thread with a large stack.

@@ -1,290 +1,260 @@
-//! Loads the objects of a state file with their schemas, and selects the properties to write to the
-//! template.
+//! Loads the objects of a state file with their schemas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anneal_hcl_compile::trace::ExistingObject;
+use anneal_hcl_config::address::InstanceAddress;
+use anneal_hcl_value::{Marks, Step, Type, Value, convert, json};
 use anneal_terraform::PortableState;
-use anneal_terraform::schema::Schema;
-use anneal_terraform::state_file::{Instance, Provider, Resource, StateFile};
+use anneal_terraform::schema::{Attribute, Block, Schema};
+use anneal_terraform::state_file::{Instance, Provider, Resource, StateFile, address};
 use serde_json::{Map, Value as Json, json};
 
-use crate::configuration::Configuration;
+use crate::configuration::ResourceBlock;
 use crate::error::Error;
-use crate::names::{self, names};
-use crate::properties::{Extent, is_zero_value};
+use crate::names::{ObjectAddress, names};
 use crate::providers::ProviderPlugins;
+use crate::selection::Source;
 
 /// An object to import as a resource.
 #[derive(Debug)]
-pub struct ImportedObject {
+pub(crate) struct ImportedObject {
     /// The resource's name in the template.
-    pub name: String,
+    pub(crate) name: String,
     /// The object's Terraform address.
-    pub address: String,
+    pub(crate) address: String,
     /// Address of the object's `resource` block, without instance keys.
     pub(crate) resource: String,
-    /// The module instance that contains the object; `None` for the root module.
-    pub(crate) module: Option<String>,
-    /// The `count` index or `for_each` key.
-    pub(crate) key: Option<Json>,
-    pub type_name: String,
+    pub(crate) type_name: String,
     pub(crate) provider: Provider,
+    /// The provider's version in the lock file.
+    pub(crate) provider_version: Option<String>,
     pub(crate) schema: Arc<Schema>,
     /// Schema of the provider's configuration.
     pub(crate) config_schema: Arc<Schema>,
     /// Attribute values, upgraded to the current schema version.
     pub(crate) values: Map<String, Json>,
     /// The stored state that is passed to the provider.
-    pub(crate) stored_state: PortableState,
+    stored_state: PortableState,
+    /// The blocks that the object depends on, directly or transitively.
     pub(crate) dependencies: Vec<String>,
     pub(crate) create_first: bool,
-    /// Whether the configuration sets `prevent_destroy`.
-    pub(crate) protect: bool,
-    /// Argument names listed in `ignore_changes`, or `all`.
-    pub(crate) ignored: BTreeSet<String>,
-    /// Attributes marked as sensitive in the state, in addition to the schema's sensitive
-    /// attributes.
+    /// The attributes that the state marks as sensitive, in whole or in part.
     pub(crate) sensitive: BTreeSet<String>,
+    /// `None` if the configuration is unavailable or does not declare the object.
+    pub(crate) block: Option<ResourceBlock>,
     /// The properties to write to the template.
-    pub(crate) included: BTreeMap<String, Extent>,
+    pub(crate) included: BTreeMap<String, Source>,
     /// The included properties whose values may be provider defaults.
     pub(crate) possible_defaults: BTreeSet<String>,
-    /// Configured write-only arguments, which are never stored in a state.
-    pub(crate) write_only: Vec<String>,
 }
 
-/// The importable contents of a state file.
-#[derive(Debug, Default)]
-pub struct StateContents {
-    pub objects: Vec<ImportedObject>,
-    /// Notes for the user about skipped objects and other caveats.
-    pub notes: Vec<String>,
-}
-
-/// Loads all importable objects of a state.
-///
-/// # Errors
-///
-/// Returns an error if a provider is unavailable or cannot read an object's state.
-pub async fn objects(
+/// Loads all importable objects of a state, and adds a note for everything else.
+pub(crate) async fn load(
     state: &StateFile,
-    configuration: &Configuration,
     plugins: &mut ProviderPlugins,
-) -> Result<StateContents, Error> {
-    let mut found = StateContents::default();
-    let managed = state.resources.iter().filter(|it| !it.is_data_source());
-    let mut in_module = managed
-        .clone()
-        .filter(|it| it.provider.starts_with("module."));
-    if let Some(resource) = in_module.next() {
-        return Err(Error::with_hint(
-            format!(
-                "{}: providers configured inside a module are not supported",
-                resource.address()
-            ),
-            "pass the provider to the module from the calling configuration (`providers = { … }`), \
-             then run `terraform apply`",
-        ));
-    }
-    let mut all: Vec<(&Resource, &Instance)> = Vec::new();
-    for resource in managed {
-        for instance in &resource.instances {
-            let address = resource.address_of(instance);
-            if instance.deposed.is_some() {
-                found.notes.push(format!(
-                    "skipped a deposed object of {address}; run `terraform apply` to delete it"
-                ));
-            } else if resource.kind == "terraform_data" {
-                found
-                    .notes
-                    .push(format!("skipped {address}, which is built into Terraform"));
-            } else {
-                all.push((resource, instance));
-            }
-        }
-    }
-    let known: Vec<names::ObjectAddress<'_>> = all
-        .iter()
-        .map(|(resource, instance)| names::ObjectAddress {
-            module: resource.module.as_deref(),
-            kind: &resource.kind,
-            name: &resource.name,
-            key: instance.index_key.as_ref(),
-        })
-        .collect();
-    for ((resource, instance), name) in all.iter().zip(names(&known)) {
-        let object = object(name, resource, instance, configuration, plugins).await?;
+    notes: &mut Vec<String>,
+) -> Result<Vec<ImportedObject>, Error> {
+    let all = importable(state, notes)?;
+    let addresses = all.iter().map(|(resource, instance)| ObjectAddress {
+        module: resource.module.as_deref(),
+        kind: &resource.kind,
+        name: &resource.name,
+        key: instance.index_key.as_ref(),
+    });
+    let mut objects = Vec::new();
+    for ((resource, instance), name) in all.iter().zip(names(&Vec::from_iter(addresses))) {
+        let object = object(name, resource, instance, plugins).await?;
         if instance.status.as_deref() == Some("tainted") {
-            found.notes.push(format!(
+            notes.push(format!(
                 "{} is tainted, so Terraform would replace it; it is imported unchanged",
                 object.address
             ));
         }
-        found.objects.push(object);
+        objects.push(object);
     }
     let data = state.resources.iter().filter(|it| it.is_data_source());
     let data = data.map(Resource::address).collect::<Vec<_>>();
     if !data.is_empty() {
-        found.notes.push(format!(
+        notes.push(format!(
             "the template contains the current values of these data sources instead of their \
              queries: {}",
             data.join(", ")
         ));
     }
-    Ok(found)
+    Ok(objects)
+}
+
+fn importable<'a>(
+    state: &'a StateFile,
+    notes: &mut Vec<String>,
+) -> Result<Vec<(&'a Resource, &'a Instance)>, Error> {
+    let mut all = Vec::new();
+    for resource in state.resources.iter().filter(|it| !it.is_data_source()) {
+        if resource.provider.starts_with("module.") {
+            return Err(Error::with_hint(
+                format!(
+                    "{}: providers configured inside a module are not supported",
+                    resource.address()
+                ),
+                "pass the provider to the module from the calling configuration (`providers = { … \
+                 }`), then run `terraform apply`",
+            ));
+        }
+        for instance in &resource.instances {
+            let address = resource.address_of(instance);
+            if instance.deposed.is_some() {
+                notes.push(format!(
+                    "skipped a deposed object of {address}; run `terraform apply` to delete it"
+                ));
+            } else if resource.kind == "terraform_data" {
+                notes.push(format!("skipped {address}, which is built into Terraform"));
+            } else {
+                all.push((resource, instance));
+            }
+        }
+    }
+    Ok(all)
 }
 
 async fn object(
     name: String,
     resource: &Resource,
     instance: &Instance,
-    configuration: &Configuration,
     plugins: &mut ProviderPlugins,
 ) -> Result<ImportedObject, Error> {
     let address = resource.address_of(instance);
-    let object_error = |reason: String| Error::new(format!("{address}: {reason}"));
-    let provider = Provider::read(&resource.provider).ok_or_else(|| {
-        object_error(format!(
-            "`{}` is not a valid provider address",
-            resource.provider
-        ))
+    let error = |reason: String| Error::new(format!("{address}: {reason}"));
+    let provider = &resource.provider;
+    let provider = Provider::read(provider)
+        .ok_or_else(|| error(format!("`{provider}` is not a valid provider address")))?;
+    let attributes = instance.attributes.as_ref().ok_or_else(|| {
+        let reason = "the state uses a format from before Terraform 0.12; run `terraform apply \
+                      -refresh-only` to upgrade it";
+        error(reason.to_owned())
     })?;
-    let attributes = instance.attributes.as_ref();
-    let attributes = attributes.ok_or_else(|| {
-        object_error(
-            "the state uses a format from before Terraform 0.12; run `terraform apply \
-             -refresh-only` to upgrade it"
-                .to_owned(),
-        )
-    })?;
-    let known = PortableState {
+    let stored_state = PortableState {
         schema_version: instance.schema_version,
         attributes: attributes.get().to_owned(),
         private: instance.private.clone().unwrap_or_default(),
         ..PortableState::default()
     };
-    let version = configuration.version(&provider.source);
-    let plugin = plugins.plugin(&provider.source, version).await?;
-    let (schema, values) = plugins
-        .read(&plugin, &resource.kind, &known)
-        .await
-        .map_err(object_error)?;
-    let config_schema = plugins.config_schema(&plugin).await.map_err(object_error)?;
-    let address_of_block = resource.address();
-    let configured = configuration.resource(&address_of_block);
-    let (mut included, possible_defaults) =
-        initial_properties(&schema, &values, configured.map(|it| &it.arguments));
-    let ignored = configured.map(|it| it.ignored.clone()).unwrap_or_default();
-    // Omit computed attributes that are listed in `ignore_changes`, so that the provider keeps
-    // control of their values.
-    included.retain(|name, _| {
-        let attribute = schema.block.attributes.get(name);
-        !(ignored.contains(name) && attribute.is_some_and(|it| it.computed && !it.required))
-    });
-    let is_write_only = |name: &&String| {
-        schema
-            .block
-            .attributes
-            .get(*name)
-            .is_some_and(|it| it.write_only)
-    };
-    let arguments = configured.iter().flat_map(|it| &it.arguments);
-    let write_only = arguments.filter(is_write_only).cloned().collect();
+    let plugin = plugins.plugin(&provider.source).await?;
+    let read = plugins.read(&plugin, &resource.kind, &stored_state).await;
+    let (schema, values) = read.map_err(error)?;
     Ok(ImportedObject {
         name,
+        config_schema: plugins.config_schema(&plugin).await.map_err(error)?,
         address,
-        resource: address_of_block,
-        module: resource.module.clone(),
-        key: instance.index_key.clone(),
+        resource: resource.address(),
         type_name: resource.kind.clone(),
+        provider_version: plugins.locked_version(&provider.source).cloned(),
         provider,
         schema,
-        config_schema,
         values,
-        stored_state: known,
+        stored_state,
         dependencies: instance.dependencies.clone(),
         create_first: instance.create_before_destroy,
-        protect: configured.is_some_and(|it| it.protect),
-        ignored,
-        sensitive: instance
-            .sensitive()
-            .into_iter()
-            .map(str::to_owned)
-            .collect(),
-        included,
-        possible_defaults,
-        write_only,
+        sensitive: instance.sensitive().into_iter().map(Into::into).collect(),
+        block: None,
+        included: BTreeMap::new(),
+        possible_defaults: BTreeSet::new(),
     })
 }
 
-/// Selects the properties for the first draft of the template, before any preview.
-///
-/// If the Terraform configuration is available, these are the arguments that it sets. Otherwise
-/// they are the required attributes, plus the computed attributes whose values the provider would
-/// choose if they were omitted. The computed attributes are also returned separately, as possible
-/// provider defaults.
-fn initial_properties(
-    schema: &Schema,
-    values: &Map<String, Json>,
-    configured: Option<&BTreeSet<String>>,
-) -> (BTreeMap<String, Extent>, BTreeSet<String>) {
-    let (mut included, mut possible_defaults) = (BTreeMap::new(), BTreeSet::new());
-    let has_value = |name: &String| values.get(name).is_some_and(|value| !value.is_null());
-    for (name, attribute) in &schema.block.attributes {
-        if attribute.is_read_only() || !has_value(name) {
-            continue;
-        }
-        let is_configured = configured.map(|arguments| arguments.contains(name));
-        let is_empty = values.get(name).is_none_or(is_zero_value);
-        let extent = match is_empty {
-            true => Extent::Full,
-            false => Extent::NonEmpty,
+/// Returns all objects and results of data sources, as the configuration sees them. Only the
+/// imported `objects` have a name, which is their address.
+pub(crate) async fn existing(
+    state: &StateFile,
+    objects: &[ImportedObject],
+    plugins: &ProviderPlugins,
+) -> BTreeMap<InstanceAddress, ExistingObject> {
+    let mut existing = BTreeMap::new();
+    let is_constant = |it: &&Resource| it.is_data_source() || it.kind == "terraform_data";
+    for resource in state.resources.iter().filter(is_constant) {
+        let prefix = if resource.is_data_source() {
+            "data."
+        } else {
+            ""
         };
-        match is_configured {
-            _ if attribute.required => included.insert(name.clone(), Extent::Full),
-            // Modules pass null for unused arguments, for which the legacy SDK computes an empty
-            // string. The preview adds the argument again if the provider needs it.
-            Some(true) if attribute.computed && values[name] == "" => None,
-            Some(true) => included.insert(name.clone(), extent),
-            None if attribute.computed
-                && !is_empty
-                && name != "id"
-                && !is_aggregate(schema, name) =>
-            {
-                possible_defaults.insert(name.clone());
-                included.insert(name.clone(), extent)
-            }
-            _ => None,
-        };
-    }
-    for (name, nested) in &schema.block.blocks {
-        let is_configured = configured.is_some_and(|arguments| arguments.contains(name));
-        if (is_configured || nested.min_items > 0) && has_value(name) {
-            included.insert(name.clone(), Extent::NonEmpty);
+        let type_name = format!("{prefix}{}", resource.kind);
+        let schema = plugins
+            .schema_if_loaded(&resource.provider, &type_name)
+            .await;
+        for instance in resource.instances.iter().filter(|it| it.deposed.is_none()) {
+            let (module, key) = (resource.module.as_deref(), instance.index_key.as_ref());
+            let address = address(module, &type_name, &resource.name, key).parse();
+            let value = constant(instance, schema.as_ref().map(|it| &it.block));
+            let object = value.map(|value| ExistingObject { value, name: None });
+            existing.extend(address.ok().zip(object));
         }
     }
-    (included, possible_defaults)
+    for object in objects {
+        existing.extend(object.address.parse().ok().zip(object.existing()));
+    }
+    existing
 }
 
-/// Returns `true` for aggregate attributes such as `tags_all`, which merges `tags` with the
-/// provider's defaults.
-fn is_aggregate(schema: &Schema, name: &str) -> bool {
-    let part = name.strip_suffix("_all");
-    part.is_some_and(|part| schema.block.attributes.contains_key(part))
+fn constant(instance: &Instance, schema: Option<&Block>) -> Option<Value> {
+    let text = instance.attributes.as_ref()?.get();
+    let typed = schema.and_then(|it| json::decode_typed(text, &it.implied_type()).ok());
+    // The state stores an attribute of dynamic type together with its type.
+    let unwrap = |_, attribute: &Value| {
+        let is_wrapper = attribute.entries().len() == 2 && attribute.get("type").is_some();
+        let text = is_wrapper.then(|| json::encode(attribute).ok()).flatten();
+        let unwrapped = text.and_then(|it| json::decode_typed(&it, &Type::Dynamic).ok());
+        unwrapped.unwrap_or_else(|| attribute.clone())
+    };
+    let value = typed.or_else(|| Some(json::decode(text).ok()?.map_children(unwrap)))?;
+    let sensitive = instance.sensitive();
+    Some(mark(&value, |name| {
+        sensitive.contains(&name) || schema.is_some_and(|it| has_secrets(it, name))
+    }))
+}
+
+fn mark(object: &Value, is_sensitive: impl Fn(&str) -> bool) -> Value {
+    object.map_children(|step, attribute| match step {
+        Step::Attribute(name) if is_sensitive(&name) => {
+            attribute.clone().with_marks(Marks::SENSITIVE)
+        }
+        _ => attribute.clone(),
+    })
+}
+
+fn has_secrets(block: &Block, name: &str) -> bool {
+    let (attribute, nested) = (block.attributes.get(name), block.blocks.get(name));
+    attribute.is_some_and(Attribute::has_secrets) || nested.is_some_and(|it| it.block.has_secrets())
 }
 
 impl ImportedObject {
-    /// Returns the resource's name and its entry in the stack export format.
-    pub fn exported(&self) -> (String, Json) {
+    pub(crate) fn id(&self) -> Option<&str> {
         let id = self.values.get("id").and_then(Json::as_str);
-        let id = id.filter(|id| !id.is_empty()).unwrap_or(&self.address);
+        id.filter(|id| !id.is_empty())
+    }
+
+    /// Returns whether a stack masks the attribute `name`, because its schema has secrets.
+    pub(crate) fn masks(&self, name: &str) -> bool {
+        has_secrets(&self.schema.block, name)
+    }
+
+    fn existing(&self) -> Option<ExistingObject> {
+        let value = json::decode(&serde_json::to_string(&self.values).ok()?).ok()?;
+        let value = convert(&value, &self.schema.block.implied_type()).unwrap_or(value);
+        Some(ExistingObject {
+            value: mark(&value, |it| self.sensitive.contains(it) || self.masks(it)),
+            name: Some(self.address.as_str().into()),
+        })
+    }
+
+    /// Returns the resource's name and its entry in the stack export format.
+    pub(crate) fn exported(&self) -> (String, Json) {
         let exported = json!({
             "name": self.name,
             "type": self.type_name,
             "action": "CREATE",
             "status": "COMPLETE",
-            "resource_id": id,
+            "resource_id": self.id().unwrap_or(&self.address),
             "resource_data": self.stored_state,
         });
         (self.name.clone(), exported)
@@ -292,52 +262,8 @@ impl ImportedObject {
 
     /// Returns the included properties that are also listed in `ignore_changes`.
     pub(crate) fn included_but_ignored(&self) -> Vec<&str> {
-        let is_ignored =
-            |name: &&String| self.ignored.contains(*name) || self.ignored.contains("all");
+        let is_ignored = |name: &&String| self.block.as_ref().is_some_and(|it| it.ignores(name));
         let included = self.included.keys().filter(is_ignored);
         included.map(String::as_str).collect()
-    }
-
-    /// Adds `properties` to the template, because the provider would change them if they were
-    /// omitted. Returns `true` if any value was added.
-    pub fn include(&mut self, properties: &[String]) -> bool {
-        let mut changed = false;
-        for name in properties {
-            let block = &self.schema.block;
-            let attribute = block.attributes.get(name);
-            let is_settable = attribute.is_some_and(|it| !it.is_read_only());
-            let has_value = self.values.get(name).is_some_and(|value| !value.is_null());
-            let is_settable = is_settable && !is_aggregate(&self.schema, name);
-            if !has_value || !(is_settable || block.blocks.contains_key(name)) {
-                continue;
-            }
-            let wanted = match self.included.get(name) {
-                Some(Extent::Full) => continue,
-                Some(Extent::NonEmpty) => Extent::Full,
-                None if attribute.is_some() => Extent::Full,
-                None => Extent::NonEmpty,
-            };
-            self.included.insert(name.clone(), wanted);
-            changed = true;
-        }
-        changed
-    }
-
-    /// Adds all non-empty properties to the template, as a fallback when the provider rejects a
-    /// smaller set. Returns `true` if any property was added.
-    pub fn include_all(&mut self) -> bool {
-        let block = &self.schema.block;
-        let names = block.attributes.keys().chain(block.blocks.keys());
-        let names = names.filter(|name| *name != "id" && !self.included.contains_key(*name));
-        let names =
-            names.filter(|name| self.values.get(*name).is_some_and(|it| !is_zero_value(it)));
-        let names: Vec<String> = names.cloned().collect();
-        self.include(&names)
-    }
-
-    /// Omits a conflicting property if its value may be a provider default. Returns `true` if the
-    /// property was omitted.
-    pub fn omit(&mut self, property: &str) -> bool {
-        self.possible_defaults.remove(property) && self.included.remove(property).is_some()
     }
 }

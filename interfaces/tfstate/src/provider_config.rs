@@ -1,30 +1,48 @@
-//! Generates the template's provider configuration, replacing secrets and computed values with
-//! parameters.
+//! Generates the template's provider configuration, in which secrets and unavailable values are
+//! hidden parameters.
 
-use anneal_terraform::schema::Block;
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_hcl_compile::trace::Origin;
 use anneal_terraform::state_file::Provider;
 use serde_json::{Map, Value as Json, json};
 
-use crate::configuration::{Configuration, ProviderBlock};
+use crate::configuration::Configuration;
+use crate::configured::{Shape, Targets, Writer};
 use crate::error::Error;
-use crate::generated::GeneratedTemplate;
-use crate::properties::{SecretParameter, extract_secret, parameter};
+use crate::generated::{GeneratedTemplate, parameter_name};
+use crate::object::ImportedObject;
 
 const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
-/// Substrings that identify a provider argument as secret.
-const SECRET_WORDS: [&str; 8] = [
-    "access_key",
-    "api_key",
+/// Parts of the names of arguments that hold credentials. Many schemas do not mark these.
+const CREDENTIAL_WORDS: [&str; 7] = [
+    "_key",
+    "apikey",
     "credential",
-    "passphrase",
-    "password",
-    "private_key",
+    "external_id",
+    "pass",
     "secret",
     "token",
 ];
 
-/// Returns a provider's name as written in a Terraform configuration, such as `aws.west`.
-pub(crate) fn terraform_name(provider: &Provider) -> String {
+/// Assigns each provider its Terraform name, such as `aws.west`, prefixed with the registry
+/// namespace if two sources share a name.
+pub(crate) fn provider_names(objects: &[ImportedObject]) -> BTreeMap<&Provider, String> {
+    let all: BTreeSet<&Provider> = objects.iter().map(|object| &object.provider).collect();
+    let names = all.iter().map(|provider| {
+        let name = terraform_name(provider);
+        let clashes =
+            |other: &&Provider| terraform_name(other) == name && other.source != provider.source;
+        let namespace = provider.source.rsplit('/').nth(1).unwrap_or_default();
+        match all.iter().any(clashes) {
+            true => (*provider, format!("{namespace}-{name}")),
+            false => (*provider, name),
+        }
+    });
+    names.collect()
+}
+
+fn terraform_name(provider: &Provider) -> String {
     let kind = provider.source.rsplit('/').next().unwrap_or_default();
     match &provider.alias {
         Some(alias) => format!("{kind}.{alias}"),
@@ -32,119 +50,73 @@ pub(crate) fn terraform_name(provider: &Provider) -> String {
     }
 }
 
-/// Returns the template's entry for a provider.
+/// Returns the template's entry for the provider of `user`.
 ///
 /// # Errors
 ///
-/// Returns an error if a nested argument is computed, because the provider might then target a
+/// Returns an error if a nested block cannot be evaluated, because the provider might then target a
 /// different account than in Terraform.
 pub(crate) fn provider_entry(
-    provider: &Provider,
     name: &str,
-    schema: Option<&Block>,
-    configuration: &Configuration,
+    user: &ImportedObject,
+    (configuration, targets): (&Configuration, &Targets<'_>),
     generated: &mut GeneratedTemplate,
     parameters: &mut Map<String, Json>,
 ) -> Result<Json, Error> {
-    let source = &provider.source;
-    let source = source.strip_prefix(DEFAULT_REGISTRY).unwrap_or(source);
-    let mut entry = Map::new();
-    entry.insert("source".to_owned(), source.into());
-    if let Some(version) = configuration.version(&provider.source) {
-        entry.insert("version".to_owned(), version.into());
+    let (source, schema) = (&user.provider.source, &user.config_schema.block);
+    let mut entry = json!({ "source": source.strip_prefix(DEFAULT_REGISTRY).unwrap_or(source) });
+    if let Some(version) = &user.provider_version {
+        entry["version"] = version.as_str().into();
     }
-    let Some(provider_block) = configuration.provider(&terraform_name(provider)) else {
-        if configuration.has_provider_environment {
-            return Ok(Json::Object(entry));
-        }
+    let arguments = configuration.providers.get(&user.provider);
+    let is_configurable = !schema.attributes.is_empty() || !schema.blocks.is_empty();
+    if arguments.is_none() && is_configurable && !configuration.has_provider_environment {
         generated.notes.push(format!(
-            "the state file does not record the configuration of provider {name}, such as \
-             its region or account; the provider uses its ambient defaults unless an \
-             environment file (-e) sets `providers: {name}`"
-        ));
-        return Ok(Json::Object(entry));
-    };
-    let mut config = provider_block.config.clone();
-    let mut extractor = SecretExtractor {
-        name,
-        block: provider_block,
-        secrets: &mut generated.secrets,
-    };
-    extractor.extract("", &mut config, schema);
-    for (key, expression) in &provider_block.defaulted {
-        generated.notes.push(format!(
-            "{key} of provider {name} uses the default of {expression}; if you override it \
-             with -var or -var-file, add that value to terraform.tfvars first"
+            "the state file does not record the configuration of provider {name}, such as its \
+             region or account; the provider uses its ambient defaults unless an environment file \
+             (-e) sets `providers: {name}`"
         ));
     }
-    for (key, expression) in &provider_block.computed {
-        if key.contains('.') {
-            if configuration.has_provider_environment {
-                continue;
+    for (key, argument) in arguments.into_iter().flatten() {
+        let parameter = parameter_name(&format!("{name}_{key}"));
+        entry["config"][&**key] = match argument {
+            Ok(traced) => {
+                let mut writer = Writer::new(targets, Some(&[]), &mut generated.secrets);
+                writer.is_secret_name = is_credential;
+                // A parameter lets the user supply a newer value.
+                let is_copy = !matches!(traced.origin, Origin::Constant);
+                generated.notes.extend(is_copy.then(|| {
+                    format!("{key} of provider {name} has the current value of another resource")
+                }));
+                writer.member((name, key), traced, Shape::Block(schema), is_copy)
             }
-            return Err(Error::with_hint(
-                format!(
-                    "{key} of provider {name} is computed (`{expression}`); without this \
-                     value the provider may use a different account"
-                ),
-                format!(
-                    "set the value in an environment file (-e) under `providers: {name}: config:`"
-                ),
-            ));
-        }
-        let parameter = parameter(name, key);
-        generated.notes.push(format!(
-            "{key} of provider {name} is computed (`{expression}`); pass its value with -p \
-             {parameter}=…"
-        ));
-        parameters.insert(
-            parameter.clone(),
-            json!({ "type": "string", "hidden": true }),
-        );
-        config.insert(key.clone(), json!({ "get_param": parameter }));
+            Err(reason) if !schema.blocks.contains_key(&**key) => {
+                generated.notes.push(format!(
+                    "cannot evaluate {key} of provider {name}: {reason}; pass its value with -p \
+                     {parameter}=…"
+                ));
+                let declaration = json!({ "type": "string", "hidden": true });
+                parameters.insert(parameter.clone(), declaration);
+                json!({ "get_param": parameter })
+            }
+            Err(_) if configuration.has_provider_environment => continue,
+            Err(reason) => {
+                return Err(Error::with_hint(
+                    format!(
+                        "cannot evaluate {key} of provider {name}: {reason}; without this block, \
+                         the provider may use a different account"
+                    ),
+                    format!("set it in an environment file (-e), in `providers: {name}: config:`"),
+                ));
+            }
+        };
     }
-    if !config.is_empty() {
-        entry.insert("config".to_owned(), Json::Object(config));
-    }
-    Ok(Json::Object(entry))
+    Ok(entry)
 }
 
-/// Replaces the secrets in a provider's configuration with parameters.
-struct SecretExtractor<'a> {
-    name: &'a str,
-    block: &'a ProviderBlock,
-    secrets: &'a mut Vec<SecretParameter>,
-}
-
-impl SecretExtractor<'_> {
-    fn extract(&mut self, prefix: &str, values: &mut Map<String, Json>, schema: Option<&Block>) {
-        for (key, value) in values {
-            let path = match prefix {
-                "" => key.clone(),
-                prefix => format!("{prefix}.{key}"),
-            };
-            let attribute = schema.and_then(|it| it.attributes.get(key));
-            let is_file = ["_file", "_files", "_path"]
-                .iter()
-                .any(|end| key.ends_with(end));
-            let is_secret = attribute.is_some_and(|it| it.sensitive)
-                || self.block.secret.contains(&path)
-                || (!is_file && SECRET_WORDS.iter().any(|word| key.contains(word)));
-            let block = schema.and_then(|it| it.blocks.get(key)).map(|it| &it.block);
-            match value {
-                Json::Null => {}
-                value if is_secret => {
-                    let name = parameter(self.name, &path);
-                    *value = extract_secret(self.secrets, name, value.take());
-                }
-                Json::Object(values) => self.extract(&path, values, block),
-                Json::Array(items) => {
-                    for item in items.iter_mut().filter_map(Json::as_object_mut) {
-                        self.extract(&path, item, block);
-                    }
-                }
-                _ => {}
-            }
-        }
-    }
+fn is_credential(name: &str) -> bool {
+    let is_file = ["_file", "_files", "_path"]
+        .iter()
+        .any(|it| name.ends_with(it));
+    !is_file && CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
 }

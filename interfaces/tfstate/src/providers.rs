@@ -2,42 +2,58 @@
 //! states.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 
+use anneal_hcl_syntax::{Source, parse_native};
 use anneal_provider::{Companion, Hosts as _};
 use anneal_terraform::schema::Schema;
+use anneal_terraform::state_file::Provider;
 use anneal_terraform::{PortableState, TerraformProviders};
 use serde_json::{Map, Value as Json};
 
 use crate::error::Error;
 
+const LOCK_FILE: &str = ".terraform.lock.hcl";
+
 /// Cache of the resolved provider plugins, keyed by source address.
-pub struct ProviderPlugins {
+pub(crate) struct ProviderPlugins {
     providers: TerraformProviders,
     resolved: BTreeMap<String, Json>,
+    /// The versions in the lock file.
+    locked: BTreeMap<String, String>,
 }
 
 impl ProviderPlugins {
-    /// Creates an empty cache. `warn` receives problems with Terraform's settings.
-    pub fn new(warn: fn(&str)) -> Self {
+    /// Reads the lock file in `directory`, if any. `warn` receives problems with Terraform's settings.
+    pub(crate) fn new(directory: &Path, warn: fn(&str)) -> Self {
+        let text = fs::read_to_string(directory.join(LOCK_FILE)).unwrap_or_default();
+        let (body, mut errors) = parse_native(&Source::new(LOCK_FILE, text));
+        let blocks = body.decode(&[], &[("provider", 1)], &mut errors).blocks;
+        let locked = blocks.iter().filter_map(|block| {
+            let content = block.body.decode(&["version"], &[], &mut errors);
+            let version = content.expr("version")?.as_str()?.to_owned();
+            Some((block.labels.first()?.to_string(), version))
+        });
         Self {
             providers: TerraformProviders::new(&Companion::this_program(), warn),
             resolved: BTreeMap::new(),
+            locked: locked.collect(),
         }
     }
 
+    pub(crate) fn locked_version(&self, source: &str) -> Option<&String> {
+        self.locked.get(source)
+    }
+
     /// Resolves a provider's plugin, downloading the plugin if necessary.
-    pub(crate) async fn plugin(
-        &mut self,
-        source: &str,
-        version: Option<&str>,
-    ) -> Result<Json, Error> {
+    pub(crate) async fn plugin(&mut self, source: &str) -> Result<Json, Error> {
         if let Some(plugin) = self.resolved.get(source) {
             return Ok(plugin.clone());
         }
-        let plugin = self
-            .providers
-            .choose(source, version.unwrap_or_default(), None);
+        let version = self.locked_version(source).map_or("", String::as_str);
+        let plugin = self.providers.choose(source, version, None);
         let plugin = plugin.await.map_err(|reason| {
             Error::with_hint(
                 format!("provider {source} is not available on this machine: {reason}"),
@@ -46,6 +62,17 @@ impl ProviderPlugins {
         })?;
         self.resolved.insert(source.to_owned(), plugin.clone());
         Ok(plugin)
+    }
+
+    /// Returns a type's schema, unless that would need another plugin. `provider` has the form of a
+    /// state file.
+    pub(crate) async fn schema_if_loaded(
+        &self,
+        provider: &str,
+        type_name: &str,
+    ) -> Option<Arc<Schema>> {
+        let plugin = self.resolved.get(&Provider::read(provider)?.source)?;
+        self.providers.schema(plugin, type_name).await.ok()?
     }
 
     /// Returns the schema of a provider's configuration.

@@ -24,6 +24,7 @@ pub(super) struct Session<'a> {
     pub(super) cwd: String,
     data_dir: PathBuf,
     pub(super) identity: Identity,
+    pub(super) checks_required_version: bool,
 }
 
 impl<'a> Session<'a> {
@@ -47,6 +48,7 @@ impl<'a> Session<'a> {
             cwd: cwd.display().to_string(),
             identity: Identity::of(Path::new(ROOT))?,
             data_dir: identity::data_dir(),
+            checks_required_version: true,
         })
     }
 
@@ -71,7 +73,8 @@ impl<'a> Session<'a> {
             workspace: &self.identity.workspace,
             host,
         };
-        let loaded = load::load_with_inputs(&request, &mut installer, diagnostics);
+        let checks_version = self.checks_required_version;
+        let loaded = load::load_with_inputs(&request, &mut installer, checks_version, diagnostics);
         for module in installer.installed() {
             report::note(&module.to_string());
         }

@@ -5,8 +5,8 @@ use std::mem;
 use std::path::Path;
 
 use anneal_definition::budget;
-use anneal_hcl_config::Config;
-use anneal_hcl_plan::{Options, State};
+use anneal_hcl_config::{Config, InputValues};
+use anneal_hcl_plan::{Context, Options, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 
 use super::session::{ROOT, Session};
@@ -86,6 +86,20 @@ pub(super) fn console(
         Ok(false) => Ok(Status::Failed),
         Err(error) => Err(Diagnostic::error(format!("the console failed: {error}")).into()),
     }
+}
+
+pub(super) fn inspect<T>(
+    mut session: Session<'_>,
+    job: impl FnOnce(Context<'_>, &InputValues) -> T,
+) -> Result<T, Diagnostics> {
+    session.checks_required_version = false;
+    let (host, mut diagnostics) = (LocalHost::new(ROOT, Phase::Plan), Diagnostics::new());
+    let Ok((loaded, ..)) = session.load(&host, false, &mut diagnostics) else {
+        return Err(diagnostics);
+    };
+    let plugins = plugins(&loaded.config, &mut diagnostics)?;
+    let context = session.context(&loaded.config, &plugins, &host);
+    Ok(job(context, &loaded.inputs))
 }
 
 fn plugins(config: &Config, diagnostics: &mut Diagnostics) -> Result<Plugins, Diagnostics> {

@@ -1,6 +1,7 @@
 //! Applies Terraform configurations with the `anneal` binary.
 
 mod commands;
+mod converter;
 mod deferral;
 mod directories;
 mod expressions;

@@ -48,7 +48,7 @@ output "traced" {{ value = local.roles }}
 "#,
         fixture.url
     ));
-    let import = anneal.ok(&[
+    anneal.ok(&[
         "stack",
         "import",
         "moved",
@@ -56,19 +56,13 @@ output "traced" {{ value = local.roles }}
         "in.tfstate",
         "--wait=90s",
     ]);
-    assert!(
-        import
-            .err
-            .contains("cannot be traced to a resource: literal\n"),
-        "{}",
-        import.err
-    );
     let template = fixture.read("moved.yaml");
     let compact: String = template.split_whitespace().collect();
     for expected in [
         "comment:get_attr:-role-name",
         "refs:-get_resource:role",
         "traced:value:-get_resource:role",
+        &format!("literal:value:{}", id.as_str().expect("an id")),
     ] {
         assert!(compact.contains(expected), "{expected} in {template}");
     }
@@ -82,7 +76,7 @@ output "traced" {{ value = local.roles }}
 }
 
 #[test]
-fn ignored_arguments_and_names_with_an_unknown_alternative_do_not_become_references() {
+fn ignored_and_unavailable_arguments_do_not_become_references() {
     let fixture = ClusterFixture::new(1);
     let anneal = fixture.anneal();
     let role = "{ get_attr: [role, name] }";
@@ -121,7 +115,6 @@ resource "rehearsal_thing" "table" {{
     let template = fixture.read("moved.yaml");
     let compact: String = template.split_whitespace().collect();
     assert!(!compact.contains("get_attr"), "{template}");
-    // The role's id is generated, so a matching value cannot be a coincidence and is imported as a
-    // reference.
-    assert!(compact.contains("refs:-get_resource:role"), "{template}");
+    assert!(!compact.contains("get_resource"), "{template}");
+    assert!(compact.contains("depends_on:-role"), "{template}");
 }

@@ -1,0 +1,239 @@
+//! Writes evaluated arguments in template syntax. References become `get_resource` or `get_attr`,
+//! strings with references become `str_replace`, and secrets become hidden parameters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_hcl_compile::trace::{Origin, Traced};
+use anneal_hcl_value::{Step, Value, json};
+use anneal_terraform::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use serde_json::{Map, Value as Json, json};
+
+use crate::generated::Secrets;
+use crate::object::ImportedObject;
+
+/// The imported objects by address, each with its position.
+pub(crate) type Targets<'a> = BTreeMap<&'a str, (usize, &'a ImportedObject)>;
+
+/// The part of a schema that describes a value.
+#[derive(Clone, Copy)]
+pub(crate) enum Shape<'a> {
+    Block(&'a Block),
+    Attributes(&'a BTreeMap<String, Attribute>),
+    /// A collection of blocks.
+    Blocks(&'a NestedBlock),
+    /// A collection of objects with nested attributes.
+    Objects(&'a BTreeMap<String, Attribute>),
+    Plain,
+}
+
+impl<'a> Shape<'a> {
+    /// Returns the shape of a part, and whether the schema declares that part secret.
+    fn part(self, name: &str) -> (Self, bool) {
+        let attribute = match self {
+            Self::Blocks(nested) => return (Self::Block(&nested.block), false),
+            Self::Objects(attributes) => return (Self::Attributes(attributes), false),
+            Self::Block(block) if let Some(nested) = block.blocks.get(name) => {
+                return match nested.nesting {
+                    Nesting::Single | Nesting::Group => (Self::Block(&nested.block), false),
+                    _ => (Self::Blocks(nested), false),
+                };
+            }
+            Self::Block(block) => block.attributes.get(name),
+            Self::Attributes(attributes) => attributes.get(name),
+            Self::Plain => None,
+        };
+        let shape = match attribute.map(|it| &it.kind) {
+            Some(AttributeKind::Nested {
+                nesting: Nesting::Single | Nesting::Group,
+                attributes,
+            }) => Self::Attributes(attributes),
+            Some(AttributeKind::Nested { attributes, .. }) => Self::Objects(attributes),
+            _ => Self::Plain,
+        };
+        let is_secret = attribute.is_some_and(|it| it.sensitive || it.write_only);
+        (shape, is_secret)
+    }
+}
+
+/// Writes the arguments of a resource, a provider or an output.
+pub(crate) struct Writer<'a> {
+    targets: &'a Targets<'a>,
+    /// The blocks that may be referenced, or `None` for all blocks. Limiting a resource to its
+    /// recorded dependencies rules out cycles.
+    allowed: Option<&'a [String]>,
+    secrets: &'a mut Secrets,
+    /// Selects further secrets by the name of their argument.
+    pub(crate) is_secret_name: fn(&str) -> bool,
+    /// The positions of the referenced objects.
+    pub(crate) referenced: BTreeSet<usize>,
+    /// The positions of the objects whose current values were written instead of references.
+    pub(crate) copied: BTreeSet<usize>,
+}
+
+impl<'a> Writer<'a> {
+    pub(crate) fn new(
+        targets: &'a Targets<'a>,
+        allowed: Option<&'a [String]>,
+        secrets: &'a mut Secrets,
+    ) -> Self {
+        Self {
+            targets,
+            allowed,
+            secrets,
+            is_secret_name: |_| false,
+            referenced: BTreeSet::new(),
+            copied: BTreeSet::new(),
+        }
+    }
+
+    /// Writes the part `name` of a value with the shape `parent`. Secrets get parameters whose names
+    /// start with `prefix`.
+    pub(crate) fn member(
+        &mut self,
+        (prefix, name): (&str, &str),
+        traced: &Traced,
+        parent: Shape<'_>,
+        is_secret: bool,
+    ) -> Json {
+        let (shape, is_declared_secret) = parent.part(name);
+        let is_secret = is_secret
+            || is_declared_secret
+            || ((self.is_secret_name)(name) && traced.value.as_bool().is_none());
+        self.value(&format!("{prefix}_{name}"), traced, shape, is_secret)
+    }
+
+    fn value(&mut self, path: &str, traced: &Traced, shape: Shape<'_>, is_secret: bool) -> Json {
+        match &traced.origin {
+            Origin::Reference(address, steps) => match self.reference(address, steps) {
+                Some(reference) => return reference,
+                None => self.copy(address),
+            },
+            Origin::Text(pieces) => return self.text(path, traced, pieces, is_secret),
+            Origin::Computed(addresses) => addresses.iter().for_each(|it| self.copy(it)),
+            Origin::Parts(_) => return self.parts(path, traced, shape, is_secret),
+            Origin::Constant => {}
+        }
+        let constant = Traced {
+            value: traced.value.clone(),
+            origin: Origin::Constant,
+        };
+        match (is_secret || traced.value.marks().sensitive) && !traced.value.is_null() {
+            true => self.secrets.add(path, to_json(&traced.value)),
+            false => self.parts(path, &constant, shape, false),
+        }
+    }
+
+    fn parts(&mut self, path: &str, traced: &Traced, shape: Shape<'_>, is_secret: bool) -> Json {
+        let Some(parts) = traced.parts() else {
+            return to_json(&traced.value);
+        };
+        let has_arguments = matches!(shape, Shape::Block(_) | Shape::Attributes(_));
+        let (count, mut items, mut entries) = (parts.len(), Vec::new(), Map::new());
+        for (step, part) in parts {
+            match step {
+                Step::Index(index) => {
+                    let path = match count {
+                        1 => path.to_owned(),
+                        _ => format!("{path}_{index}"),
+                    };
+                    items.push(self.value(&path, &part, shape.part("").0, is_secret));
+                }
+                _ if has_arguments && part.value.is_null() => {}
+                Step::Attribute(name) | Step::Key(name) => {
+                    let value = self.member((path, &name), &part, shape, is_secret);
+                    entries.insert(name.to_string(), value);
+                }
+            }
+        }
+        match shape {
+            _ if traced.value.ty().is_mapping() => entries.into(),
+            // A block with `max_items = 1` can be written without the enclosing list.
+            Shape::Blocks(nested) if nested.max_items == 1 && count == 1 => items.remove(0),
+            _ => items.into(),
+        }
+    }
+
+    fn copy(&mut self, address: &str) {
+        let target = self.targets.get(address);
+        self.copied.extend(target.map(|(at, _)| at));
+    }
+
+    /// Returns `None` if the template must not refer to the attribute.
+    fn reference(&mut self, address: &str, steps: &[Step]) -> Option<Json> {
+        let &(at, target) = self.targets.get(address)?;
+        let Step::Attribute(attribute) = steps.first()? else {
+            return None;
+        };
+        // A template masks only the attributes that the provider declares sensitive.
+        let is_exposed = target.sensitive.contains(&**attribute) && !target.masks(attribute);
+        if is_exposed
+            || self
+                .allowed
+                .is_some_and(|it| !it.contains(&target.resource))
+        {
+            return None;
+        }
+        self.referenced.insert(at);
+        let is_id = &**attribute == "id" && target.id().is_some();
+        let steps = steps.iter().map(|step| match step {
+            Step::Attribute(name) | Step::Key(name) => Json::from(&**name),
+            Step::Index(index) => Json::from(*index),
+        });
+        let arguments = Vec::from_iter([Json::from(&*target.name)].into_iter().chain(steps));
+        Some(match is_id {
+            true => json!({ "get_resource": target.name }),
+            false => json!({ "get_attr": arguments }),
+        })
+    }
+
+    fn text(&mut self, path: &str, whole: &Traced, pieces: &[Traced], mut is_secret: bool) -> Json {
+        let current = whole.value.as_str().unwrap_or_default();
+        let (mut template, mut params) = (String::new(), Map::new());
+        for piece in pieces {
+            if let Origin::Reference(address, steps) = &piece.origin {
+                // `str_replace` would write a boolean as `True`.
+                let is_text = piece.value.as_bool().is_none();
+                if let Some(reference) = is_text.then(|| self.reference(address, steps)).flatten() {
+                    let placeholder = placeholder(&reference, current, &params);
+                    template.push_str(&placeholder);
+                    params.insert(placeholder, reference);
+                    continue;
+                }
+                self.copy(address);
+            }
+            is_secret |= piece.value.contains_marks();
+            match to_json(&piece.value) {
+                Json::String(text) => template.push_str(&text),
+                other => template.push_str(&other.to_string()),
+            }
+        }
+        let template = match is_secret {
+            true => self.secrets.add(path, template.into()),
+            false => template.into(),
+        };
+        match params.is_empty() {
+            true => template,
+            false => json!({ "str_replace": { "template": template, "params": params } }),
+        }
+    }
+}
+
+/// Returns a placeholder such as `${vpc.arn}` that neither occurs in `text` nor belongs to another
+/// reference in `params`.
+fn placeholder(reference: &Json, text: &str, params: &Map<String, Json>) -> String {
+    let steps = reference["get_attr"].as_array().into_iter().flatten();
+    let steps = steps.chain(reference.get("get_resource"));
+    let steps = steps.map(|it| it.as_str().map_or_else(|| it.to_string(), str::to_owned));
+    let mut placeholder = format!("${{{}}}", Vec::from_iter(steps).join("."));
+    while text.contains(&placeholder) || params.get(&placeholder).is_some_and(|it| it != reference)
+    {
+        placeholder.insert(placeholder.len() - 1, '_');
+    }
+    placeholder
+}
+
+/// Converts a known value. Very large or precise numbers lose digits.
+pub(crate) fn to_json(value: &Value) -> Json {
+    let text = json::encode(&value.unmark_deep().0).unwrap_or_default();
+    serde_json::from_str(&text).unwrap_or_default()
+}

@@ -1,0 +1,177 @@
+//! Converts a state file into a template, and corrects the template with the results of previews.
+
+use anneal_client::v1;
+use anneal_terraform::state_file::StateFile;
+use anneal_tfconfig::run::Invocation;
+use serde_json::{Map, Value as Json, json};
+
+use crate::configuration::Configuration;
+use crate::error::Error;
+use crate::generated::GeneratedTemplate;
+use crate::object::{self, ImportedObject};
+use crate::providers::ProviderPlugins;
+use crate::template::template;
+
+/// The inputs of a conversion besides the state.
+pub struct ConversionOptions {
+    /// Names the directory that may contain the `.tf` files.
+    pub configuration: Invocation,
+    /// Whether an environment file may configure the providers.
+    pub has_provider_environment: bool,
+    /// Receives problems with Terraform's settings.
+    pub warn: fn(&str),
+}
+
+/// The importable objects of a state file, with the properties that their template sets.
+pub struct Conversion {
+    objects: Vec<ImportedObject>,
+    configuration: Configuration,
+    notes: Vec<String>,
+}
+
+impl Conversion {
+    /// Loads the objects of `state`, and evaluates the configuration against them. Needs a
+    /// multi-threaded runtime.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a provider is unavailable or cannot read an object's state.
+    pub async fn new(state: &StateFile, options: &ConversionOptions) -> Result<Self, Error> {
+        let invocation = &options.configuration;
+        let mut plugins = ProviderPlugins::new(&invocation.directory, options.warn);
+        let mut notes = Vec::new();
+        let mut objects = object::load(state, &mut plugins, &mut notes).await?;
+        let existing = object::existing(state, &objects, &plugins).await;
+        let evaluate = || Configuration::evaluate(invocation, state, &existing, &mut objects);
+        let mut configuration = tokio::task::block_in_place(evaluate).unwrap_or_else(|note| {
+            notes.insert(0, note);
+            Configuration::missing(state)
+        });
+        configuration.has_provider_environment = options.has_provider_environment;
+        objects.iter_mut().for_each(ImportedObject::select);
+        Ok(Self {
+            objects,
+            configuration,
+            notes,
+        })
+    }
+
+    /// Returns `true` if the state has no importable object.
+    pub fn is_empty(&self) -> bool {
+        self.objects.is_empty()
+    }
+
+    /// Returns the Terraform address of a resource of the template.
+    pub fn address(&self, name: &str) -> &str {
+        let object = self.objects.iter().find(|object| object.name == name);
+        object.map_or("", |object| &object.address)
+    }
+
+    /// Generates the template with the current selection of properties.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a provider's configuration is incomplete or the template cannot be
+    /// rendered.
+    pub fn template(&self) -> Result<GeneratedTemplate, Error> {
+        let generated = GeneratedTemplate {
+            notes: self.notes.clone(),
+            ..GeneratedTemplate::default()
+        };
+        template(&self.objects, &self.configuration, generated)
+    }
+
+    /// Returns a document in the stack export format, in which each resource adopts its object.
+    pub fn document(&self, generated: &GeneratedTemplate) -> String {
+        let resources = self.objects.iter().map(ImportedObject::exported);
+        let document = json!({
+            "template": generated.text,
+            "environment": generated.environment(),
+            "resources": resources.collect::<Map<String, Json>>(),
+        });
+        document.to_string()
+    }
+
+    /// Tries other values for the properties that a preview would change. Returns `true` if the
+    /// template needs another preview.
+    pub fn correct_changes(&mut self, previewed: &[v1::PreviewResource]) -> bool {
+        let mut changed = false;
+        for resource in previewed {
+            if let Some(object) = self.objects.iter_mut().find(|it| it.name == resource.name) {
+                let is_refused = resource.action == "refuse" && resource.properties.is_empty();
+                changed |= match is_refused && object.block.is_none() {
+                    true => object.include_all(),
+                    false => object.reconsider(&resource.properties),
+                };
+            }
+        }
+        changed
+    }
+
+    /// Adjusts the properties of each object that failed validation. Returns `true` if the template
+    /// needs another preview.
+    pub fn correct_problems(&mut self, problems: &[v1::Problem]) -> bool {
+        let mut changed = false;
+        for object in &mut self.objects {
+            let prefix = format!("resources.{}.", object.name);
+            let errors = problems.iter().filter(|it| it.severity != "warning");
+            let fields = Vec::from_iter(errors.filter_map(|it| it.field.strip_prefix(&prefix)));
+            let properties = fields.iter().filter_map(|field| {
+                let name = field.strip_prefix("properties.")?.split(['.', '[']).next();
+                name.map(str::to_owned)
+            });
+            changed |= !fields.is_empty() && object.correct_rejected(properties.collect());
+        }
+        changed
+    }
+
+    /// Checks whether the changes that remain in the last preview may be applied.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error unless `accept_changes` is set. Always rejects the change of an argument that
+    /// could not be evaluated, because a state may hold only the digest of the real value.
+    pub fn check_changes(
+        &self,
+        previewed: &[v1::PreviewResource],
+        accept_changes: bool,
+    ) -> Result<(), Error> {
+        if previewed.iter().any(|it| it.action != "import") {
+            return Err(Error::with_hint(
+                "import aborted: some resources cannot be imported, as shown above".to_owned(),
+                "fix the reported problems, or remove those resources from the state file",
+            ));
+        }
+        for resource in previewed.iter().filter(|it| !it.properties.is_empty()) {
+            let objects = self.objects.iter().filter(|it| it.name == resource.name);
+            let mut unavailable = objects.flat_map(ImportedObject::unavailable);
+            if let Some((name, reason)) =
+                unavailable.find(|(name, _)| resource.properties.iter().any(|it| it == name))
+            {
+                let address = self.address(&resource.name);
+                return Err(Error::with_hint(
+                    format!("import aborted: cannot evaluate {name} of {address}: {reason}"),
+                    "the value in the state would change the object; supply missing variables in \
+                     terraform.tfvars or as TF_VAR_NAME",
+                ));
+            }
+        }
+        if accept_changes || previewed.iter().all(|it| it.properties.is_empty()) {
+            return Ok(());
+        }
+        Err(Error::with_hint(
+            "import aborted: some objects would be changed".to_owned(),
+            match self.configuration.is_loaded {
+                true => {
+                    "apply or revert the pending Terraform changes, or pass --accept-changes to \
+                     apply them during the import"
+                }
+                false => {
+                    "pass the directory of the .tf files with --configuration, since they may \
+                     contain further settings such as default_tags, or pass --accept-changes to \
+                     apply the changes"
+                }
+            },
+        ))
+    }
+}

@@ -1,0 +1,54 @@
+//! Decides which dependencies of the imported objects need an explicit `depends_on`.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::object::ImportedObject;
+
+/// The objects that the properties of a resource use, by their positions.
+#[derive(Default)]
+pub(crate) struct Uses {
+    pub(crate) referenced: BTreeSet<usize>,
+    /// The objects whose current values were written instead of references.
+    pub(crate) copied: BTreeSet<usize>,
+}
+
+/// Returns the `depends_on` list of each object: the dependencies in the state that the references
+/// do not imply.
+///
+/// The state lists blocks. If the configuration selects some instances of a block, the object does
+/// not depend on the other instances.
+pub(crate) fn explicit<'a>(objects: &'a [ImportedObject], uses: &[Uses]) -> Vec<Vec<&'a str>> {
+    let mut by_block = BTreeMap::<&str, Vec<usize>>::new();
+    for (at, object) in objects.iter().enumerate() {
+        by_block.entry(&object.resource).or_default().push(at);
+    }
+    let mut order = Vec::from_iter(objects.iter().enumerate().map(|(at, object)| {
+        let blocks = object.dependencies.iter();
+        let required = blocks.filter_map(|it| by_block.get(it.as_str())).flatten();
+        (at, Vec::from_iter(required.copied().filter(|it| *it != at)))
+    }));
+    // Dependency lists are transitive, so sorting by length yields a topological order.
+    order.sort_by_key(|(at, required)| (required.len(), *at));
+    let mut reached = vec![BTreeSet::new(); objects.len()];
+    let mut explicit = vec![Vec::new(); objects.len()];
+    for (at, mut required) in order {
+        let reach = |it: &usize| Vec::from_iter(reached[*it].iter().copied().chain([*it]));
+        let Uses { referenced, copied } = &uses[at];
+        let mut all: BTreeSet<usize> = referenced.iter().flat_map(reach).collect();
+        let selected = all.iter().copied().chain(copied.iter().flat_map(reach));
+        let selected: BTreeSet<_> = selected.map(|it| &objects[it].resource).collect();
+        required.retain(|it| copied.contains(it) || !selected.contains(&objects[*it].resource));
+        // The dependencies that depend on the most objects may make the rest redundant.
+        required.sort_by_key(|it| Reverse(reached[*it].len()));
+        for dependency in required {
+            if !all.contains(&dependency) {
+                all.extend(reach(&dependency));
+                explicit[at].push(objects[dependency].name.as_str());
+            }
+        }
+        explicit[at].sort_unstable();
+        reached[at] = all;
+    }
+    explicit
+}

@@ -1,0 +1,86 @@
+//! Describes the ways in which a generated template differs from the configuration.
+
+use std::collections::BTreeSet;
+
+use crate::configuration::Configuration;
+use crate::object::ImportedObject;
+use crate::selection::Source;
+
+/// Returns the notes that do not depend on the text of the template.
+pub(crate) fn all(objects: &[ImportedObject], configuration: &Configuration) -> Vec<String> {
+    let mut notes = Vec::from_iter(objects.iter().flat_map(recorded_values));
+    notes.extend(missing_source(objects));
+    notes.extend(BTreeSet::from_iter(objects.iter().filter_map(unconverted)));
+    if !configuration.defaulted.is_empty() {
+        notes.push(format!(
+            "these variables have their default values: {}. If you set any of them with -var or \
+             -var-file, add that value to terraform.tfvars first",
+            configuration.defaulted.join(", ")
+        ));
+    }
+    notes
+}
+
+/// Describes a property whose expression a template cannot express.
+pub(crate) fn copied<'a>(
+    object: &ImportedObject,
+    property: &str,
+    sources: impl Iterator<Item = &'a (usize, &'a ImportedObject)>,
+) -> String {
+    format!(
+        "{property} of {} keeps its current value, and does not follow later changes of {}",
+        object.address,
+        Vec::from_iter(sources.map(|(_, it)| it.address.as_str())).join(", ")
+    )
+}
+
+/// Explains why arguments have their values from the state.
+fn recorded_values(object: &ImportedObject) -> Vec<String> {
+    let address = &object.address;
+    let mut notes = Vec::from_iter(object.unavailable().map(|(name, reason)| {
+        format!("{name} of {address} has the value from the state, because its evaluation failed: {reason}")
+    }));
+    for (name, source) in &object.included {
+        if matches!(source, Source::State(_)) && object.configured(name).is_some() {
+            notes.push(format!(
+                "{name} of {address} has the value from the state, because the configuration \
+                 yields a different value"
+            ));
+        }
+    }
+    let ignored = object.included_but_ignored();
+    if !ignored.is_empty() {
+        notes.push(format!(
+            "{address} ignores changes to {}; drift is only reported (`drift: report`), but the \
+             next update of {} sets these properties",
+            ignored.join(", "),
+            object.name,
+        ));
+    }
+    notes
+}
+
+fn unconverted(object: &ImportedObject) -> Option<String> {
+    let omitted = object.block.as_ref()?.unconverted.join(", ");
+    (!omitted.is_empty()).then(|| {
+        format!(
+            "the template omits these parts of {}: {omitted}; `anneal apply --import-state` keeps \
+             them",
+            object.resource
+        )
+    })
+}
+
+/// Lists the resource blocks that have dependencies, but whose source was not found.
+fn missing_source(objects: &[ImportedObject]) -> Option<String> {
+    let objects = objects.iter();
+    let missing = objects.filter(|it| it.block.is_none() && !it.dependencies.is_empty());
+    let missing: BTreeSet<&str> = missing.map(|it| it.resource.as_str()).collect();
+    (!missing.is_empty()).then(|| {
+        format!(
+            "no .tf source was found for {}: the template has their values and `depends_on` instead \
+             of references. Name the source directory with --configuration",
+            Vec::from_iter(missing).join(", ")
+        )
+    })
+}

@@ -1,0 +1,157 @@
+//! Selects the properties of a resource, and the source of each value.
+//!
+//! The configuration is preferred, because a state may hold a normalized value or only a digest.
+//! The state is used where the configuration is unavailable, or where a preview shows that the
+//! configured value is not the applied value.
+
+use anneal_hcl_compile::trace::Traced;
+use anneal_terraform::schema::Schema;
+use serde_json::Value as Json;
+
+use crate::configured::to_json;
+use crate::object::ImportedObject;
+use crate::recorded::{Extent, is_zero_value};
+
+/// The source of a property's value, in the order in which the sources are tried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    Configuration,
+    State(Extent),
+    /// The configuration, after the state has also failed to describe the object.
+    PendingChange,
+}
+
+impl ImportedObject {
+    /// Selects the properties for the first preview: the arguments of the object's block, and the
+    /// required attributes.
+    ///
+    /// Without a block, the attributes that are both settable and computed are selected too. No
+    /// preview can show that they are missing, but a replacement would get other values.
+    pub(crate) fn select(&mut self) {
+        let schema = self.schema.clone();
+        for name in schema
+            .block
+            .attributes
+            .keys()
+            .chain(schema.block.blocks.keys())
+        {
+            let attribute = schema.block.attributes.get(name);
+            let is_required = match attribute {
+                Some(attribute) => attribute.required,
+                None => schema.block.blocks[name].min_items > 0,
+            };
+            let is_computed = attribute.is_some_and(|it| it.computed);
+            let is_wanted = match &self.block {
+                // Omitting an ignored attribute leaves the provider in control of its value.
+                Some(block) if is_computed && block.ignores(name) => false,
+                Some(block) => block.arguments.contains_key(name.as_str()),
+                None => is_computed && name != "id",
+            };
+            let has_value = self.values.get(name).is_some_and(|it| !is_zero_value(it));
+            if self.configured(name).is_some() {
+                self.included.insert(name.clone(), Source::Configuration);
+            } else if self.is_settable(name)
+                && (is_required || (is_wanted && (has_value || !is_computed)))
+            {
+                self.included.insert(name.clone(), self.recorded(name));
+                if is_computed && !is_required {
+                    self.possible_defaults.insert(name.clone());
+                }
+            }
+        }
+    }
+
+    /// Returns the evaluated argument. An argument in `ignore_changes` may never have been applied.
+    pub(crate) fn configured(&self, name: &str) -> Option<&Traced> {
+        let block = self.block.as_ref()?;
+        let argument = block.arguments.get(name)?.as_ref().ok();
+        argument.filter(|_| !block.ignores(name) && !self.is_write_only(name))
+    }
+
+    /// Returns the arguments that could not be evaluated, each with the reason.
+    pub(crate) fn unavailable(&self) -> impl Iterator<Item = (&str, &str)> {
+        let blocks = self.block.iter();
+        let arguments = blocks.flat_map(|it| it.arguments.iter().filter(|(n, _)| !it.ignores(n)));
+        let arguments = arguments.filter(|(name, _)| !self.is_write_only(name));
+        arguments.filter_map(|(name, it)| Some((&**name, it.as_ref().err()?.as_str())))
+    }
+
+    pub(crate) fn is_write_only(&self, name: &str) -> bool {
+        let attribute = self.schema.block.attributes.get(name);
+        attribute.is_some_and(|it| it.write_only)
+    }
+
+    /// Returns whether the state has a value for `name` that a template can set.
+    fn is_settable(&self, name: &str) -> bool {
+        let block = &self.schema.block;
+        let attribute = block.attributes.get(name);
+        self.values.get(name).is_some_and(|value| !value.is_null())
+            && (attribute.is_some_and(|it| !it.is_read_only()) || block.blocks.contains_key(name))
+            && !is_aggregate(&self.schema, name)
+    }
+
+    fn recorded(&self, name: &str) -> Source {
+        let is_empty = self.values.get(name).is_none_or(is_zero_value);
+        Source::State(match is_empty {
+            true => Extent::Full,
+            false => Extent::NonEmpty,
+        })
+    }
+
+    /// Moves each of `properties`, which the provider would change, to its next source. Returns
+    /// `true` if any property had another source.
+    pub(crate) fn reconsider(&mut self, properties: &[String]) -> bool {
+        let mut changed = false;
+        for name in properties {
+            let recorded = self.values.get(name).unwrap_or(&Json::Null);
+            let configured = self.configured(name);
+            let next = match self.included.get(name) {
+                _ if configured.is_some_and(|it| to_json(&it.value) == *recorded) => continue,
+                Some(Source::Configuration) => self.recorded(name),
+                Some(Source::State(Extent::NonEmpty)) => Source::State(Extent::Full),
+                Some(Source::State(Extent::Full)) if configured.is_some() => Source::PendingChange,
+                None if self.is_settable(name) => match self.schema.block.blocks.get(name) {
+                    Some(_) => Source::State(Extent::NonEmpty),
+                    None => Source::State(Extent::Full),
+                },
+                _ => continue,
+            };
+            self.included.insert(name.clone(), next);
+            changed = true;
+        }
+        changed
+    }
+
+    /// Adds all non-empty properties, for a provider that rejects a smaller set. Returns `true` if
+    /// any property was added.
+    pub(crate) fn include_all(&mut self) -> bool {
+        let values = self.values.iter();
+        let missing = values.filter(|(name, value)| {
+            *name != "id" && !self.included.contains_key(*name) && !is_zero_value(value)
+        });
+        let missing = Vec::from_iter(missing.map(|(name, _)| name.clone()));
+        self.reconsider(&missing)
+    }
+
+    /// Adjusts the selection after the provider has rejected `properties`. Returns `true` if the
+    /// selection changed.
+    pub(crate) fn correct_rejected(&mut self, mut properties: Vec<String>) -> bool {
+        properties.sort();
+        properties.dedup();
+        // Attributes such as `name` and `name_prefix` conflict, although the state has both.
+        let mut computed = properties.iter().rev();
+        if let Some(name) = computed.find(|name| self.possible_defaults.contains(*name)) {
+            self.possible_defaults.remove(name);
+            return self.included.remove(name).is_some();
+        }
+        properties.retain(|name| self.configured(name).is_some());
+        self.reconsider(&properties) || (properties.is_empty() && self.include_all())
+    }
+}
+
+/// Returns `true` for aggregate attributes such as `tags_all`, which merges `tags` with the
+/// provider's defaults. The schema declares them settable, but the provider overwrites them.
+fn is_aggregate(schema: &Schema, name: &str) -> bool {
+    let part = name.strip_suffix("_all");
+    part.is_some_and(|part| schema.block.attributes.contains_key(part))
+}
