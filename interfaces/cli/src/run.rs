@@ -124,12 +124,22 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if command.is_some_and(|command| TERRAFORM_COMMANDS.contains(&command.as_str())) {
         for word in arguments.iter_mut().take_while(|word| *word != "--") {
             let text = word.to_str().unwrap_or_default();
-            if TERRAFORM_FLAGS.contains(&text.split('=').next().unwrap_or_default()) {
+            if is_terraform_flag(text.split('=').next().unwrap_or_default()) {
                 *word = format!("-{text}").into();
             }
         }
     }
     arguments
+}
+
+/// Returns whether `word` is one of the [`TERRAFORM_FLAGS`], or a misspelling for which clap can
+/// suggest the flag. `-pparallelism` is the flag `-p` with a value instead.
+fn is_terraform_flag(word: &str) -> bool {
+    TERRAFORM_FLAGS.iter().any(|flag| {
+        word.get(..2) == flag.get(..2)
+            && word.get(2..) != flag.get(1..)
+            && strsim::damerau_levenshtein(word, flag) <= 1 + flag.len() / 10
+    })
 }
 
 /// Rewrites `-switch=true` to `-switch`. Returns `false` if `word` only restates a default.

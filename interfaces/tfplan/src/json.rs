@@ -54,7 +54,9 @@ pub fn write_plan(
             json.array(&plan.deferred, changes::deferred_block);
         });
         json.unless_empty("deposed_objects", |json| {
-            json.array(&plan.deposed, changes::deposed_object);
+            json.array(&plan.deposed, |json, object| {
+                changes::deposed_object(json, object, crate::deposed::action(plan, object));
+            });
         });
         json.unless_empty("prior_state", |json| state::prior_state(json, plan));
         configuration::write(json.key("configuration"), context);

@@ -18,6 +18,7 @@ use std::io::{self, Write};
 
 use anneal_hcl_plan::{Action, CheckKind, CheckStatus, DeposedObject, Plan, ResourceChange};
 
+use crate::deposed;
 use diff::Diff;
 use printer::{Printer, Symbol};
 use values::Label;
@@ -58,7 +59,7 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
             resource::change(&mut printer, change);
             printer.flush(out)?;
         }
-        printer.heading(&summary(&changes, plan.deposed.len()));
+        printer.heading(&summary(&changes, plan));
     } else if plan.has_changes() {
         printer.heading("No resources will change.");
     } else if !plan.deferred.is_empty() {
@@ -108,12 +109,11 @@ fn legend(printer: &mut Printer, changes: &[&ResourceChange]) {
     printer.blank();
 }
 
-fn summary(changes: &[&ResourceChange], deposed: usize) -> String {
+fn summary(changes: &[&ResourceChange], plan: &Plan) -> String {
     let count = |action: Action| {
-        changes
-            .iter()
-            .filter(|change| change.action == action)
-            .count()
+        let deposed = plan.deposed.iter().map(|it| deposed::action(plan, it));
+        let actions = changes.iter().map(|change| change.action).chain(deposed);
+        actions.filter(|it| *it == action).count()
     };
     let replaced = count(Action::DeleteThenCreate) + count(Action::CreateThenDelete);
     let imported = match changes
@@ -132,7 +132,7 @@ fn summary(changes: &[&ResourceChange], deposed: usize) -> String {
         "Plan: {imported}{} to add, {} to change, {} to destroy{forgotten}.",
         count(Action::Create) + replaced,
         count(Action::Update),
-        count(Action::Delete) + replaced + deposed,
+        count(Action::Delete) + replaced,
     )
 }
 
@@ -168,13 +168,20 @@ fn deferred(printer: &mut Printer, plan: &Plan) {
 }
 
 fn deposed(printer: &mut Printer, plan: &Plan) {
-    if !plan.deposed.is_empty() {
-        printer.blank();
-        printer.heading("Replaced by an earlier apply, and still to be destroyed:");
-    }
-    for DeposedObject { address, key } in &plan.deposed {
-        let line = format!("{address} (deposed object {key})");
-        printer.line(Symbol::of(Action::Delete), &line);
+    for (action, fate) in [
+        (Action::Delete, "still to be destroyed"),
+        (Action::Forget, "to be forgotten, but not destroyed"),
+    ] {
+        let objects = plan.deposed.iter();
+        let objects = objects.filter(|it| deposed::action(plan, it) == action);
+        for (index, DeposedObject { address, key }) in objects.enumerate() {
+            if index == 0 {
+                printer.blank();
+                printer.heading(&format!("Replaced by an earlier apply, and {fate}:"));
+            }
+            let line = format!("{address} (deposed object {key})");
+            printer.line(Symbol::of(action), &line);
+        }
     }
 }
 

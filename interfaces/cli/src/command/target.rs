@@ -90,18 +90,28 @@ fn has_template_extension(name: &str) -> bool {
 
 /// Returns the failure for a template path that does not exist, with the closest existing name.
 fn missing_template(path: &str) -> Failure {
-    let entries = std::fs::read_dir(".").into_iter().flatten().flatten();
-    let closest = entries
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| is_template(name))
-        .map(|name| (strsim::damerau_levenshtein(path, &name), name))
-        .filter(|(distance, _)| *distance <= MAX_TYPO_DISTANCE)
-        .min();
-    let hint = match closest {
-        Some((_, name)) => format!("did you mean {name}?"),
-        None => "to use this name for a stack, also pass the template with -f FILE".to_owned(),
-    };
+    let hint = did_you_mean(path, |it| it.to_str().is_some_and(is_template));
+    let other = "to use this name for a stack, also pass the template with -f FILE";
+    let hint = hint.as_deref().unwrap_or(other);
     Failure::Usage(format!("template file {path} does not exist\n  {hint}"))
+}
+
+/// Suggests the sibling of the missing `path` that has the closest name and satisfies `fits`.
+pub(super) fn did_you_mean(path: &str, fits: impl Fn(&Path) -> bool) -> Option<String> {
+    let path = Path::new(path);
+    let name = path.file_name()?.to_str()?;
+    let entries = std::fs::read_dir(Path::new(".").join(path.parent()?)).ok()?;
+    let (_, closest) = entries
+        .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
+        .map(|it| {
+            (
+                strsim::damerau_levenshtein(name, &it),
+                path.with_file_name(it),
+            )
+        })
+        .filter(|(distance, sibling)| *distance <= MAX_TYPO_DISTANCE && fits(sibling))
+        .min()?;
+    Some(format!("did you mean {}?", closest.display()))
 }
 
 /// Returns the name of an existing stack, given either that name or the path of its template.
@@ -158,7 +168,7 @@ async fn is_legacy_stack_name(ctx: &CliContext, name: &str) -> Outcome<bool> {
 }
 
 /// Returns `true` if the selected cluster or the local state has a stack called `name`.
-async fn is_existing_stack(ctx: &CliContext, name: &str) -> Outcome<bool> {
+pub(super) async fn is_existing_stack(ctx: &CliContext, name: &str) -> Outcome<bool> {
     if !ctx.has_endpoints() && !Embedded::exists() {
         return Ok(false);
     }

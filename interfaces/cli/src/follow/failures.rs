@@ -6,7 +6,8 @@
 
 use std::collections::HashMap;
 
-use anneal_client::{Client, Read, StackName, v1};
+use anneal_client::{Client, Read, StackName, codes, v1};
+use anneal_hcl_config::address::InstanceAddress;
 
 use crate::address::shell_argument;
 use crate::output::{classify, text};
@@ -91,7 +92,7 @@ impl FailureReport {
         }
         let states_cause = is_held || resource.phase == "settled";
         let reason = match states_cause || classify::reason_states_failure(&resource) {
-            true => resource.reason,
+            true => without_attempts(&resource).unwrap_or(resource.reason),
             false => format!("{}: {}", resource.phase.replace('_', " "), resource.reason),
         };
         self.add(resource.name, resource.r#type, reason);
@@ -159,6 +160,18 @@ impl FailureReport {
         }
         text
     }
+}
+
+/// Returns the reason of a configuration's resource without its number of attempts. That number
+/// includes the checks after a failed provisioner, which runs only once.
+fn without_attempts(resource: &v1::Resource) -> Option<String> {
+    InstanceAddress::from_resource_name(&resource.name)?;
+    let count = resource.reason_details.first();
+    let count = count.filter(|it| it.code == codes::FAILED)?;
+    Some(format!(
+        "failed{}",
+        resource.reason.strip_prefix(&count.text)?
+    ))
 }
 
 fn is_stuck(resource: &v1::Resource) -> bool {

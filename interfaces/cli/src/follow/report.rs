@@ -2,7 +2,6 @@
 //! hints, and JSON output is the stack itself.
 
 use anneal_client::{Error, Goal, Read, StackName, v1};
-use anneal_tfconfig::identity::SOURCE_TAG;
 use anneal_tfconfig::outputs;
 
 use super::failures::FailureReport;
@@ -226,10 +225,9 @@ pub(crate) async fn report_reached(
             print_summary(&mut out, summary)?;
             if !stack.outputs.is_empty() {
                 out.line("\nOutputs:")?;
-                let is_configuration = stack.tags.iter().any(|tag| tag.starts_with(SOURCE_TAG));
-                out.text(&match is_configuration {
-                    true => outputs::listing(&stack.outputs),
-                    false => table::outputs(&stack.outputs, false),
+                out.text(&match stack.language.is_empty() {
+                    true => table::outputs(&stack.outputs, false),
+                    false => outputs::listing(&stack.outputs),
                 })?;
             }
             // A converged stack has a reason only if it has unrepaired drift or held repairs.

@@ -102,7 +102,8 @@ fn plan_accepts_pipeline_flags_and_writes_no_files() {
     let flags = "-input=false -no-color -lock=false -lock-timeout=5m -refresh=false -parallelism=3";
     let result = project.run(&format!("plan {flags} -compact-warnings"), 0);
     assert_contains(&result.stdout, "terraform_data.second");
-    assert_eq!(result.stderr, "");
+    assert_contains(&result.stderr, "no local state");
+    assert!(!result.stderr.contains("warning"), "{}", result.stderr);
     for name in [".anneal", ".terraform", ".terraform.lock.hcl"] {
         assert!(!project.0.path().join(name).exists(), "{name}");
     }
@@ -140,7 +141,8 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
     project.run("plan -detailed-exitcode=true -destroy=false", 2);
     for (flags, message) in [
         ("--unknown", "--unknown"),
-        ("-parallelis=3", "-p and -e"),
+        ("-parallelis=3", "'--parallelism'"),
+        ("-pparallelism=3", "-p and -e"),
         ("-exclude=terraform_data.first", "does not support"),
         ("-input=maybe", "maybe"),
         ("-target=first", "--target"),

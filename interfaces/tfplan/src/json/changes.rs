@@ -60,10 +60,11 @@ pub(super) fn deferred_block(
     });
 }
 
-pub(super) fn deposed_object(json: &mut Json<'_>, object: &DeposedObject) {
+pub(super) fn deposed_object(json: &mut Json<'_>, object: &DeposedObject, action: Action) {
     json.object(|json| {
         json.key("address").display(&object.address);
         json.key("deposed").string(&object.key);
+        json.key("action").string(action.names()[0]);
     });
 }
 

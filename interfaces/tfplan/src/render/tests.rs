@@ -249,6 +249,21 @@ fn deferred_blocks_and_deposed_objects_follow_the_summary() {
 }
 
 #[test]
+fn deposed_object_of_a_forgotten_resource_is_not_listed_as_destroyed() {
+    let forgotten = change("x_server.a", Action::Forget, "{}", "null");
+    let (address, key) = (forgotten.address.clone(), "7".to_owned());
+    let plan = Plan {
+        resources: vec![forgotten],
+        deposed: vec![anneal_hcl_plan::DeposedObject { address, key }],
+        ..Plan::default()
+    };
+    let text = text_with(&plan, Options::default());
+    let (_, notes) = text.split_once("0 to destroy, 2 to forget.").unwrap();
+    assert!(notes.contains("and to be forgotten"), "{text}");
+    assert!(!notes.contains("still to be destroyed"), "{text}");
+}
+
+#[test]
 fn value_is_masked_if_either_side_is_sensitive() {
     for (before, after) in [
         (r#""hunter2""#, r#""!hunter2""#),

@@ -6,6 +6,7 @@ mod deferral;
 mod directories;
 mod expressions;
 mod lifecycle;
+mod messages;
 mod moving;
 mod planning;
 mod providers;

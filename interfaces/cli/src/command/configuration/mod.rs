@@ -16,7 +16,8 @@ use clap::Args;
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::Output;
 pub(crate) use self::selection::{
-    could_be_stack_name, implicit_directory, no_configuration, reject, select, wrong_path,
+    could_be_stack_name, implicit_directory, no_configuration, reject, reject_missing, select,
+    wrong_path,
 };
 pub(crate) use self::stack::{enter, find_stack, selects_template, source_tag, stack_of_directory};
 use crate::cli::OutputFormat;

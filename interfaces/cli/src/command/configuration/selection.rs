@@ -9,7 +9,7 @@ use anneal_node::submit::check_name;
 use anneal_tfconfig::run::{is_configuration, is_module_file};
 
 use super::selects_template;
-use crate::command::target::DEFAULT_TEMPLATE;
+use crate::command::target::{DEFAULT_TEMPLATE, did_you_mean, is_existing_stack};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 
@@ -45,6 +45,20 @@ pub(crate) async fn select(
         _ => false,
     };
     Ok((!is_stack).then(|| directory.into()))
+}
+
+/// Fails if `argument` names nothing, and is probably meant to be a directory of `.tf` files.
+pub(crate) async fn reject_missing(ctx: &CliContext, argument: &str) -> Outcome {
+    let (path, may_be_stack) = (Path::new(argument), could_be_stack_name(argument));
+    if path.exists() || (may_be_stack && Path::new(DEFAULT_TEMPLATE).exists()) {
+        return Ok(());
+    }
+    match did_you_mean(argument, is_configuration) {
+        Some(_) if may_be_stack && is_existing_stack(ctx, argument).await? => Ok(()),
+        Some(hint) => Err(Failure::with_hint(no_configuration(path), hint)),
+        None if argument.ends_with('/') => Err(Failure::new(no_configuration(path))),
+        None => Ok(()),
+    }
 }
 
 /// Explains why `path` is not a configuration, if `path` is a directory or a single `.tf` file.

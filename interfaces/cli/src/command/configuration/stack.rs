@@ -50,7 +50,8 @@ pub(crate) async fn stack_of_directory(
             false => Ok(None),
         };
     };
-    match source_of(&stack).filter(|source| **source != tag) {
+    let source = stack.tags.iter().find(|tag| tag.starts_with(SOURCE_TAG));
+    match source.filter(|source| **source != tag) {
         None => Ok(Some(stack)),
         Some(source) => Err(Failure::with_hint(
             format!(
@@ -86,10 +87,6 @@ async fn only_stack_with_tag(
     ))
 }
 
-fn source_of(stack: &v1::Stack) -> Option<&String> {
-    stack.tags.iter().find(|tag| tag.starts_with(SOURCE_TAG))
-}
-
 /// Returns `true` if the stack `name` exists and has a template. Without a name, returns `true` if
 /// the namespace has stacks and all of them have templates.
 pub(crate) async fn selects_template(ctx: &CliContext, name: Option<&str>) -> Outcome<bool> {
@@ -98,12 +95,24 @@ pub(crate) async fn selects_template(ctx: &CliContext, name: Option<&str>) -> Ou
     }
     let session = ctx.open(Purpose::RequestOnly).await?;
     let client = &session.client;
-    let stacks = match name {
-        Some(name) => find_stack(client, &ctx.stack(name))
-            .await
-            .map(Vec::from_iter),
-        None => (client.list_stacks(Some(ctx.namespace()), false).all().await).map_err(failure),
-    };
+    let outcome = async {
+        let names = match name {
+            Some(name) => vec![name.to_owned()],
+            None => {
+                let stacks = client.list_stacks(Some(ctx.namespace()), false).all().await;
+                Vec::from_iter(stacks.map_err(failure)?.into_iter().map(|it| it.name))
+            }
+        };
+        // A listing does not include the language.
+        for name in &names {
+            let stack = find_stack(client, &ctx.stack(name)).await?;
+            if stack.is_none_or(|stack| !stack.language.is_empty()) {
+                return Ok(false);
+            }
+        }
+        Ok(!names.is_empty())
+    }
+    .await;
     session.close().await;
-    stacks.map(|stacks| !stacks.is_empty() && stacks.iter().all(|it| source_of(it).is_none()))
+    outcome
 }

@@ -89,8 +89,11 @@ impl Selection {
     ) -> Outcome<Option<PathBuf>> {
         let file = self.file.as_deref();
         let stack = self.stack.as_deref();
-        if let (Some(_), Some(path), None) = (stack, argument, file) {
-            return configuration::select(ctx, None, Some(Path::new(path))).await;
+        if let (Some(path), None) = (argument, file) {
+            configuration::reject_missing(ctx, path).await?;
+            if stack.is_some() {
+                return configuration::select(ctx, None, Some(Path::new(path))).await;
+            }
         }
         let directory = configuration::select(ctx, argument, file).await?;
         if directory.is_none() || argument.is_some() || file.is_some() {

@@ -22,6 +22,9 @@ use crate::context::CliContext;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 
+const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
+    empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
+
 /// Explains a positional argument that is neither a template, a stack name nor a configuration.
 fn wrong_argument(argument: &str) -> Option<String> {
     let path = Path::new(argument);
@@ -76,7 +79,11 @@ impl Plan {
         let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
-            plan_without_stack(ctx, &change)?
+            let plan = plan_without_stack(ctx, &change)?;
+            if change.request.terraform_state.is_none() {
+                crate::output::note(NO_STATE_NOTE);
+            }
+            plan
         };
         let printed = print::plan(&change, &plan).and_then(|()| match out {
             Some(path) if ctx.output_choice() == OutputChoice::Table => {

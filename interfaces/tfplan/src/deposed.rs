@@ -1,0 +1,17 @@
+//! Decides what an apply does with the objects that an earlier apply has replaced.
+
+use anneal_hcl_plan::{Action, DeposedObject, Plan};
+
+/// Returns [`Action::Delete`] or [`Action::Forget`]. A deposed object is forgotten along with the
+/// current object of its address, which also happens when that object moves to another type.
+pub(crate) fn action(plan: &Plan, object: &DeposedObject) -> Action {
+    let is_forgotten = plan.resources.iter().any(|change| {
+        let previous = change.previous_address.as_ref().unwrap_or(&change.address);
+        let changes_type = previous.resource.type_name != change.address.resource.type_name;
+        *previous == object.address && (change.action == Action::Forget || changes_type)
+    });
+    match is_forgotten {
+        true => Action::Forget,
+        false => Action::Delete,
+    }
+}

@@ -1,0 +1,54 @@
+//! The messages for common mistakes.
+
+use anneal_test_configurations::Project;
+
+const MAIN: &str = "resource \"terraform_data\" \"a\" {}\n";
+
+#[track_caller]
+fn assert_fails(project: &Project, command: &str, message: &str) {
+    let error = project.fails(&Vec::from_iter(command.split(' ')));
+    assert!(error.contains(message), "{command}: {error}");
+}
+
+#[test]
+fn mistyped_directory_gets_a_suggestion() {
+    let project = Project::new("");
+    project.write("envs/site/main.tf", MAIN);
+    for command in ["plan", "apply", "destroy", "plan --stack web"] {
+        let message = "envs/stie does not exist\n  did you mean envs/site?";
+        assert_fails(&project, &format!("{command} envs/stie"), message);
+        let command = format!("-chdir=envs {command} stie");
+        assert_fails(&project, &command, "did you mean site?");
+    }
+}
+
+#[test]
+fn mistyped_flag_gets_a_suggestion() {
+    let project = Project::new(MAIN);
+    assert_fails(&project, "apply -auto-aprove", "'--auto-approve'");
+    assert_fails(&project, "plan -targt=terraform_data.a", "'--target'");
+    assert_fails(&project, "plan -pparallelism=3", "-p and -e");
+}
+
+#[test]
+fn plan_without_state_explains_how_to_name_a_cluster() {
+    let project = Project::new(MAIN);
+    let note = project.ok(&["plan"]).err;
+    assert!(note.contains("no local state"), "{note}");
+    assert!(note.contains("ANNEAL_ENDPOINTS"), "{note}");
+    project.apply();
+    assert!(!project.ok(&["plan"]).err.contains("no local state"));
+}
+
+#[test]
+fn failed_provisioner_is_not_reported_as_retried() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" {
+          provisioner "local-exec" { command = "echo ran >> log; exit 3" }
+        }"#,
+    );
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("(terraform_data): failed: "), "{error}");
+    assert!(!error.contains("attempts"), "{error}");
+    assert_eq!(project.read("log"), "ran\n");
+}
