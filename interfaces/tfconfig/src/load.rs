@@ -11,6 +11,7 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 use anneal_proto::v1::InstalledModule;
 
 pub use self::variables::VariableOption;
+pub(crate) use self::variables::sources as variable_sources;
 use crate::install::Installer;
 use anneal_hcl_host::sources::Reader;
 

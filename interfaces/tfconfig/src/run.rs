@@ -17,7 +17,7 @@ use anneal_hcl_syntax::{
 };
 use tokio::runtime::Handle;
 
-pub use self::request::{Prepared, RequestOptions};
+pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 use self::session::Session;
 pub use crate::load::VariableOption;
 

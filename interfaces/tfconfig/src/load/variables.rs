@@ -22,7 +22,7 @@ pub enum VariableOption {
 }
 
 /// Returns the sources in ascending precedence.
-pub(super) fn sources(
+pub(crate) fn sources(
     reader: &mut Reader<'_>,
     options: &[VariableOption],
     environment: &[(OsString, OsString)],

@@ -1,17 +1,20 @@
 //! Builds the inputs of a plan from a directory.
 
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use anneal_hcl_config::address::{InstanceAddress, Target};
-use anneal_hcl_config::{Config, InputSource};
+use anneal_hcl_config::{InputSource, Loaded};
 use anneal_hcl_host::files::{LocalHost, Phase};
+use anneal_hcl_host::sources::Reader;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::{Value, json};
 use anneal_proto::v1::{self, variable_source::Kind};
 
 use super::session::{ROOT, Session, ignored_arguments};
 use super::tasks::check;
+use crate::load::{VariableOption, variable_sources};
 use crate::upload::Layout;
 
 /// The options of [`prepare`](super::prepare).
@@ -31,6 +34,8 @@ pub struct RequestOptions<'a> {
 #[derive(Debug)]
 pub struct Prepared {
     pub configuration: v1::Configuration,
+    /// The variables for a saved plan, if the configuration declares ephemeral variables.
+    pub storable_variables: Option<StorableVariables>,
     /// The name and contents of each file to upload.
     pub files: Vec<(String, Vec<u8>)>,
     /// Describes the state in which Terraform may have recorded objects, if any.
@@ -53,12 +58,13 @@ pub(super) fn prepare(
     let layout = Layout::new(&identity.directory, config, &inputs.modules);
     let (top, root) = layout.top();
     let variables = inputs.variables.into_iter();
+    let is_declared = |name: &str| config.root().module.variables.contains_key(name);
     let mut configuration = v1::Configuration {
         root,
         location: identity.location(),
         workspace: identity.workspace.clone(),
         modules: inputs.modules,
-        variables: variables.filter_map(|it| encode(it, config)).collect(),
+        variables: variables.filter_map(|it| encode(it, is_declared)).collect(),
         targets: options.targets.to_vec(),
         ..Default::default()
     };
@@ -77,18 +83,78 @@ pub(super) fn prepare(
     }
     Ok(Prepared {
         configuration,
+        storable_variables: storable_variables(&loaded),
         files,
         terraform_state: session.unused_state(config),
     })
 }
 
+/// The variables of a saved plan whose configuration declares ephemeral variables.
+#[derive(Clone, Debug)]
+pub struct StorableVariables {
+    /// Sets the variables that are not ephemeral.
+    pub source: v1::VariableSource,
+    /// The names of the ephemeral variables.
+    pub ephemeral: Vec<String>,
+}
+
+fn storable_variables(loaded: &Loaded) -> Option<StorableVariables> {
+    let declared = loaded.config.root().module.variables.values();
+    let ephemeral = declared
+        .filter(|it| it.ephemeral)
+        .map(|it| it.name.to_string());
+    let ephemeral: Vec<_> = ephemeral.collect();
+    let inputs = loaded.inputs.iter();
+    let storable = inputs.filter(|(name, _)| !ephemeral.iter().any(|it| **it == ***name));
+    let values = Value::object(storable.map(|(name, input)| (name.clone(), input.value.clone())));
+    let source = v1::VariableSource {
+        kind: Kind::File.into(),
+        name: "saved.tfvars.json".to_owned(),
+        // Without the values, the saved plan is stale.
+        text: json::encode(&values).unwrap_or_else(|_| "{}".to_owned()),
+    };
+    (!ephemeral.is_empty()).then_some(StorableVariables { source, ephemeral })
+}
+
+/// Adds the values of the `ephemeral` variables to the variables of a saved plan. They come from the
+/// environment, from the variable files in the current directory, and from `options`.
+///
+/// # Errors
+///
+/// Returns a message if a source cannot be read.
+pub fn add_ephemeral_variables(
+    variables: &mut Vec<v1::VariableSource>,
+    ephemeral: &[String],
+    options: &[VariableOption],
+) -> Result<(), String> {
+    let environment: Vec<_> = std::env::vars_os().collect();
+    let sources = variable_sources(&mut Reader::new(Path::new(".")), options, &environment);
+    let mut sources = sources.map_err(|errors| {
+        let summaries = errors.iter().map(|error| &*error.summary);
+        Vec::from_iter(summaries).join("\n")
+    })?;
+    let is_ephemeral = |name: &str| ephemeral.iter().any(|it| it == name);
+    let explicit = sources.split_off(sources.len().saturating_sub(options.len()));
+    // The saved values override the automatic sources. An option that contradicts a saved value
+    // makes the plan stale.
+    variables.splice(
+        ..0,
+        sources
+            .into_iter()
+            .filter_map(|it| encode(it, is_ephemeral)),
+    );
+    variables.extend(
+        explicit
+            .into_iter()
+            .filter_map(|it| encode(it, is_ephemeral)),
+    );
+    Ok(())
+}
+
 /// Omits the environment variables of other configurations, which may hold unrelated secrets.
-fn encode(source: InputSource, config: &Config) -> Option<v1::VariableSource> {
-    let declared = &config.root().module.variables;
+fn encode(source: InputSource, is_declared: impl Fn(&str) -> bool) -> Option<v1::VariableSource> {
     let (kind, name, text) = match source {
-        InputSource::Environment { name, .. } if !declared.contains_key(name.as_str()) => {
-            return None;
-        }
+        InputSource::Environment { name, .. } if !is_declared(&name) => return None,
         InputSource::Environment { name, text } => (Kind::Environment, name, text),
         InputSource::File(file) => (Kind::File, file.name().into(), file.text().into()),
         InputSource::Flag { name, text } => (Kind::Flag, name, text),

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use anneal_tfconfig::run::VariableOption;
+use anneal_client::v1;
+use anneal_tfconfig::run::{VariableOption, add_ephemeral_variables};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use crate::exit::{Failure, Outcome};
@@ -44,6 +45,22 @@ struct VariableFlags {
 pub(crate) struct Variables(pub(super) Vec<VariableOption>);
 
 impl Variables {
+    /// Adds the values of the `ephemeral` variables to the variables of a saved plan.
+    pub(crate) fn add_ephemeral(
+        &self,
+        saved: &mut Vec<v1::VariableSource>,
+        ephemeral: &[String],
+    ) -> Outcome {
+        match (ephemeral.is_empty(), self.0.is_empty()) {
+            (true, true) => Ok(()),
+            (true, false) => Err(Failure::Usage(
+                "a saved plan contains its variables; pass these flags to `anneal plan` instead"
+                    .into(),
+            )),
+            (false, _) => add_ephemeral_variables(saved, ephemeral, &self.0).map_err(Failure::new),
+        }
+    }
+
     /// Fails if any variable was given, for a command that operates on a template.
     pub(crate) fn reject_for_template(&self) -> Outcome {
         match self.0.first() {

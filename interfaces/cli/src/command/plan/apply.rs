@@ -105,7 +105,9 @@ impl Apply {
         let (change, flags) = (&self.change, &self.configuration);
         let is_configuration = directory::is_saved_plan(path);
         let saved = (!is_configuration).then(|| file::read(path)).transpose()?;
-        if change.has_inputs() || flags.has_inputs() {
+        // The saved plan of a configuration takes the values of its ephemeral variables again.
+        let has_flags = !flags.targets.is_empty() || (!is_configuration && flags.has_inputs());
+        if change.has_inputs() || has_flags {
             return Err(Failure::Usage(
                 "a saved plan contains its template, inputs and options; pass these flags to \
                  `anneal plan` instead"

@@ -68,7 +68,10 @@ pub(in crate::command::plan) async fn apply_saved(
     flags: &PlanFlags,
     execution: &Execution,
 ) -> Outcome {
-    let saved = saved::read(path)?;
+    let mut saved = saved::read(path)?;
+    if let Some(settings) = &mut saved.request.header.configuration {
+        (flags.variables).add_ephemeral(&mut settings.variables, &saved.ephemeral_variables)?;
+    }
     let stack = saved.request.stack();
     check_stack(ctx, args, &stack, path)?;
     if !args.state.start_empty {

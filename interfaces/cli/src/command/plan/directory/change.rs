@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Text, v1};
 use anneal_tfconfig::identity::{Identity, SOURCE_TAG};
-use anneal_tfconfig::run::RequestOptions;
+use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
 use super::{absolute, print};
 use crate::cli::OutputChoice;
@@ -19,6 +19,7 @@ use crate::submission::read_document;
 /// A requested change to the stack of a configuration.
 pub(super) struct Change {
     pub(super) request: ConfigurationRequest,
+    pub(super) storable_variables: Option<StorableVariables>,
     identity: Identity,
     is_name_derived: bool,
     /// The arguments of `--tag`, if any.
@@ -72,6 +73,7 @@ impl Change {
         let is_decided = state_file.is_some() || args.state.start_empty;
         Ok(Self {
             request,
+            storable_variables: prepared.storable_variables,
             identity,
             is_name_derived: args.selection.stack.is_none(),
             tags: args.options.tags(),

@@ -21,6 +21,8 @@ pub(super) struct SavedPlan {
     pub(super) directory: Option<PathBuf>,
     /// Describes another state whose objects the plan would duplicate.
     pub(super) unused_state: Option<String>,
+    /// The variables whose values are not saved.
+    pub(super) ephemeral_variables: Vec<String>,
 }
 
 /// The body of a plan file. Field numbers are part of the format.
@@ -42,6 +44,8 @@ struct Contents {
     record: Bytes,
     #[prost(string, optional, tag = "8")]
     unused_state: Option<String>,
+    #[prost(string, repeated, tag = "9")]
+    ephemeral_variables: Vec<String>,
 }
 
 /// Returns `true` if `path` is the saved plan of a configuration.
@@ -66,7 +70,7 @@ pub(super) fn write(
         )),
         false => plan.document.clone(),
     };
-    let contents = Contents {
+    let mut contents = Contents {
         cluster_id: cluster_id.to_owned(),
         header: request.header.clone(),
         files: request.files.iter().map(Into::into).collect(),
@@ -75,7 +79,15 @@ pub(super) fn write(
         text,
         record: plan.record.clone(),
         unused_state: change.unused_state().map(str::to_owned),
+        ephemeral_variables: Vec::new(),
     };
+    if let (Some(settings), Some(storable)) = (
+        &mut contents.header.configuration,
+        change.storable_variables.clone(),
+    ) {
+        settings.variables = vec![storable.source];
+        contents.ephemeral_variables = storable.ephemeral;
+    }
     file::write_message(path, FORMAT, &contents)
 }
 
@@ -98,5 +110,6 @@ pub(super) fn read(path: &Path) -> Outcome<SavedPlan> {
         plan,
         directory,
         unused_state: contents.unused_state,
+        ephemeral_variables: contents.ephemeral_variables,
     })
 }
