@@ -14,7 +14,8 @@ use anneal_hcl_plan::{
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value, json};
 
-use crate::{pin, remote_state};
+use crate::pin;
+use crate::remote_state::{self, SourceStacks};
 
 /// The typed JSON of each result, by a digest of the data source's address and arguments.
 pub(crate) type Results = BTreeMap<String, String>;
@@ -23,6 +24,7 @@ pub(crate) type Results = BTreeMap<String, String>;
 pub(crate) struct Recorder<'a> {
     pub(crate) plugins: &'a Plugins,
     pub(crate) host: &'a dyn Host,
+    pub(crate) sources: &'a SourceStacks<'a>,
     /// The directories of the plan and of the apply, if they differ.
     pub(crate) copies: Option<(&'a str, &'a str)>,
     pub(crate) reviewed: &'a Results,
@@ -90,6 +92,10 @@ impl Providers for Recorder<'_> {
         let forwarded = lookups.iter().filter(|it| it.3).map(|it| it.0.clone());
         let mut responses = self.read_plugins(forwarded.collect()).into_iter();
         let respond = |(request, key, reviewed, is_forwarded): (&ReadRequest, _, _, bool)| {
+            // Another stack's outputs are never replayed, because the client holds the record.
+            if let Some(response) = self.sources.read(request) {
+                return response;
+            }
             let fresh = is_forwarded.then(|| responses.next()).flatten();
             let response = match (fresh, reviewed) {
                 (Some(fresh), _) if fresh.value.is_none() => fresh,

@@ -61,6 +61,9 @@ pub(crate) struct Record {
     /// The names of the ephemeral variables that were set. The apply may use other values.
     #[prost(string, repeated, tag = "20")]
     pub(crate) ephemeral_variables: Vec<String>,
+    /// The digest of the outputs that were read from other stacks.
+    #[prost(bytes = "vec", tag = "30")]
+    pub(crate) sources: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -178,6 +181,9 @@ impl Record {
         };
         if let Some((path, _)) = self.files.iter().find(is_modified) {
             return Some(format!("the file {path} has changed"));
+        }
+        if self.sources != reviewed.sources {
+            return Some("an output of another stack has changed".to_owned());
         }
         let mut names = self.changes.keys().chain(reviewed.changes.keys());
         let name = names.find(|name| !reviewed.allows(name, self.changes.get(*name)))?;

@@ -1,33 +1,25 @@
-//! The data source `terraform_remote_state`, for the `local` backend.
+//! The data source `terraform_remote_state`, which reads another stack or a local state file.
+
+mod backend;
+mod stacks;
+mod usage;
 
 use anneal_definition::Compiled;
 use anneal_hcl_functions::Host;
 use anneal_hcl_plan::Response;
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Type, Value};
+use anneal_hcl_value::{Name, Value};
 
+use self::backend::Backend;
+pub(crate) use self::stacks::SourceStacks;
 use crate::state_file;
 
-const DEFAULT_FILE: &str = "terraform.tfstate";
-const DEFAULT_WORKSPACE_DIRECTORY: &str = "terraform.tfstate.d";
-
-/// Returns the data source's result for the arguments `config`.
+/// Returns the result of a data source that reads a state file of the `local` backend.
 pub(crate) fn read(config: &Value, host: &dyn Host) -> Response<Value> {
-    let backend = text(Some(config), "backend").unwrap_or_default();
-    if backend != "local" {
-        return Response::error(
-            format!("`terraform_remote_state` does not support the backend {backend:?}"),
-            "Only the `local` backend is supported. Save the state with `tofu state pull`, or \
-             pass the outputs of the other configuration as variables.",
-        );
-    }
-    let path = state_path(config);
-    match outputs(config, &path, host) {
-        Ok(outputs) => {
-            let mut attributes = config.entries().clone();
-            attributes.insert("outputs".into(), outputs);
-            Response::ok(Value::object(attributes))
-        }
+    let path = Backend::of_data_source(config).local_path();
+    let path = path.unwrap_or_default();
+    match read_file(config, &path, host) {
+        Ok(result) => Response::ok(result),
         Err(reason) => Response::error(format!("cannot read the state file {path}"), reason),
     }
 }
@@ -46,32 +38,24 @@ pub(crate) fn reject_pending(compiled: &Compiled) -> Result<(), Diagnostic> {
     })
 }
 
-fn state_path(config: &Value) -> String {
-    let setting = |name| text(config.get("config"), name);
-    match text(Some(config), "workspace") {
-        None | Some("default") => setting("path").unwrap_or(DEFAULT_FILE).to_owned(),
-        Some(workspace) => {
-            let directory = setting("workspace_dir").unwrap_or(DEFAULT_WORKSPACE_DIRECTORY);
-            format!("{directory}/{workspace}/{DEFAULT_FILE}")
-        }
-    }
-}
-
-fn outputs(config: &Value, path: &str, host: &dyn Host) -> Result<Value, String> {
+fn read_file(config: &Value, path: &str, host: &dyn Host) -> Result<Value, String> {
     let bytes = host.read_file(path)?.ok_or(
-        "The file does not exist. On a cluster, the file must be among the uploaded files.",
+        "The file does not exist, and no stack that you may view has replaced it. On a cluster, \
+         the file must be among the uploaded files.",
     )?;
     let stored = state_file::read_outputs(&bytes);
     let stored = stored.map_err(|error| format!("{}. {}", error.summary, error.detail))?;
-    let no_defaults = Value::null(Type::Dynamic);
-    let defaults = config.get("defaults").unwrap_or(&no_defaults);
-    let mut outputs = defaults.entries().clone();
-    let stored = stored.into_iter().filter(|it| !it.1.is_null());
-    // As in OpenTofu, an output is not sensitive in the configuration that reads the output.
-    outputs.extend(stored.map(|(name, value)| (name, value.unmark_deep().0)));
-    Ok(Value::object(outputs))
+    // As in OpenTofu, an output of a state file is not sensitive in the reading configuration.
+    let outputs = stored.into_iter().map(|it| (it.0, it.1.unmark_deep().0));
+    Ok(with_outputs(config, outputs))
 }
 
-fn text<'a>(object: Option<&'a Value>, name: &str) -> Option<&'a str> {
-    object?.get(name)?.as_str()
+/// Returns the data source's result. A null output counts as missing, so its default applies.
+fn with_outputs(config: &Value, outputs: impl Iterator<Item = (Name, Value)>) -> Value {
+    let defaults = config.get("defaults").map(|it| it.entries().clone());
+    let mut all = defaults.unwrap_or_default();
+    all.extend(outputs.filter(|it| !it.1.is_null()));
+    let mut attributes = config.entries().clone();
+    attributes.insert("outputs".into(), Value::object(all));
+    Value::object(attributes)
 }

@@ -34,6 +34,7 @@ use crate::files::TrackingHost;
 use crate::late::LateInputs;
 use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
+use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
 use crate::{document, load, pin, state_import};
 
@@ -97,9 +98,13 @@ impl Run<'_> {
         let (state, plugins, programs) = self.start(&loaded.config, &host, stored)?;
         diagnostics.extend_from_slice(plugins.warnings());
         let no_results = Results::new();
+        let apply_root = &self.directory.apply_root;
+        let sources =
+            SourceStacks::new(self.request, self.configuration, &loaded.config, apply_root);
         let recorder = Recorder {
             plugins: &plugins,
             host: &host,
+            sources: &sources,
             copies: self.directory.copies(),
             reviewed: reviewed.map_or(&no_results, |it| &it.data_sources),
             results: RefCell::default(),
@@ -115,11 +120,16 @@ impl Run<'_> {
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
         let (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
-        diagnostics.extend(found);
+        diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut()).and_then(|it| self.store_late(&session, &plan, &record, it));
+        let sources_note = changes.as_mut().and_then(|changes| {
+            let values = &mut changes.compiled.as_mut()?.parameters;
+            sources.store(values, !changes.retained.is_empty())
+        });
+        record.sources = sources.digest(&record.seed());
         record.files = host.digests();
         record.data_sources = recorder.results.take();
         if let Some(changes) = &changes {
@@ -134,11 +144,14 @@ impl Run<'_> {
                 inputs.keep(&settings.apply, &header.namespace, &header.name, ephemeral);
             }
         } else {
-            let (inputs, notes) = (&options.variables, self.notes(&plan));
+            let (inputs, mut notes) = (&options.variables, self.notes(&plan));
+            notes.extend(sources_note.clone());
             document = document::write(self.configuration, context, inputs, &plan, &notes)?;
         }
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
-        Ok(self.finish(&plan, changes, &record, document))
+        let mut finished = self.finish(&plan, changes, &record, document);
+        finished.summary.has_changes |= sources_note.is_some();
+        Ok(finished)
     }
 
     fn context<'b>(

@@ -88,6 +88,7 @@ const RULES: &[Rule] = &[
             "anneal-definition",
             "anneal-hcl-compile",
             "anneal-hcl-config",
+            "anneal-hcl-eval",
             "anneal-hcl-functions",
             "anneal-hcl-host",
             "anneal-hcl-plan",

@@ -1,0 +1,272 @@
+//! Resolves `terraform_remote_state` to the outputs of another stack, and records what was read.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::path::Path;
+
+use anneal_definition::ParameterValues;
+use anneal_definition::source_stack::{
+    BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
+};
+use anneal_hcl_config::Config;
+use anneal_hcl_plan::{ReadRequest, Response};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::{Marks, Value, convert, json};
+use anneal_planner::configuration::ConfigurationRequest;
+use anneal_planner::submit::SourceSelector;
+use anneal_proto::v1;
+
+use super::backend::{Backend, LOCAL_PREFIX};
+use super::usage::Usage;
+use super::with_outputs;
+use crate::load;
+
+/// The value of `backend` that names a stack directly.
+const ANNEAL: &str = "anneal";
+
+const NAME_THE_STACK: &str =
+    "name the stack with backend = \"anneal\" and config = { stack = \"NAME\" }";
+
+/// The stacks that a plan reads.
+pub(crate) struct SourceStacks<'a> {
+    request: &'a ConfigurationRequest<'a>,
+    configuration: &'a v1::Configuration,
+    config: &'a Config,
+    /// The root module as expressions see it.
+    root: &'a str,
+    /// The sources by the references under which they are recorded.
+    read: RefCell<BTreeMap<String, SourceStack>>,
+    warnings: RefCell<Diagnostics>,
+}
+
+impl<'a> SourceStacks<'a> {
+    pub(crate) fn new(
+        request: &'a ConfigurationRequest<'a>,
+        configuration: &'a v1::Configuration,
+        config: &'a Config,
+        root: &'a str,
+    ) -> Self {
+        Self {
+            request,
+            configuration,
+            config,
+            root,
+            read: RefCell::default(),
+            warnings: RefCell::default(),
+        }
+    }
+
+    /// Returns the result of a `terraform_remote_state` data source. Returns `None` for any other
+    /// data source, and for a local state file that no stack has replaced.
+    pub(crate) fn read(&self, request: &ReadRequest) -> Option<Response<Value>> {
+        if !request.provider.config.provider.is_builtin() {
+            return None;
+        }
+        match self.outputs(request) {
+            Ok(outputs) => outputs.map(Response::ok),
+            Err(reason) => Some(Response::error("cannot read the remote state", reason)),
+        }
+    }
+
+    fn outputs(&self, request: &ReadRequest) -> Result<Option<Value>, String> {
+        let backend = Backend::of_data_source(&request.config);
+        let reference = self.reference(&backend).map_err(|reason| {
+            let kind = backend.kind;
+            format!("The settings of the backend {kind:?} identify no stack, because {reason}. Complete them, or {NAME_THE_STACK}.")
+        })?;
+        let mut read = self.read.borrow_mut();
+        let source = match read.entry(reference) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => match self.find(&backend, entry.key())? {
+                Some(source) => entry.insert(source),
+                None if backend.kind == "local" => {
+                    self.warn_about_local_state(&backend, request);
+                    return Ok(None);
+                }
+                None => return Err(self.not_found(&backend, entry.key())),
+            },
+        };
+        self.mark_used(source, request)?;
+        let outputs = source.outputs().iter();
+        let known = outputs.filter_map(|(name, output)| match output {
+            SourceOutput::Known(output) => Some((name.as_str().into(), typed(output)?)),
+            SourceOutput::Withheld | SourceOutput::Unavailable(_) => None,
+        });
+        Ok(Some(with_outputs(&request.config, known)))
+    }
+
+    fn reference(&self, backend: &Backend<'_>) -> Result<String, String> {
+        if backend.kind == ANNEAL {
+            let namespace = backend.optional("namespace")?;
+            let namespace = namespace.unwrap_or(&self.request.header.namespace);
+            return Ok(format!("{namespace}/{}", backend.required("stack")?));
+        }
+        let location = &self.configuration.location;
+        // A path that is built from `path.cwd` or `abspath` starts with the working directory.
+        let absolute = backend
+            .local_path()
+            .ok()
+            .filter(|_| backend.kind == "local");
+        match absolute
+            .as_ref()
+            .map(|it| Path::new(it).strip_prefix(self.root))
+        {
+            Some(Ok(relative)) => Ok(Backend::local_identity(&Path::new(location).join(relative))),
+            _ => backend.identity(Path::new(location)),
+        }
+    }
+
+    /// A destroy falls back on the recorded outputs, so that a reader can outlive its source.
+    fn find(&self, backend: &Backend<'_>, reference: &str) -> Result<Option<SourceStack>, String> {
+        let selector = match backend.kind {
+            ANNEAL => SourceSelector::Reference(reference),
+            _ => SourceSelector::Backend(reference),
+        };
+        let reader = self.request.output_reader;
+        let found = reader.map_or(Ok(None), |it| it.read(self.request.header, selector));
+        let stack = self.request.stack.filter(|_| self.configuration.destroy);
+        match stack.and_then(|it| SourceStack::load(reference, &it.parameters)) {
+            Some(recorded) => Ok(found.ok().flatten().or(Some(recorded))),
+            None => found,
+        }
+    }
+
+    fn not_found(&self, backend: &Backend<'_>, reference: &str) -> String {
+        let (subject, advice) = match backend.kind {
+            ANNEAL => (
+                format!("No stack that you may view is named {reference}"),
+                "Run `anneal stack list` to list the stacks".to_owned(),
+            ),
+            _ => (
+                format!("No stack that you may view declares the state {reference}"),
+                format!(
+                    "Anneal does not read Terraform's backends, so apply the other configuration \
+                     with Anneal first. If its `backend` block is partial or uses variables, \
+                     {NAME_THE_STACK}"
+                ),
+            ),
+        };
+        let local_hint = match self.configuration.local_directory.is_empty() {
+            true => "",
+            false => {
+                " Local state holds only this directory's stacks: select a cluster with --endpoints."
+            }
+        };
+        format!("{subject}. {advice}.{local_hint}")
+    }
+
+    fn mark_used(&self, source: &SourceStack, request: &ReadRequest) -> Result<(), String> {
+        let block = request.address.config_resource();
+        let mut modules = self.config.modules();
+        let module = modules.find(|node| node.path == block.module);
+        let usage = module.map(|node| Usage::of(&node.module, &block.resource.name));
+        let usage = usage.unwrap_or_default();
+        for name in &usage.names {
+            source.use_output(name)?;
+        }
+        if usage.is_whole
+            && let Some(warning) = source.use_all()?
+        {
+            self.warn(Diagnostic::warning(warning), request);
+        }
+        Ok(())
+    }
+
+    /// Warns if the state file's directory has its own local state, which this member cannot read.
+    fn warn_about_local_state(&self, backend: &Backend<'_>, request: &ReadRequest) {
+        let is_embedded = !self.configuration.local_directory.is_empty();
+        let has_local_state = |directory: &Path| {
+            directory != Path::new("")
+                && Path::new(self.root)
+                    .join(directory)
+                    .join(".anneal")
+                    .is_dir()
+        };
+        if is_embedded
+            && let Some(directory) = backend.local_directory().filter(|it| has_local_state(it))
+        {
+            let directory = directory.display();
+            let summary = format!("the state file in {directory} may be out of date");
+            let detail = "Anneal manages that directory, and does not update the file. Refresh the \
+                          file with `anneal stack export STACK --tfstate FILE --show-secrets`, or \
+                          apply both directories to the same cluster.";
+            self.warn(Diagnostic::warning(summary).with_detail(detail), request);
+        }
+    }
+
+    fn warn(&self, warning: Diagnostic, request: &ReadRequest) {
+        (self.warnings.borrow_mut()).push(warning.for_address(&request.address));
+    }
+
+    pub(crate) fn take_warnings(&self) -> Diagnostics {
+        self.warnings.take()
+    }
+
+    fn records(&self) -> ParameterValues {
+        let mut records = ParameterValues::new();
+        for (reference, source) in self.read.borrow().iter() {
+            source.store(reference, &mut records);
+        }
+        records
+    }
+
+    /// Returns a digest of the used outputs, which ties an apply to the reviewed values.
+    pub(crate) fn digest(&self, key: &[u8; 32]) -> Vec<u8> {
+        let records = self.records().into_iter();
+        let records: serde_json::Value = records.map(|(name, it)| (name, it.value)).collect();
+        let digest = blake3::keyed_hash(key, records.to_string().as_bytes());
+        digest.as_bytes().to_vec()
+    }
+
+    /// Adds the stack's backend and the records of its sources to the new parameter `values`.
+    /// Returns a note for the plan if they differ from the stored ones, which makes the plan a
+    /// change. A plan that `retains` stored definitions also retains the records that they used.
+    pub(crate) fn store(&self, values: &mut ParameterValues, retains: bool) -> Option<String> {
+        let stored = self.request.stack.into_iter().flat_map(|it| &it.parameters);
+        let stored = stored.filter(|(name, _)| is_record(name) || *name == BACKEND);
+        let mut before: ParameterValues = stored.map(|(k, v)| (k.clone(), v.clone())).collect();
+        if self.configuration.destroy {
+            values.append(&mut before);
+            return None;
+        }
+        let old_backend = before.remove(BACKEND).map(|it| it.value);
+        let old_backend = old_backend.as_ref().and_then(|it| it.as_str());
+        let mut records = self.records();
+        if retains || !self.configuration.targets.is_empty() {
+            records.extend(before.clone());
+        }
+        let backend = self.own_backend();
+        // Applying from another clone of a directory is not a change.
+        let is_remote = |identity: &&str| !identity.starts_with(LOCAL_PREFIX);
+        let note = if records != before {
+            Some("applying records the outputs that this stack now reads from other stacks.")
+        } else if old_backend.filter(is_remote) != backend.as_deref().filter(is_remote) {
+            Some("applying records the backend by which other stacks find this stack.")
+        } else {
+            None
+        };
+        values.append(&mut records);
+        values.extend(backend.map(|it| (BACKEND.to_owned(), hidden(it.into()))));
+        self.request.stack.and(note).map(str::to_owned)
+    }
+
+    fn own_backend(&self) -> Option<String> {
+        let block = self.config.root().module.backend.as_ref();
+        let backend = Backend::of_block(block, load::workspace(self.configuration));
+        let location = &self.configuration.location;
+        let identity = backend.identity(Path::new(location)).ok();
+        identity.filter(|_| backend.kind != "local" || !location.is_empty())
+    }
+}
+
+/// Restores the type of an output. The lists and maps of a template become tuples and objects.
+fn typed(output: &OutputValue) -> Option<Value> {
+    let value = json::decode(&output.value.to_string()).ok()?;
+    let ty = json::decode_type(&output.ty).ok();
+    let value = ty.and_then(|ty| convert(&value, &ty).ok()).unwrap_or(value);
+    Some(match output.is_sensitive {
+        true => value.with_marks(Marks::SENSITIVE),
+        false => value,
+    })
+}
