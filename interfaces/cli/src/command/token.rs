@@ -49,6 +49,11 @@ pub(crate) struct Create {
     #[command(flatten)]
     namespaces: Namespaces,
 
+    /// Also grant the viewer role in this namespace, for example to read the outputs of its stacks.
+    /// May be repeated
+    #[arg(long = "viewer-of", value_name = "NAMESPACE")]
+    viewed: Vec<String>,
+
     /// Lifetime of the token, or `never` to keep the token valid until it is revoked
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = lifetime)]
     expires: Lifetime,
@@ -159,13 +164,18 @@ impl Create {
             role: self.role.clone(),
             namespace: namespace.cloned(),
         };
-        match self.namespaces.0.as_slice() {
+        let mut grants = match self.namespaces.0.as_slice() {
             [] => vec![grant(None)],
             some => some
                 .iter()
                 .map(|namespace| grant(Some(namespace)))
                 .collect(),
-        }
+        };
+        grants.extend(self.viewed.iter().map(|namespace| v1::Grant {
+            role: "viewer".to_owned(),
+            namespace: Some(namespace.clone()),
+        }));
+        grants
     }
 }
 

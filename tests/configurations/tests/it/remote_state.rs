@@ -1,7 +1,11 @@
-//! The data source `terraform_remote_state`.
+//! Reading the outputs of state files and of other stacks.
+
+mod access;
+mod configurations;
+mod templates;
 
 use anneal_test_configurations::Project;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const READER: &str = r#"
     data "terraform_remote_state" "network" {
@@ -38,4 +42,47 @@ fn missing_state_file_is_named() {
         error.contains("cannot read the state file network/terraform.tfstate"),
         "{error}"
     );
+}
+
+#[test]
+fn state_file_of_a_directory_with_local_state_is_flagged_as_stale() {
+    let project = Project::new(READER);
+    write_state(&project, "a");
+    let warning = "the state file in network may be out of date";
+    let plan = || {
+        let output = project.ok(&["plan"]);
+        output.out + &output.err
+    };
+    assert!(!plan().contains(warning));
+    project.write("network/main.tf", r#"output "zone" { value = "b" }"#);
+    project.ok(&["apply", "--yes", "./network"]);
+    assert_contains(&plan(), warning);
+}
+
+/// Applies `source` from the directory `name`, which is next to the project's root module.
+fn apply_sibling(project: &Project, name: &str, source: &str, args: &[&str]) {
+    project.write(&format!("../{name}/main.tf"), source);
+    let directory = format!("../{name}");
+    project.ok(&[&["apply", "--yes", "--start-empty", &directory], args].concat());
+}
+
+/// Applies a template to the stack `name`.
+fn apply_template(project: &Project, name: &str, template: &str, args: &[&str]) {
+    project.write("../template.yaml", template);
+    let command = ["apply", "--yes", "../template.yaml", "--stack", name];
+    project.ok(&[&command, args].concat());
+}
+
+fn show(project: &Project, stack: &str) -> Value {
+    project.anneal().json(&["stack", "show", stack]).unwrap()
+}
+
+/// Returns the expected `out_of_date` of a reader of the stack `net`.
+fn net_was(change: &str, outputs: &[&str]) -> Value {
+    json!([{ "namespace": "default", "name": "net", "change": change, "outputs": outputs }])
+}
+
+#[track_caller]
+fn assert_contains(text: &str, expected: &str) {
+    assert!(text.contains(expected), "no {expected:?} in:\n{text}");
 }

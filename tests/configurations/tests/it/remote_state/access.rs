@@ -1,0 +1,131 @@
+//! A submission reads no more of another stack than its caller can.
+
+use anneal_test_configurations::Project;
+use anneal_test_support::Anneal;
+
+use super::{apply_sibling, assert_contains};
+
+const PASSWORD: &str = "correct-horse";
+
+const NET: &str = r#"
+    terraform {
+      backend "gcs" { bucket = "states" }
+    }
+    output "cidr" { value = "10.0.0.0/16" }
+    output "password" {
+      value     = "correct-horse"
+      sensitive = true
+    }
+"#;
+
+const CONFIGURATION: &str = r#"
+    data "terraform_remote_state" "net" {
+      backend = "gcs"
+      config  = { bucket = "states" }
+    }
+    resource "terraform_data" "server" { input = data.terraform_remote_state.net.outputs.cidr }
+"#;
+
+const TEMPLATE: &str = "
+heat_template_version: 2021-04-16
+resources:
+  net: { type: OS::Heat::Stack, external_id: shared/net }
+  server: { type: OS::Heat::Value, properties: { value: { get_attr: [net, outputs, cidr] } } }
+outputs:
+  got: { value: { get_attr: [server, value] } }
+";
+
+/// The plans of the configuration and of the template.
+const PLANS: [&[&str]; 2] = [&["plan"], &["plan", "../web.yaml"]];
+
+/// Returns a project whose configuration and `../web.yaml` read `output`.
+fn readers_of(output: &str) -> Project {
+    let project = Project::new(&CONFIGURATION.replace("cidr", output)).served();
+    project.write("../web.yaml", &TEMPLATE.replace("cidr", output));
+    project
+}
+
+fn apply_net(project: &Project) {
+    apply_sibling(project, "net", NET, &["--namespace", "shared"]);
+}
+
+/// Returns a runner that presents a new token with the given arguments of `token create`.
+fn with_token(project: &Project, grants: &str) -> Anneal {
+    let command = format!("token create {grants}");
+    let token = project.ok(&Vec::from_iter(command.split(' '))).out;
+    let mut variables = project.variables();
+    variables.extend([("ANNEAL_TOKEN".into(), token.trim().into())]);
+    project.anneal().with_variables(variables)
+}
+
+fn text(anneal: &Anneal, args: &[&str], code: i32) -> String {
+    let output = anneal.run(args);
+    assert_eq!(output.code, code, "{args:?}: {output:#?}");
+    output.out + &output.err
+}
+
+#[test]
+fn forbidden_source_looks_like_a_missing_source() {
+    let project = readers_of("cidr");
+    let stranger = with_token(&project, "--role operator --namespace default");
+    let missing = PLANS.map(|args| text(&stranger, args, 1));
+    apply_net(&project);
+    assert_eq!(PLANS.map(|args| text(&stranger, args, 1)), missing);
+
+    project.ok(&["apply", "--yes", "../web.yaml", "--stack", "web"]);
+    project.write("../patch.yaml", "outputs: { more: { value: 1 } }");
+    let patch = ["stack", "patch", "web", "-f", "../patch.yaml"];
+    assert_contains(&text(&stranger, &patch, 1), "does not exist");
+    project.ok(&patch);
+}
+
+#[test]
+fn viewer_of_the_source_reads_only_outputs_that_are_not_sensitive() {
+    let project = readers_of("cidr");
+    apply_net(&project);
+    let viewer = with_token(
+        &project,
+        "--role operator --namespace default --viewer-of shared",
+    );
+    for args in PLANS {
+        text(&viewer, args, 0);
+    }
+    viewer.ok(&["apply", "--yes", "../web.yaml", "--stack", "web"]);
+    assert_contains(&text(&viewer, &["stack", "show", "web"], 0), "10.0.0.0/16");
+
+    project.edit("outputs.cidr", "outputs.password");
+    project.write("../web.yaml", &TEMPLATE.replace("cidr", "password"));
+    for args in PLANS {
+        assert_contains(&text(&viewer, args, 1), "is sensitive");
+    }
+
+    project.edit("outputs.password", "outputs");
+    let plan = text(&viewer, &["plan", "-o", "terraform-json"], 0);
+    assert_contains(&plan, "are left out (password)");
+    assert!(!plan.contains(PASSWORD), "{plan}");
+}
+
+#[test]
+fn sensitive_output_stays_masked_in_the_reader() {
+    let project = readers_of("password");
+    apply_net(&project);
+    let viewer = with_token(&project, "--role viewer");
+    let admin = project.anneal();
+    for (anneal, args) in [
+        (&admin, &["apply", "--yes"][..]),
+        (&admin, &["apply", "--yes", "../web.yaml", "--stack", "web"]),
+        (&admin, &["stack", "show", "web", "-o", "json"]),
+        (&viewer, &["stack", "show", "web", "-o", "json"]),
+        (&viewer, &["stack", "export", "web"]),
+        (&viewer, &["resource", "show", "web", "server"]),
+        (
+            &viewer,
+            &["resource", "show", "app", "terraform_data.server"],
+        ),
+    ] {
+        let text = text(anneal, args, 0);
+        assert!(!text.contains(PASSWORD), "{args:?}: {text}");
+    }
+    let revealed = project.ok(&["stack", "outputs", "web", "got", "--show-secrets"]);
+    assert_eq!(revealed.out.trim(), PASSWORD);
+}
