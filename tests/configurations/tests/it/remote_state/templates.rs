@@ -83,7 +83,7 @@ fn missing_stack_or_output_fails_the_plan() {
     let error = plan_error(&project, &READER.replace("id: net", "id: gone"));
     assert_contains(&error, "stack gone does not exist");
     let reader = READER.replace("[server, value]", "[net, outputs, adress]");
-    assert_contains(&plan_error(&project, &reader), "did you mean address?");
+    assert_contains(&plan_error(&project, &reader), "did you mean `address`?");
 }
 
 #[test]
