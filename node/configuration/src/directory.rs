@@ -6,15 +6,24 @@
 //! ```text
 //! HOST_DIRECTORY/configurations/CLUSTER/NAMESPACE/STACK/
 //!     plan/           rebuilt for each plan from the upload and the generated files in apply/
-//!     apply/          used by engines; updated only when a plan is applied
-//!     manifest.json   the upload that apply/ contains
+//!     staged/UPLOAD/  the changes to apply/ of a submitted plan, until the plan is committed
+//!     apply/          used by engines
+//!     manifest.json   the upload that apply/ contains, and the stack that owns apply/
+//!     destroyed.json  the stack whose deletion allows the removal of these files
 //!     lock            held during a plan
 //! ```
 //!
 //! Paths end up in attributes, so expressions see only the paths of `apply/`.
+//!
+//! The stack's head names the upload that the revision needs. Each action and each plan first
+//! installs that upload if the upload is still staged. A rejected submission therefore never changes
+//! `apply/`, and a crash after the commit loses nothing.
 
 mod copies;
+mod head;
+mod storage;
 mod tree;
+mod upkeep;
 
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -24,9 +33,9 @@ use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
 
 use self::copies::{Copies, Upload};
-
-/// Maximum length of a name that is used as a directory name without change, in bytes.
-const MAX_PLAIN_NAME_BYTES: usize = 100;
+pub(crate) use self::head::Pin;
+use self::storage::StackKey;
+pub use self::upkeep::{Cleanup, WorkingDirectories};
 
 pub(crate) struct WorkingDirectory<'a> {
     /// The root module during the plan.
@@ -35,6 +44,9 @@ pub(crate) struct WorkingDirectory<'a> {
     pub(crate) apply_root: String,
     /// The value of `path.cwd`.
     pub(crate) cwd: String,
+    /// The pin of the stack's current revision.
+    pub(crate) pin: Option<Pin>,
+    host: &'a str,
     copies: Option<Copies<'a>>,
 }
 
@@ -54,6 +66,8 @@ impl<'a> WorkingDirectory<'a> {
             },
             plan_root: root,
             apply_root,
+            pin: None,
+            host: "",
             copies: None,
         })
     }
@@ -77,15 +91,23 @@ impl<'a> WorkingDirectory<'a> {
             "" => "default",
             namespace => namespace,
         };
-        let mut base = std::path::absolute(host_directory).map_err(disk_error)?;
-        base.push("configurations");
-        base.extend([request.cluster_id, namespace, &request.header.name].map(directory_name));
+        let host_directory = std::path::absolute(host_directory).map_err(disk_error)?;
+        let name = &request.header.name;
+        let storage =
+            WorkingDirectories::new(&host_directory, request.cluster_id).storage(namespace, name);
         let upload = Upload {
+            stack: StackKey {
+                namespace: namespace.to_owned(),
+                name: name.clone(),
+                id: request.stack.map_or(0, |it| it.id),
+            },
             root,
             files: request.files,
             executables: configuration.executables.iter().map(|it| &**it).collect(),
         };
-        let copies = Copies::prepare(&base, upload, request.stack.is_some()).map_err(disk_error)?;
+        let pin = request.stack.and_then(|it| Pin::stored(&it.head));
+        let local_pin = pin.as_ref().filter(|it| it.host == request.host);
+        let copies = Copies::prepare(storage, upload, local_pin).map_err(disk_error)?;
         let [plan_root, apply_root] = [&copies.plan, &copies.apply].map(|top| {
             let mut path = top.clone();
             path.extend(root);
@@ -96,6 +118,8 @@ impl<'a> WorkingDirectory<'a> {
             plan_root,
             cwd: apply_root.clone(),
             apply_root,
+            pin,
+            host: request.host,
             copies: Some(copies),
         })
     }
@@ -106,10 +130,25 @@ impl<'a> WorkingDirectory<'a> {
         copies.plan.to_str().zip(copies.apply.to_str())
     }
 
-    /// Makes the uploaded files, and the files that the plan generated, available to engines.
-    pub(crate) fn publish(&self) -> Result<(), SubmitError> {
-        let published = self.copies.as_ref().map_or(Ok(()), Copies::publish);
-        published.map_err(disk_error)
+    /// Returns the pinned host, if the files of earlier applies are not available to this plan.
+    pub(crate) fn lost_on(&self) -> Option<&str> {
+        let (pin, copies) = self.pin.as_ref().zip(self.copies.as_ref())?;
+        (!copies.has_earlier_files()).then_some(&pin.host)
+    }
+
+    /// Stages the uploaded and the generated files, and returns the pin that installs them.
+    pub(crate) fn stage(&self) -> Result<Option<Pin>, SubmitError> {
+        let upload = self.copies.as_ref().map(Copies::stage).transpose();
+        Ok(upload.map_err(disk_error)?.map(|upload| Pin {
+            host: self.host.to_owned(),
+            upload,
+        }))
+    }
+
+    /// Allows the removal of the uploaded and the generated files once the stack is deleted.
+    pub(crate) fn mark_destroyed(&self) -> Result<(), SubmitError> {
+        let marked = self.copies.as_ref().map_or(Ok(()), Copies::mark_destroyed);
+        marked.map_err(disk_error)
     }
 }
 
@@ -131,14 +170,6 @@ fn check_relative(path: &str) -> Result<(), SubmitError> {
         false => Err(SubmitError::Argument(format!(
             "invalid path {path:?}: a path must be relative, without empty, `.` or `..` parts"
         ))),
-    }
-}
-
-fn directory_name(name: &str) -> String {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
-    match (1..=MAX_PLAIN_NAME_BYTES).contains(&name.len()) && name.chars().all(is_plain) {
-        true => name.to_owned(),
-        false => format!("+{}", &blake3::hash(name.as_bytes()).to_hex()[..32]),
     }
 }
 
@@ -166,6 +197,6 @@ mod tests {
             assert!(check_relative(path).is_err(), "{path:?}");
         }
         assert!(check_relative("app/.terraform/a..b").is_ok());
-        assert!(directory_name("..").starts_with('+'));
+        assert!(upkeep::directory_name("..").starts_with('+'));
     }
 }

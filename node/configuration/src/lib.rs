@@ -35,6 +35,7 @@ use anneal_planner::configuration::{
 use anneal_planner::submit::SubmitError;
 
 use crate::directory::WorkingDirectory;
+pub use crate::directory::{Cleanup, WorkingDirectories};
 pub use crate::late::LateInputs;
 use crate::thread::on_large_stack;
 
@@ -118,5 +119,9 @@ impl Configurations {
 impl ConfigurationPlanner for Configurations {
     fn plan(&self, request: &ConfigurationRequest<'_>) -> Result<ConfigurationPlan, SubmitError> {
         on_large_stack(request.limits, || self.run(request, false))?
+    }
+
+    fn pinned_host(&self, head: &str) -> Option<String> {
+        Some(directory::Pin::stored(head)?.host)
     }
 }

@@ -6,11 +6,6 @@ use anneal_hcl_config::Config;
 use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_value::Value;
-use anneal_planner::configuration::ConfigurationRequest;
-use serde_json::Value as Json;
-
-/// The key of the pinned host in the head of a stack.
-const HOST_KEY: &str = "host";
 
 /// Maximum length of an argument that is checked for being a path, in bytes.
 const MAX_PATH_BYTES: usize = 1024;
@@ -45,25 +40,4 @@ fn names_file(value: &Value, root: &Path, apply_top: &str) -> bool {
         metadata.is_ok_and(|it| it.is_file() || text.contains('/'))
     };
     text.contains(apply_top) || (is_relative_path && exists())
-}
-
-/// Returns the pinned host from the text of a stack's head.
-pub(crate) fn stored(head: &str) -> Option<String> {
-    let head: Json = serde_json::from_str(head).ok()?;
-    head.get(HOST_KEY)?.as_str().map(str::to_owned)
-}
-
-/// Returns the pinned host, if the apply moves the working directory away from that host.
-pub(crate) fn abandoned(request: &ConfigurationRequest<'_>) -> Option<String> {
-    let configuration = request.header.configuration.as_ref()?;
-    let pinned = stored(&request.stack?.head)?;
-    (!configuration.destroy && pinned != request.host).then_some(pinned)
-}
-
-/// Adds the pinned host to the text of a stack's head.
-pub(crate) fn store(head: &mut String, host: &str) {
-    if let Ok(Json::Object(mut fields)) = serde_json::from_str(head) {
-        fields.insert(HOST_KEY.to_owned(), host.into());
-        *head = Json::Object(fields).to_string();
-    }
 }

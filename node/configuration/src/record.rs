@@ -19,7 +19,6 @@ use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
 use prost::Message;
 
-use crate::pin;
 use crate::stored::Stored;
 
 /// The version of the record's format and meaning. Records of other versions are stale.
@@ -58,6 +57,9 @@ pub(crate) struct Record {
     /// The resources that had work pending or in progress.
     #[prost(string, repeated, tag = "11")]
     unfinished: Vec<String>,
+    /// Whether the apply starts with an empty working directory, although the stack had one.
+    #[prost(bool, tag = "12")]
+    is_directory_lost: bool,
     /// The names of the ephemeral variables that were set. The apply may use other values.
     #[prost(string, repeated, tag = "20")]
     pub(crate) ephemeral_variables: Vec<String>,
@@ -101,14 +103,17 @@ impl Record {
     }
 
     /// Starts the record of a plan. An apply repeats the choices of the `reviewed` plan.
-    pub(crate) fn begin(request: &ConfigurationRequest<'_>, reviewed: Option<&Self>) -> Self {
+    pub(crate) fn begin(
+        request: &ConfigurationRequest<'_>,
+        reviewed: Option<&Self>,
+        is_directory_lost: bool,
+    ) -> Self {
         let (stack_id, revision) = base(request);
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |elapsed| elapsed.as_secs().cast_signed());
         let is_observed = request.stack.is_some_and(|it| it.observed_ms.is_some());
-        // Drift detection has read the files of another host.
-        let is_moved = pin::abandoned(request).is_some();
-        let trusts = is_observed && !is_moved && !request.header.refresh;
+        // Drift detection may have read files that are now lost.
+        let trusts = is_observed && !is_directory_lost && !request.header.refresh;
         Self {
             version: VERSION,
             stack_id,
@@ -116,6 +121,7 @@ impl Record {
             time: reviewed.map_or(now, |it| it.time),
             seed: reviewed.map_or_else(rand::random, Self::seed).to_vec(),
             trusts_observations: reviewed.map_or(trusts, |it| it.trusts_observations),
+            is_directory_lost,
             ..Self::default()
         }
     }
@@ -176,6 +182,9 @@ impl Record {
 
     /// Returns why this plan differs from the `reviewed` plan, if the plans differ.
     pub(crate) fn difference(&self, reviewed: &Self) -> Option<String> {
+        if self.is_directory_lost != reviewed.is_directory_lost {
+            return Some("the stack's working directory was lost or recovered".to_owned());
+        }
         let is_modified = |(path, digest): &(&String, &Vec<u8>)| {
             reviewed.files.get(*path).is_some_and(|it| it != *digest)
         };

@@ -1,6 +1,7 @@
 //! The steps of a preview or an apply.
 
 mod changes;
+mod directory;
 mod late;
 
 use std::cell::RefCell;
@@ -36,7 +37,7 @@ use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
 use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
-use crate::{document, load, pin, state_import};
+use crate::{document, load, state_import};
 
 /// The `$program` of each provider.
 type Programs = BTreeMap<ProviderAddress, Json>;
@@ -81,7 +82,8 @@ impl Run<'_> {
         reviewed: Option<&Record>,
         diagnostics: &mut Diagnostics,
     ) -> Result<ConfigurationPlan, Failure> {
-        let mut record = Record::begin(self.request, reviewed);
+        let is_directory_lost = self.directory.lost_on().is_some();
+        let mut record = Record::begin(self.request, reviewed, is_directory_lost);
         let root = &self.directory.plan_root;
         let host = self.host(record.time);
         let loaded = load::load(root, self.configuration, &host, diagnostics);
@@ -123,6 +125,7 @@ impl Run<'_> {
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
+        record.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut()).and_then(|it| self.store_late(&session, &plan, &record, it));
         let sources_note = changes.as_mut().and_then(|changes| {
@@ -139,6 +142,7 @@ impl Run<'_> {
         let mut document = Vec::new();
         if let Some(reviewed) = reviewed {
             self.approve(&plan, &record, reviewed)?;
+            self.stage_directory(changes.as_mut())?;
             if let Some((inputs, settings)) = self.late.zip(late) {
                 let header = self.request.header;
                 inputs.keep(&settings.apply, &header.namespace, &header.name, ephemeral);
@@ -228,16 +232,13 @@ impl Run<'_> {
         })
     }
 
-    /// Checks a plan against the reviewed plan, and publishes the files that its actions need.
+    /// Checks a plan against the reviewed plan.
     fn approve(&self, plan: &Plan, record: &Record, reviewed: &Record) -> Result<(), Failure> {
         if let Some(reason) = record.difference(reviewed) {
             return Err(record::stale(&reason).into());
         }
         if self.request.terraform_state.is_some() && !self.configuration.accept_changes {
             state_import::check_unchanged(plan)?;
-        }
-        if !self.configuration.destroy {
-            self.directory.publish()?;
         }
         Ok(())
     }
@@ -266,13 +267,7 @@ impl Run<'_> {
             let note = "an earlier apply is unfinished or has failed. Applying continues its work.";
             notes.push(note.to_owned());
         }
-        let host = self.request.host;
-        if let Some(old) = pin::abandoned(self.request) {
-            notes.push(format!(
-                "the working directory moves from host {old} to host {host}, where the leader \
-                 runs.\nFiles that earlier applies generated are not carried along."
-            ));
-        }
+        notes.extend(self.lost_directory_note());
         notes
     }
 
@@ -304,12 +299,16 @@ impl Run<'_> {
         };
         let outputs = changes.deferred_outputs.iter();
         (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
-        summary.has_changes |=
-            !summary.deferred.is_empty() || pin::abandoned(self.request).is_some();
+        let new_host = self
+            .directory
+            .lost_on()
+            .map(|_| self.request.host.to_owned());
+        summary.has_changes |= !summary.deferred.is_empty() || new_host.is_some();
         ConfigurationPlan {
             compiled: changes.compiled,
             retained: changes.retained,
             instances: changes.instances,
+            new_host,
             summary,
             document,
             record: encoded.unwrap_or_default(),

@@ -12,6 +12,7 @@ mod config;
 mod connection;
 mod connections;
 mod credentials;
+mod directories;
 mod encryption;
 mod health;
 mod held;

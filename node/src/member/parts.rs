@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
-use super::{Config, Encryption, revisions::Revisions};
+use super::{Config, Encryption, directories, revisions::Revisions};
 
 /// State shared by all components of a member. Cheap to clone.
 #[derive(Clone)]
@@ -93,6 +93,7 @@ pub(super) async fn start(
     let workers = worker::mount(&runtime, routes, handles.hub);
     plugins::mount(&context.replica, &context.providers, routes);
     service::mount(api_context(context), routes, submitter, handles.observer);
+    directories::spawn_cleanup(&context.replica, &context.stop);
     Ok(vec![engine, workers, late])
 }
 
@@ -129,6 +130,7 @@ fn runtime_context(context: &Context) -> engine::Context {
         history: config.history,
         assigns_after: config.assigns_after.clone(),
         replaced_along: plan_cascade,
+        prepare_host: directories::prepare_host(&context.replica),
         draining: context.draining.subscribe(),
         stop: context.stop.clone(),
     }

@@ -1,5 +1,7 @@
 //! Receives submissions and previews on the leader. Other members stream them on to the leader.
+//! The leader delegates the plan of a Terraform configuration to the host of its working directory.
 
+mod delegation;
 mod drift_monitor;
 
 use std::{
@@ -26,6 +28,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
+use self::delegation::Delegation;
 use super::{
     Api,
     access::grant_to_proto,
@@ -65,13 +68,21 @@ impl Api {
             true => self.planning_submitter().await?,
             false => self.submitter.clone(),
         };
+        let host = submitter.planning_host(&received.header);
+        let host = host.map_err(to_status)?;
+        let submit = async {
+            match host {
+                Some(host) => self.apply_on_host(&submitter, &host, received).await,
+                None => submitter.submit(received).await.map_err(to_status),
+            }
+        };
         // Respond explicitly on shutdown, so that the client can tell a shutdown from a crash.
         let outcome = tokio::select! {
             biased;
-            outcome = submitter.submit(received) => outcome,
-            () = self.stop.cancelled() => Err(stopping()),
+            outcome = submit => outcome,
+            () = self.stop.cancelled() => Err(to_status(stopping())),
         };
-        Ok(Response::new(submit_reply(outcome.map_err(to_status)?)))
+        Ok(Response::new(submit_reply(outcome?)))
     }
 
     /// Previews a submission on the leader. The leader verifies a plan when the plan is applied, so
@@ -80,7 +91,11 @@ impl Api {
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<PreviewItems>, Status> {
-        if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
+        let delegation = Delegation::from_request(&self.replica, &request)?;
+        if delegation.is_none()
+            && let CallRoute::Forward(leader) =
+                route_call(&self.replica, request.metadata()).await?
+        {
             let send = |channel, chunks| async move {
                 let mut client = StacksClient::new(channel).max_decoding_message_size(usize::MAX);
                 client.preview(chunks).await
@@ -91,13 +106,29 @@ impl Api {
         let received = self.receive(request).await?;
         begin_read(&self.replica, false).await?;
         let memory = received.memory.clone();
-        let items = preview(&self.planning_submitter().await?, Arc::new(received)).await;
-        let items = items.map_err(to_status)?.into_iter().map(move |item| {
+        let items = match delegation {
+            Some(delegation) => self.plan_for_leader(delegation, received).await?,
+            None => self.preview_as_leader(received).await?,
+        };
+        let items = items.into_iter().map(move |item| {
             // Keep the memory reservation until the last item is sent.
             let _ = &memory;
             Ok(item)
         });
         Ok(Response::new(Box::pin(tokio_stream::iter(items))))
+    }
+
+    async fn preview_as_leader(
+        &self,
+        received: ReceivedSubmission,
+    ) -> Result<Vec<v1::PreviewItem>, Status> {
+        let submitter = self.planning_submitter().await?;
+        let host = submitter.planning_host(&received.header);
+        if let Some(host) = host.map_err(to_status)? {
+            return self.plan_on_host(&host, &received, false).await;
+        }
+        let items = preview(&submitter, Arc::new(received)).await;
+        items.map_err(to_status)
     }
 
     /// Streams a submission to the leader. Dropping the future resets that stream, which cancels

@@ -1,38 +1,30 @@
-//! Maintains the `plan/` and `apply/` copies of a stack's uploaded files.
+//! Builds the `plan/` copy of a stack's files, and stages its differences from `apply/`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use anneal_definition::Files;
-use serde::{Deserialize, Serialize};
 
+use super::head::Pin;
+use super::storage::{APPLY, Manifest, PLAN, StackKey, Storage};
 use super::tree::{self, Entry, Tree};
 
-const MANIFEST: &str = "manifest.json";
-
 pub(super) struct Upload<'a> {
+    pub(super) stack: StackKey,
     pub(super) root: Option<&'a str>,
     pub(super) files: &'a Files,
     pub(super) executables: BTreeSet<&'a str>,
 }
 
-/// Describes an upload. Every other file in `apply/` was generated.
-#[derive(Default, Serialize, Deserialize)]
-struct Manifest {
-    root: PathBuf,
-    /// The digest of each file's content and executable permission.
-    files: BTreeMap<PathBuf, String>,
-}
-
 pub(super) struct Copies<'a> {
     pub(super) plan: PathBuf,
     pub(super) apply: PathBuf,
+    storage: Storage,
     upload: Upload<'a>,
     manifest: Manifest,
-    /// `None` if `apply/` is missing, or belongs to a deleted stack of the same name.
+    /// `None` if `apply/` is missing, belongs to another stack, or the stack has left this host.
     previous: Option<Manifest>,
     /// The entries of `plan/` that were copied from the same path in `apply/`.
     inherited: Tree,
@@ -40,23 +32,40 @@ pub(super) struct Copies<'a> {
 }
 
 impl<'a> Copies<'a> {
-    pub(super) fn prepare(base: &Path, upload: Upload<'a>, has_stack: bool) -> io::Result<Self> {
-        // Uploaded and generated files may contain secrets.
-        DirBuilder::new().recursive(true).mode(0o700).create(base)?;
-        let lock = File::create(base.join("lock"))?;
-        lock.lock()?;
-        let previous = tree::if_exists(fs::read(base.join(MANIFEST)))?.filter(|_| has_stack);
+    /// `pin` is `None` unless the stack's current revision is pinned to this host.
+    pub(super) fn prepare(
+        storage: Storage,
+        upload: Upload<'a>,
+        pin: Option<&Pin>,
+    ) -> io::Result<Self> {
+        let lock = storage.lock_plan()?;
+        if let Some(pin) = pin {
+            storage.install(&pin.upload, upload.stack.id)?;
+        }
+        let _files_lock = storage.lock_files()?;
+        let is_usable = pin.is_some() && storage.path(APPLY).is_dir();
+        let previous = storage.manifest()?;
         let mut copies = Self {
-            plan: base.join("plan"),
-            apply: base.join("apply"),
+            plan: storage.path(PLAN),
+            apply: storage.path(APPLY),
             manifest: upload.manifest(),
+            previous: previous.filter(|it| is_usable && it.stack == upload.stack),
+            storage,
             upload,
-            previous: previous.map(|it| serde_json::from_slice(&it)).transpose()?,
             inherited: Tree::new(),
             _lock: lock,
         };
         copies.rebuild_plan()?;
         Ok(copies)
+    }
+
+    /// Returns whether `apply/` contains the files of the stack's earlier applies.
+    pub(super) fn has_earlier_files(&self) -> bool {
+        self.previous.is_some()
+    }
+
+    pub(super) fn mark_destroyed(&self) -> io::Result<()> {
+        self.storage.mark_destroyed(&self.upload.stack)
     }
 
     /// Returns the entries of `apply/` that outlast this upload, with their old paths, by their new
@@ -66,8 +75,7 @@ impl<'a> Copies<'a> {
         let Some(previous) = &self.previous else {
             return Ok(survivors);
         };
-        let uploaded = previous.files.keys().flat_map(|path| path.ancestors());
-        let uploaded: BTreeSet<_> = uploaded.chain(previous.root.ancestors()).collect();
+        let uploaded = previous.paths();
         for (old, entry) in tree::scan(&self.apply)? {
             let new = match old.strip_prefix(&previous.root) {
                 Ok(inner) => self.manifest.root.join(inner),
@@ -109,36 +117,44 @@ impl<'a> Copies<'a> {
         tree::create_directory(&self.plan, &self.manifest.root)
     }
 
-    /// Updates `apply/`. Files that running actions have written during the plan are kept.
-    pub(super) fn publish(&self) -> io::Result<()> {
-        fs::create_dir_all(&self.apply)?;
-        let planned = tree::scan(&self.plan)?;
-        let obsolete = match &self.previous {
-            Some(previous) if previous.root == self.manifest.root => {
-                let uploaded = previous.files.keys().flat_map(|path| path.ancestors());
-                uploaded.map(Path::to_owned).collect()
+    /// Stages the uploaded files and the files that the plan generated, and returns the id of the
+    /// upload. Returns the id of the installed upload if `apply/` is up to date.
+    pub(super) fn stage(&self) -> io::Result<String> {
+        let previous = self.previous.as_ref();
+        let previous = previous.filter(|it| it.root == self.manifest.root);
+        let mut entries = tree::scan(&self.plan)?;
+        if let Some(previous) = previous {
+            let uploaded = self.manifest.paths();
+            entries.retain(|path, entry| match entry {
+                Entry::Directory if uploaded.contains(&**path) => false,
+                _ => !self.is_inherited(path, entry),
+            });
+            if entries.is_empty() && previous.files == self.manifest.files {
+                return Ok(previous.id.clone());
             }
-            _ => BTreeSet::from_iter(tree::scan(&self.apply)?.into_keys()),
+        }
+        let manifest = Manifest {
+            id: format!("{:032x}", rand::random::<u128>()),
+            is_complete: previous.is_none(),
+            ..self.manifest.clone()
         };
-        let is_dropped = |path: &&PathBuf| path.parent().is_some() && !planned.contains_key(*path);
-        for path in obsolete.iter().rev().filter(is_dropped) {
-            let path = self.apply.join(path);
-            if path.is_dir() && !path.is_symlink() {
-                // Fails if a running action has just written a file there.
-                let _ = fs::remove_dir(path);
-            } else {
-                tree::remove(&path)?;
+        self.storage.stage(&manifest, &entries)?;
+        Ok(manifest.id)
+    }
+
+    /// Returns whether the plan left an entry of `apply/` alone, or wrote the same content again.
+    fn is_inherited(&self, path: &Path, entry: &Entry) -> bool {
+        let digest = |top: &Path| {
+            let file = File::open(top.join(path)).ok()?;
+            Some(blake3::Hasher::new().update_reader(file).ok()?.finalize())
+        };
+        match (self.inherited.get(path), entry) {
+            (Some(inherited), _) if inherited == entry => true,
+            (Some(Entry::File { mode: old, .. }), Entry::File { mode, .. }) if old == mode => {
+                digest(&self.plan).is_some_and(|new| Some(new) == digest(&self.apply))
             }
+            _ => false,
         }
-        for (path, entry) in &planned {
-            if self.inherited.get(path) != Some(entry) {
-                tree::copy(&self.plan.join(path), &self.apply, path, entry)?;
-            }
-        }
-        let base = self.apply.parent().unwrap_or(&self.apply);
-        let temporary = base.join("manifest.new");
-        fs::write(&temporary, serde_json::to_vec(&self.manifest)?)?;
-        fs::rename(temporary, base.join(MANIFEST))
     }
 }
 
@@ -153,6 +169,8 @@ impl Upload<'_> {
         Manifest {
             root: self.root.unwrap_or_default().into(),
             files: files.collect(),
+            stack: self.stack.clone(),
+            ..Manifest::default()
         }
     }
 }

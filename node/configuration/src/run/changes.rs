@@ -11,7 +11,7 @@ use anneal_planner::configuration::{PlannedInstance, Purpose};
 use super::{Run, Session};
 use crate::directory::WorkingDirectory;
 use crate::record::Record;
-use crate::{actions, document, partial_destroy, pin, remote_state, state_import};
+use crate::{actions, document, late, partial_destroy, pin, remote_state, state_import};
 
 /// The declaration and the actions that carry out a plan.
 #[derive(Default)]
@@ -20,6 +20,8 @@ pub(super) struct Changes {
     pub(super) retained: BTreeSet<String>,
     pub(super) instances: Vec<PlannedInstance>,
     pub(super) deferred_outputs: BTreeSet<String>,
+    /// Whether the actions run on this host, in the working directory.
+    pub(super) is_pinned: bool,
 }
 
 impl Run<'_> {
@@ -59,12 +61,29 @@ impl Run<'_> {
         let Session {
             context, stored, ..
         } = *session;
+        let mut options = self.compile_options(session, plan, record);
+        let mut compilation = self.declare(session, plan, &options)?;
+        // Late inputs are evaluated during the apply, and may read the files again.
+        if options.host.is_none()
+            && self.directory.copies().is_some()
+            && !self.configuration.destroy
+            && !record.files.is_empty()
+            && late::is_needed(
+                &compilation.compiled.parameters,
+                &stored.stack.parameters,
+                true,
+            )
+        {
+            options.host = Some(self.request.host.to_owned());
+            options.directory.clone_from(&self.directory.apply_root);
+            compilation = self.declare(session, plan, &options)?;
+        }
         let Compilation {
             mut compiled,
             retained,
             deferred_outputs,
             ..
-        } = self.declare(session, plan, record)?;
+        } = compilation;
         let imports_all = self.request.terraform_state.is_some();
         let resources = compiled.resources.iter();
         let declared: BTreeSet<_> = resources.map(|resource| &*resource.name).collect();
@@ -79,6 +98,7 @@ impl Run<'_> {
             retained,
             instances,
             deferred_outputs,
+            is_pinned: options.host.is_some(),
         })
     }
 
@@ -87,24 +107,21 @@ impl Run<'_> {
         &self,
         session: &Session<'_>,
         plan: &mut Plan,
-        record: &Record,
+        options: &CompileOptions,
     ) -> Result<Compilation, Diagnostic> {
-        let (context, options) = (session.context, self.compile_options(session, plan, record));
+        let context = session.context;
         let mut compilation = match self.configuration.destroy {
-            true => self.declare_destroy(session, plan, &options)?,
-            false => anneal_hcl_compile::compile(context, plan, &options)?,
+            true => self.declare_destroy(session, plan, options)?,
+            false => anneal_hcl_compile::compile(context, plan, options)?,
         };
         // Deferring a block also postpones the deletions that must wait for the block.
         if !compilation.deferred.is_empty() {
             for block in compilation.deferred.into_keys() {
                 plan.defer(block, DeferralReason::UnknownValue);
             }
-            compilation = anneal_hcl_compile::compile(context, plan, &options)?;
+            compilation = anneal_hcl_compile::compile(context, plan, options)?;
         }
         remote_state::reject_pending(&compilation.compiled)?;
-        if let Some(host) = &options.host {
-            pin::store(&mut compilation.compiled.head.text, host);
-        }
         Ok(compilation)
     }
 
@@ -142,11 +159,10 @@ impl Run<'_> {
             apply_root,
             ..
         } = self.directory;
-        let pinned = pin::stored(&stack.head);
+        let pinned = self.directory.pin.as_ref().map(|it| it.host.clone());
         let (host, directory) = match self.directory.copies() {
             None => (None, Some(apply_root.clone())),
-            // A destroy runs the stored definitions, in the directory that they were applied in.
-            Some(_) if self.configuration.destroy => (pinned, session.stored.directory()),
+            Some(_) if self.keeps_directory() => (pinned, session.stored.directory()),
             // A pin stays, because deleting an object may need the directory too.
             Some((_, top)) if pinned.is_some() || pin::is_needed(config, plan, plan_root, top) => {
                 (Some(self.request.host.to_owned()), Some(apply_root.clone()))

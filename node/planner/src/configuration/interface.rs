@@ -21,6 +21,9 @@ pub trait ConfigurationPlanner: Send + Sync {
     ///
     /// Returns an error if the configuration is invalid, or if the reviewed plan is stale.
     fn plan(&self, request: &ConfigurationRequest<'_>) -> Result<ConfigurationPlan, SubmitError>;
+
+    /// Returns the host of a stack's working directory, if the stack with this head needs one.
+    fn pinned_host(&self, head: &str) -> Option<String>;
 }
 
 /// The inputs of a plan.
@@ -117,6 +120,8 @@ pub struct ConfigurationPlan {
     pub retained: BTreeSet<String>,
     /// The instances that have an action, have moved or have drifted.
     pub instances: Vec<PlannedInstance>,
+    /// The host on which the change recreates a lost working directory.
+    pub new_host: Option<String>,
     /// The counts, `plan_id`, `has_changes`, `deferred`, `refreshed` and the warnings.
     pub summary: v1::PreviewSummary,
     /// The text or the JSON of a preview.

@@ -15,7 +15,7 @@ use super::{
     StoredStack,
     actions::{check_deletions_are_planned, planned_actions},
     declare::Declarer,
-    stored,
+    planning_host, stored,
 };
 use crate::{
     preview::{DriftMonitor, check_removals},
@@ -68,6 +68,12 @@ impl ConfigurationSources<'_> {
             .as_ref()
             .map(|it| self.read_stack(it, &header.name))
             .transpose()?;
+        let pinned = stack.as_ref();
+        let pinned = pinned.and_then(|it| self.planner.pinned_host(&it.head));
+        if planning_host(replica, pinned.as_deref(), self.monitor.host()).is_some() {
+            // The stack or the members have changed since the leader selected this host.
+            return Err(SubmitError::stack_changed());
+        }
         let options = stack_options(header, base.as_ref())?;
         let mut plan = self.planner.plan(&ConfigurationRequest {
             header,
@@ -162,7 +168,8 @@ impl ConfigurationSources<'_> {
         if let Some((current, stack)) = base {
             check_removals(replica, current, &difference)?;
             check_deletions_are_planned(replica, stack, &plan.instances, &difference)?;
-            let actions = planned_actions(replica, stack, &plan.instances, &difference)?;
+            let mut actions = planned_actions(replica, stack, &plan.instances, &difference)?;
+            actions.host = plan.new_host.as_deref().map(Into::into);
             difference.consent = Consent::Actions(Box::new(actions));
         }
         Ok(difference)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{
     command::{Change, Difference},
-    id::RequestId,
+    id::{RequestId, Revision, StackId},
     outcome::Rejection,
 };
 
@@ -16,11 +16,19 @@ use crate::{
     configuration::{
         ConfigurationSources, InstanceAction, PlannedInstance, PreparedConfiguration, Purpose,
     },
-    submit::{CurrentStack, ReceivedSubmission, SubmitError},
+    submit::{ReceivedSubmission, SubmitError},
 };
 
 /// Maximum size of one part of a plan's document, in bytes.
 const DOCUMENT_PART_BYTES: usize = 1 << 20;
+
+/// The change that applies a reviewed plan.
+pub(super) struct ConfigurationChange {
+    /// The stack that was planned, or `None` for a new stack.
+    pub(super) base: Option<(StackId, Revision)>,
+    pub(super) difference: Difference,
+    pub(super) deletes_stack: bool,
+}
 
 impl Submitter {
     /// Returns the summary, the changed instances and the documents of a configuration's plan.
@@ -46,42 +54,65 @@ impl Submitter {
         context: &ChangeContext,
         received: &Arc<ReceivedSubmission>,
     ) -> Result<SubmitOutcome, SubmitError> {
+        let change = self.verify_configuration(received).await?;
+        self.commit_configuration(context, received, change).await
+    }
+
+    /// Plans a configuration again, and returns the change if the reviewed plan still holds.
+    pub(super) async fn verify_configuration(
+        &self,
+        received: &Arc<ReceivedSubmission>,
+    ) -> Result<ConfigurationChange, SubmitError> {
         if received.header.plan_id.is_none() || received.document.data.is_empty() {
             let message = "applying a Terraform configuration requires the plan id and the plan \
                            record of a preview";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let prepared = self.prepare_configuration(received, true).await?;
-        let difference = prepared.difference;
+        Ok(ConfigurationChange {
+            base: prepared.base.map(|it| (it.id, it.revision)),
+            difference: prepared.difference,
+            deletes_stack: prepared.deletes_stack,
+        })
+    }
+
+    pub(super) async fn commit_configuration(
+        &self,
+        context: &ChangeContext,
+        received: &ReceivedSubmission,
+        change: ConfigurationChange,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let difference = change.difference;
         let state_growth = difference.set.len() * STATE_BYTES_PER_RESOURCE;
         received.memory.reserve_additional(state_growth).await?;
-        match (prepared.base, prepared.deletes_stack) {
+        match (change.base, change.deletes_stack) {
             (None, true) => {
                 let name = context.name.as_str().into();
                 Err(Rejection::StackNotFound { name }.into())
             }
             (None, false) => self.propose(context, ChangeKind::Create, difference).await,
-            (Some(current), true) => self.destroy(context, &current, difference).await,
-            (Some(current), false) => {
-                let kind = ChangeKind::Update(current.revision);
+            (Some(base), true) => self.destroy(context, base, difference).await,
+            (Some((_, revision)), false) => {
+                let kind = ChangeKind::Update(revision);
                 self.propose(context, kind, difference).await
             }
         }
     }
 
     /// Deletes the stack. A deletion carries no difference, so a revision that removes all resources
-    /// comes first if the plan forgets objects, lifts a protection or has new provider credentials.
+    /// comes first if the plan forgets objects, lifts a protection, has new provider credentials or
+    /// moves the stack to another host.
     async fn destroy(
         &self,
         context: &ChangeContext,
-        current: &CurrentStack,
+        (stack, mut base): (StackId, Revision),
         difference: Difference,
     ) -> Result<SubmitOutcome, SubmitError> {
-        let mut base = current.revision;
         let actions = difference.consent.actions();
         if actions.is_some_and(|it| !it.forget.is_empty() || !it.vanished.is_empty())
+            || actions.is_some_and(|it| it.host.is_some())
             || difference.parameters.is_some()
-            || self.replica.read(|state| state.protected(current.id)) > 0
+            || self.replica.read(|state| state.protected(stack)) > 0
         {
             let removal = ChangeContext {
                 request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
@@ -150,7 +181,7 @@ fn preview_resource(planned: PlannedInstance) -> Item {
     })
 }
 
-fn document_parts(kind: Kind, document: &[u8]) -> impl Iterator<Item = Item> {
+pub(super) fn document_parts(kind: Kind, document: &[u8]) -> impl Iterator<Item = Item> {
     document.chunks(DOCUMENT_PART_BYTES).map(move |data| {
         Item::Document(v1::PlanDocument {
             kind: kind.into(),

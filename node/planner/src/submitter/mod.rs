@@ -4,6 +4,7 @@
 mod apply_plan;
 mod automatic_rollback;
 mod configuration;
+mod delegation;
 mod expansion;
 mod inquiry;
 mod lanes;
@@ -166,14 +167,7 @@ impl Submitter {
     ///
     /// Returns a [`SubmitError`] if the submission is invalid, is rejected or cannot be committed.
     pub async fn submit(&self, received: ReceivedSubmission) -> Result<SubmitOutcome, SubmitError> {
-        let header = &received.header;
-        let context = ChangeContext {
-            request: received.request_id()?,
-            namespace: header.namespace.clone(),
-            name: header.name.clone(),
-            base: header.base_revision.map(Revision),
-            by: author(&header.by)?,
-        };
+        let context = ChangeContext::of(&received)?;
         // Preparing from stale state is safe if the change is proposed, because the state machine
         // validates it again. A rejection here gets no such second check, so it must be based on a
         // linearizable read.
@@ -556,6 +550,17 @@ impl Submitter {
 }
 
 impl ChangeContext {
+    fn of(received: &ReceivedSubmission) -> Result<Self, SubmitError> {
+        let header = &received.header;
+        Ok(Self {
+            request: received.request_id()?,
+            namespace: header.namespace.clone(),
+            name: header.name.clone(),
+            base: header.base_revision.map(Revision),
+            by: author(&header.by)?,
+        })
+    }
+
     fn to_command(&self, change: Change) -> ChangeStack {
         ChangeStack {
             request: self.request,

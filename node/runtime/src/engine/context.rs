@@ -8,7 +8,12 @@ use anneal_store::replica::Replica;
 use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::{dispatch::HistoryLimits, execute::ReplacedAlong, host::Host, lease::LeaseSettings};
+use crate::{
+    dispatch::HistoryLimits,
+    execute::{PrepareHost, ReplacedAlong},
+    host::Host,
+    lease::LeaseSettings,
+};
 
 /// The configuration and shared state that a member provides to its dispatcher and engines,
 /// including worker engines.
@@ -40,6 +45,8 @@ pub struct Context {
     pub assigns_after: Option<Arc<SetOnce<()>>>,
     /// Finds the dependents that a replacement affects.
     pub replaced_along: ReplacedAlong,
+    /// Runs before each action that is placed on this host.
+    pub prepare_host: PrepareHost,
     /// Becomes true when the member stops accepting new work.
     pub draining: watch::Receiver<bool>,
     /// Cancelled when the member shuts down.

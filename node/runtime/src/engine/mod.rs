@@ -141,6 +141,7 @@ pub(crate) fn start_engine(
         signal_url: Arc::clone(&context.signal_url),
         replaced_along: context.replaced_along,
         tokens: Arc::default(),
+        prepare_host: Arc::clone(&context.prepare_host),
     };
     let executor = execute::start(ExecutorConfig {
         replica: replica.clone(),

@@ -117,8 +117,14 @@ impl Executor {
         mut chunk: ChunkProgress,
     ) {
         for action in actions {
+            let prepared = super::placed::prepare_host(&self, &action.assignment).await;
             if !self.wait_for_lease(&action).await {
                 return;
+            }
+            if let Err(error) = prepared {
+                let reason = format!("cannot update the stack's working directory: {error}");
+                self.report(&action, outcome::declined(reason), ReportedScope::default());
+                continue;
             }
             match self.prepare(&action, &chunk) {
                 PreparedStep::Dropped => {}

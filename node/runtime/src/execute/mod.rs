@@ -16,6 +16,7 @@ mod ledger;
 pub(crate) mod local_clusters;
 mod nested;
 mod outcome;
+mod placed;
 mod preflight;
 mod prior_state;
 mod progress;
@@ -33,6 +34,7 @@ use tokio::task::JoinHandle;
 
 pub use self::cascade::ReplacedAlong;
 use self::executor::Executor;
+pub use self::placed::PrepareHost;
 pub use self::request::ProviderEnv;
 use crate::lease::Engine;
 

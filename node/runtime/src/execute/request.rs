@@ -60,6 +60,7 @@ pub struct ProviderEnv {
     pub replaced_along: super::ReplacedAlong,
     /// Recent results of the data sources that give providers their credentials.
     pub tokens: Arc<TokenCache>,
+    pub prepare_host: super::PrepareHost,
 }
 
 /// The reason for replacing an object whose provider now targets another location.

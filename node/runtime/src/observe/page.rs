@@ -91,7 +91,10 @@ pub(super) fn page(
                 instance: current.id,
                 name: resource.name.clone(),
                 type_name: type_name.clone(),
-                host: current.row.host.clone().filter(|_| traits.host_bound),
+                host: match traits.host_bound {
+                    true => current.row.host.clone(),
+                    false => resource.policy.and_then(|it| it.placement.host.clone()),
+                },
                 batched: batched_types.contains(type_name),
             };
             parts += target.parts();

@@ -17,11 +17,21 @@ struct LeaderMonitor {
     host: String,
     /// `None` until this member's dispatcher has started.
     observer: Option<Observer>,
+    /// The leader's [`DriftMonitor::observed_ms`] for the stack of a delegated plan.
+    delegated_ms: Option<u64>,
 }
 
 impl Api {
     /// Returns a submitter whose plans use this member's drift detection.
     pub(super) async fn planning_submitter(&self) -> Result<Submitter, Status> {
+        self.submitter_with_observation(None).await
+    }
+
+    /// Like [`Self::planning_submitter`], with the time of the leader's last drift check.
+    pub(super) async fn submitter_with_observation(
+        &self,
+        delegated_ms: Option<u64>,
+    ) -> Result<Submitter, Status> {
         let member = self.replica.member_id();
         let registered =
             (self.replica).read(|state| Some(state.engine(member)?.row.host.to_string()));
@@ -30,7 +40,11 @@ impl Api {
             None => self.host.cluster_host_id(&self.replica).await?,
         };
         let observer = self.observer.borrow().clone();
-        let monitor = Arc::new(LeaderMonitor { host, observer });
+        let monitor = Arc::new(LeaderMonitor {
+            host,
+            observer,
+            delegated_ms,
+        });
         Ok(self.submitter.clone().with_monitor(monitor))
     }
 }
@@ -41,7 +55,8 @@ impl DriftMonitor for LeaderMonitor {
     }
 
     fn observed_ms(&self, stack: StackId) -> Option<u64> {
-        self.observer.as_ref()?.observed_ms(stack)
+        let own = || self.observer.as_ref()?.observed_ms(stack);
+        self.delegated_ms.or_else(own)
     }
 
     fn detect_drift(&self, stack: StackId) -> BoxFuture<'_, Result<StackDrift, String>> {

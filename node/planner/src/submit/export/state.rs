@@ -21,7 +21,7 @@ pub struct ExportedState {
     /// Group membership, encoded as the parameter values of a previous revision.
     pub(crate) groups: ParameterValues,
     /// The state file whose objects a Terraform configuration imports.
-    pub(crate) terraform_state: Option<Bytes>,
+    pub terraform_state: Option<Bytes>,
 }
 
 impl ExportedState {

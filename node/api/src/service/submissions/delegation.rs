@@ -1,0 +1,202 @@
+//! Plans a Terraform configuration on the host of the stack's working directory.
+//!
+//! The leader sends the submission to a member on that host, as a `Preview` call with the header
+//! [`STEP`]. That member only plans. For an apply, the leader commits the resulting change.
+
+use std::sync::Arc;
+
+use anneal_planner::{
+    configuration::PlanningHost,
+    submit::{ReceivedSubmission, StackReader as _},
+    submitter::{SubmitOutcome, Submitter, preview},
+};
+use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind};
+use anneal_store::replica::Replica;
+use bytes::Bytes;
+use prost::Message as _;
+use tonic::{Code, Request, Status, metadata::MetadataValue, transport::Channel};
+
+use super::ForwardedChunks;
+use crate::{
+    access::permit::{Permit, permission_denied},
+    service::{
+        Api,
+        forward::{call_member_without_timeout, is_forwarded},
+    },
+    status::{status, to_status},
+};
+
+/// Header that marks a delegated plan. The value is `preview` or `apply`.
+const STEP: &str = "anneal-plan-step";
+/// Header with the time of the stack's last complete drift check, which only the leader knows.
+const OBSERVED_MS: &str = "anneal-observed-ms";
+/// Maximum size of the data in one chunk, in bytes.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// The leader's request to plan a configuration on another member.
+#[derive(Clone, Copy)]
+pub(super) struct Delegation {
+    is_apply: bool,
+    observed_ms: Option<u64>,
+}
+
+impl Delegation {
+    /// Returns `None` for an ordinary preview.
+    pub(super) fn from_request<T>(
+        replica: &Replica,
+        request: &Request<T>,
+    ) -> Result<Option<Self>, Status> {
+        let metadata = request.metadata();
+        let Some(step) = metadata.get(STEP) else {
+            return Ok(None);
+        };
+        if !Permit::from_request(request)?.caller.is_member || !is_forwarded(replica, metadata)? {
+            return Err(permission_denied("only a member can delegate a plan"));
+        }
+        let observed_ms = metadata.get(OBSERVED_MS);
+        Ok(Some(Self {
+            is_apply: step.as_bytes() == b"apply",
+            observed_ms: observed_ms.and_then(|it| it.to_str().ok()?.parse().ok()),
+        }))
+    }
+
+    fn attach<T>(self, request: &mut Request<T>) {
+        let step = if self.is_apply { "apply" } else { "preview" };
+        let metadata = request.metadata_mut();
+        metadata.insert(STEP, MetadataValue::from_static(step));
+        if let Some(observed_ms) = self.observed_ms {
+            metadata.insert(OBSERVED_MS, MetadataValue::from(observed_ms));
+        }
+    }
+}
+
+impl Api {
+    /// Plans a configuration that the leader has delegated to this member.
+    pub(super) async fn plan_for_leader(
+        &self,
+        delegation: Delegation,
+        received: ReceivedSubmission,
+    ) -> Result<Vec<v1::PreviewItem>, Status> {
+        let submitter = self.submitter_with_observation(delegation.observed_ms);
+        let submitter = submitter.await?;
+        let items = match delegation.is_apply {
+            true => submitter.verify_delegated(Arc::new(received)).await,
+            false => preview(&submitter, Arc::new(received)).await,
+        };
+        items.map_err(to_status)
+    }
+
+    /// Has a member on `host` verify the reviewed plan, and commits the change.
+    pub(super) async fn apply_on_host(
+        &self,
+        submitter: &Submitter,
+        host: &PlanningHost,
+        received: ReceivedSubmission,
+    ) -> Result<SubmitOutcome, Status> {
+        match self.plan_on_host(host, &received, true).await {
+            Ok(items) => {
+                let outcome = submitter.commit_delegated(&received, items).await;
+                outcome.map_err(to_status)
+            }
+            // The plan of a retried request is stale if the first attempt was committed.
+            Err(error) => {
+                let outcome = submitter.committed_outcome(&received).await;
+                outcome.map_err(to_status)?.ok_or(error)
+            }
+        }
+    }
+
+    /// Sends a submission to the first member on `host` that responds.
+    pub(super) async fn plan_on_host(
+        &self,
+        host: &PlanningHost,
+        received: &ReceivedSubmission,
+        is_apply: bool,
+    ) -> Result<Vec<v1::PreviewItem>, Status> {
+        let header = &received.header;
+        let stack = self.replica.stack(&header.namespace, &header.name);
+        let observer = self.observer.borrow().clone();
+        let observed = stack.zip(observer);
+        let delegation = Delegation {
+            is_apply,
+            observed_ms: observed.and_then(|(stack, observer)| observer.observed_ms(stack.id)),
+        };
+        for (member, address) in &host.members {
+            let send = move |channel, request| request_plan(channel, request, delegation);
+            let member = (*member, address.as_str());
+            match call_member_without_timeout(&self.replica, member, chunks(received), send).await {
+                Ok(items) => return Ok(items.into_inner()),
+                Err(error) if is_from_member(&error) => return Err(error),
+                Err(error) => {
+                    anneal_telemetry::debug!(%address, %error, "the planning member is unreachable");
+                }
+            }
+        }
+        Err(host_unreachable(&header.name, host))
+    }
+}
+
+async fn request_plan(
+    channel: Channel,
+    mut request: Request<ForwardedChunks>,
+    delegation: Delegation,
+) -> Result<tonic::Response<Vec<v1::PreviewItem>>, Status> {
+    delegation.attach(&mut request);
+    let mut client = StacksClient::new(channel).max_decoding_message_size(usize::MAX);
+    let mut stream = client.preview(request).await?.into_inner();
+    let mut items = Vec::new();
+    while let Some(item) = stream.message().await? {
+        items.push(item);
+    }
+    Ok(tonic::Response::new(items))
+}
+
+/// Returns whether the member itself has responded. Errors of the transport have no reason.
+fn is_from_member(error: &Status) -> bool {
+    v1::ErrorDetail::decode(error.details()).is_ok_and(|detail| !detail.reason.is_empty())
+}
+
+fn host_unreachable(stack: &str, host: &PlanningHost) -> Status {
+    let members: Vec<_> = host.members.iter().map(|it| it.0.to_string()).collect();
+    let (id, members) = (&host.id, members.join(", "));
+    let message = format!(
+        "the working directory of stack {stack} is on host {id}, where member {members} does not \
+         respond. Start the member and try again. If the host is lost, run `anneal cluster remove \
+         MEMBER` and `anneal engine forget {id}`; the next apply then starts with an empty \
+         directory on another host"
+    );
+    status(Code::FailedPrecondition, "host_unreachable", &message)
+}
+
+/// Converts a submission of a configuration back to the chunks in which the submission arrived.
+fn chunks(received: &ReceivedSubmission) -> ForwardedChunks {
+    let mut documents: Vec<(Kind, &str, Bytes)> = Vec::new();
+    for (name, data) in &received.files {
+        documents.push((Kind::File, name, Bytes::from_owner(Arc::clone(data))));
+    }
+    if !received.document.data.is_empty() {
+        documents.push((Kind::PlanRecord, "plan", received.document.data.clone()));
+    }
+    if let Some(state) = &received.exported.terraform_state {
+        documents.push((Kind::TerraformState, "state", state.clone()));
+    }
+    let mut chunks = vec![Chunk::Header(received.header.clone())];
+    let mut bytes = 0;
+    for (kind, name, data) in documents {
+        bytes += data.len() as u64;
+        // An empty file needs a chunk too.
+        for offset in (0..data.len().max(1)).step_by(CHUNK_BYTES) {
+            chunks.push(Chunk::Text(v1::TextPart {
+                kind: kind.into(),
+                name: name.to_owned(),
+                data: data.slice(offset..data.len().min(offset + CHUNK_BYTES)),
+                offset: offset as u64,
+                size: data.len() as u64,
+            }));
+        }
+    }
+    chunks.push(Chunk::End(v1::SubmitEnd { bytes }));
+    let wrap = |chunk| v1::SubmitChunk { chunk: Some(chunk) };
+    let chunks: Vec<_> = chunks.into_iter().map(wrap).collect();
+    ForwardedChunks(Box::pin(tokio_stream::iter(chunks)))
+}

@@ -1,0 +1,27 @@
+//! The part of a stack's head that refers to the working directory.
+
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+/// The location and the content of a stack's working directory.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Pin {
+    pub(crate) host: String,
+    /// The id of the upload that the revision's actions need.
+    pub(crate) upload: String,
+}
+
+impl Pin {
+    /// Returns `None` if the stack with this head has no working directory.
+    pub(crate) fn stored(head: &str) -> Option<Self> {
+        serde_json::from_str(head).ok()
+    }
+
+    pub(crate) fn store(self, head: &mut String) {
+        if let Ok(Json::Object(mut fields)) = serde_json::from_str(head) {
+            fields.insert("host".to_owned(), self.host.into());
+            fields.insert("upload".to_owned(), self.upload.into());
+            *head = Json::Object(fields).to_string();
+        }
+    }
+}

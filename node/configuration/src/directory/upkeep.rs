@@ -1,0 +1,210 @@
+//! Updates and removes the working directories on this host, as their stacks change.
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anneal_planner::submit::{StackReader, stored_head};
+
+use super::head::Pin;
+use super::storage::{
+    APPLY, DESTROYED, LOCK, MANIFEST, Manifest, PLAN, STAGED, StackKey, Storage, read_json,
+};
+use super::tree;
+
+/// Maximum length of a name that is used as a directory name without change, in bytes.
+const MAX_PLAIN_NAME_BYTES: usize = 100;
+
+/// How long the files of a preview or of an uncommitted apply are kept. A commit takes seconds.
+const UNUSED_FILES_TTL: Duration = Duration::from_secs(3600);
+
+/// The working directories of a cluster's stacks on this host.
+pub struct WorkingDirectories {
+    top: PathBuf,
+}
+
+impl WorkingDirectories {
+    pub fn new(host_directory: &Path, cluster_id: &str) -> Self {
+        let top = host_directory.join("configurations");
+        let top = top.join(directory_name(cluster_id));
+        Self { top }
+    }
+
+    pub(super) fn storage(&self, namespace: &str, name: &str) -> Storage {
+        let namespace = self.top.join(directory_name(namespace));
+        Storage(namespace.join(directory_name(name)))
+    }
+
+    /// Prepares a stack's directory for an action of the stack's newest revision.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack cannot be read, or the directory cannot be written.
+    pub fn update(&self, stacks: &dyn StackReader, namespace: &str, name: &str) -> io::Result<()> {
+        let storage = self.storage(namespace, name);
+        if storage.path(STAGED).exists() {
+            install_committed(&storage, stacks, namespace, name)?;
+        }
+        match stacks.stack(namespace, name).filter(|it| it.deleting) {
+            Some(stack) => storage.mark_destroyed(&StackKey {
+                namespace: namespace.to_owned(),
+                name: name.to_owned(),
+                id: stack.id.0,
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Lists the directories that may contain obsolete files.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a directory cannot be read.
+    pub fn scan(&self) -> io::Result<Cleanup> {
+        let mut candidates = Vec::new();
+        for namespace in subdirectories(&self.top)? {
+            for storage in subdirectories(&namespace)?.into_iter().map(Storage) {
+                let destroyed = read_json(&storage.path(DESTROYED))?;
+                let staged = subdirectories(&storage.path(STAGED))?;
+                let is_unused = !storage.path(MANIFEST).exists() && is_expired(&storage.path(LOCK));
+                if destroyed.is_some() || !staged.is_empty() || is_unused {
+                    candidates.push(Candidate {
+                        storage,
+                        destroyed,
+                        staged,
+                    });
+                }
+            }
+        }
+        Ok(Cleanup { candidates })
+    }
+}
+
+/// The result of [`WorkingDirectories::scan`].
+pub struct Cleanup {
+    candidates: Vec<Candidate>,
+}
+
+struct Candidate {
+    storage: Storage,
+    destroyed: Option<StackKey>,
+    staged: Vec<PathBuf>,
+}
+
+impl Cleanup {
+    pub fn is_empty(&self) -> bool {
+        self.candidates.is_empty()
+    }
+
+    /// Removes the obsolete files. `stacks` must include all changes that were committed before the
+    /// scan. Returns whether a running plan has postponed a removal.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error, after all directories have been tried.
+    pub fn run(self, stacks: &dyn StackReader) -> io::Result<bool> {
+        let results = self.candidates.iter().map(|candidate| {
+            candidate.resolve_staged(stacks)?;
+            candidate.remove(stacks)
+        });
+        let results: Vec<_> = results.collect();
+        let mut is_postponed = false;
+        for result in results {
+            // Another member on this host may have removed the directory first.
+            is_postponed |= tree::if_exists(result)?.unwrap_or(false);
+        }
+        Ok(is_postponed)
+    }
+}
+
+impl Candidate {
+    fn resolve_staged(&self, stacks: &dyn StackReader) -> io::Result<()> {
+        for staged in &self.staged {
+            if let Some(Manifest { stack, .. }) = read_json(&staged.join(MANIFEST))? {
+                install_committed(&self.storage, stacks, &stack.namespace, &stack.name)?;
+            }
+            if is_expired(staged) {
+                let _lock = self.storage.lock_files()?;
+                self.storage.discard(staged)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes only the entries that Anneal creates. Returns `true` if a plan is running.
+    fn remove(&self, stacks: &dyn StackReader) -> io::Result<bool> {
+        let storage = &self.storage;
+        let exists = |key: &StackKey| {
+            let current = stacks.stack(&key.namespace, &key.name);
+            current.is_some_and(|it| it.id.0 == key.id)
+        };
+        let destroyed = self.destroyed.as_ref().filter(|it| !exists(it));
+        if destroyed.is_none() && !is_expired(&storage.path(LOCK)) {
+            return Ok(false);
+        }
+        let plan_lock = File::open(storage.path(LOCK))?;
+        match plan_lock.try_lock() {
+            Ok(()) if storage.is_lock_file(&plan_lock)? => {}
+            Ok(()) | Err(TryLockError::WouldBlock) => return Ok(true),
+            Err(TryLockError::Error(error)) => return Err(error),
+        }
+        let _lock = storage.lock_files()?;
+        if let Some(destroyed) = destroyed {
+            if storage.manifest()?.is_some_and(|it| it.stack == *destroyed) {
+                tree::remove(&storage.path(APPLY))?;
+                tree::remove(&storage.path(MANIFEST))?;
+            }
+            if read_json(&storage.path(DESTROYED))?.as_ref() == Some(destroyed) {
+                tree::remove(&storage.path(DESTROYED))?;
+            }
+        }
+        if !storage.path(MANIFEST).exists() && !storage.path(STAGED).exists() {
+            for name in [PLAN, DESTROYED, LOCK] {
+                tree::remove(&storage.path(name))?;
+            }
+            // Fails if the directory contains other files, or a plan has just started.
+            let _ = fs::remove_dir(&storage.0);
+        }
+        Ok(false)
+    }
+}
+
+fn install_committed(
+    storage: &Storage,
+    stacks: &dyn StackReader,
+    namespace: &str,
+    name: &str,
+) -> io::Result<()> {
+    let stack = stacks.stack(namespace, name);
+    let Some((id, head)) = stack.and_then(|it| Some((it.id.0, it.head?))) else {
+        return Ok(());
+    };
+    let head = stored_head(stacks, head).map_err(io::Error::other)?;
+    Pin::stored(&head.template).map_or(Ok(()), |pin| storage.install(&pin.upload, id))
+}
+
+/// Omits symbolic links.
+fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in tree::if_exists(fs::read_dir(path))?.into_iter().flatten() {
+        let entry = entry?;
+        if entry.file_type().is_ok_and(|it| it.is_dir()) {
+            found.push(entry.path());
+        }
+    }
+    Ok(found)
+}
+
+fn is_expired(path: &Path) -> bool {
+    let modified = fs::symlink_metadata(path).and_then(|it| it.modified());
+    modified.is_ok_and(|it| it.elapsed().is_ok_and(|age| age > UNUSED_FILES_TTL))
+}
+
+pub(super) fn directory_name(name: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
+    match (1..=MAX_PLAIN_NAME_BYTES).contains(&name.len()) && name.chars().all(is_plain) {
+        true => name.to_owned(),
+        false => format!("+{}", &blake3::hash(name.as_bytes()).to_hex()[..32]),
+    }
+}

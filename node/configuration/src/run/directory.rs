@@ -1,0 +1,45 @@
+//! The effects of a plan on the stack's working directory.
+
+use anneal_planner::submit::SubmitError;
+
+use super::Run;
+use super::changes::Changes;
+
+impl Run<'_> {
+    /// Returns whether the stored definitions are deleted in the directory that they were applied in.
+    pub(super) fn keeps_directory(&self) -> bool {
+        self.configuration.destroy && self.directory.lost_on().is_none()
+    }
+
+    /// Stages the files that the actions need, and refers to them in the stack's head.
+    pub(super) fn stage_directory(&self, changes: Option<&mut Changes>) -> Result<(), SubmitError> {
+        if self.configuration.destroy && self.configuration.targets.is_empty() {
+            self.directory.mark_destroyed()?;
+        }
+        let pinned = changes.filter(|it| it.is_pinned);
+        let Some(compiled) = pinned.and_then(|it| it.compiled.as_mut()) else {
+            return Ok(());
+        };
+        let pin = match self.keeps_directory() {
+            true => self.directory.pin.clone(),
+            false => self.directory.stage()?,
+        };
+        if let Some(pin) = pin {
+            pin.store(&mut compiled.head.text);
+        }
+        Ok(())
+    }
+
+    pub(super) fn lost_directory_note(&self) -> Option<String> {
+        let (old, new) = (self.directory.lost_on()?, self.request.host);
+        let cause = match old == new {
+            true => format!("the stack's working directory is missing on host {old}"),
+            false => format!("the stack's working directory was on host {old}, which was removed"),
+        };
+        Some(format!(
+            "{cause}.\nApplying starts with an empty directory on host {new}. The files that \
+             earlier applies generated are lost,\nand only those that this plan shows are created \
+             again."
+        ))
+    }
+}

@@ -1,0 +1,39 @@
+//! Selects the host on which a configuration is planned.
+
+use anneal_statemachine::{row::LeaseState, view::EngineView};
+use anneal_store::replica::Replica;
+
+/// Another host, on which a plan must run.
+#[derive(Clone, Debug)]
+pub struct PlanningHost {
+    pub id: String,
+    /// The id and address of each member on the host. Members with a live engine come first.
+    pub members: Vec<(u64, String)>,
+}
+
+/// Returns the host that must plan a stack, or `None` if the member on `own_host` plans the stack.
+///
+/// A stack stays on its `pinned` host while a member runs there, even if that member is down. Any
+/// other stack may become pinned to the host that plans it, so that host needs an engine.
+pub(crate) fn planning_host(
+    replica: &Replica,
+    pinned: Option<&str>,
+    own_host: &str,
+) -> Option<PlanningHost> {
+    let membership = replica.membership();
+    replica.read(|state| {
+        let is_member = |it: &EngineView<'_>| membership.get_node(&it.engine.member).is_some();
+        let mut engines: Vec<_> = state.engines().filter(is_member).collect();
+        engines.sort_by_key(|it| it.row.lease != LeaseState::Live);
+        let has_engine = |host: &&str| engines.iter().any(|it| *it.row.host == **host);
+        let id = (pinned.into_iter().chain([own_host]).find(has_engine))
+            .or_else(|| engines.first().map(|it| &*it.row.host))
+            .filter(|id| *id != own_host)?;
+        let on_host = engines.iter().filter(|it| *it.row.host == *id);
+        let members = on_host.map(|it| (it.engine.member, it.row.address.to_string()));
+        Some(PlanningHost {
+            id: id.to_owned(),
+            members: members.collect(),
+        })
+    })
+}

@@ -1,0 +1,139 @@
+//! Applies a configuration whose working directory is not on the leader's host.
+//!
+//! A member on that host verifies the plan and returns the encoded change, which the leader commits.
+//! Both members support the cluster's feature level, so they agree on the encoding of commands.
+
+use std::sync::Arc;
+
+use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
+use anneal_statemachine::{
+    command::{Change, Command, CommandKind, Stamp},
+    id::StackId,
+};
+use anneal_store::codec::{decode_command, encode_command};
+use bytes::{Buf as _, Bytes};
+
+use super::{
+    ChangeContext, SubmitOutcome, Submitter,
+    configuration::{ConfigurationChange, document_parts},
+};
+use crate::{
+    configuration::{PlanningHost, planning_host},
+    submit::{ReceivedSubmission, StackReader as _, SubmitError, stored_head},
+};
+
+impl Submitter {
+    /// Returns the host that must plan a submission, or `None` if this member plans the submission.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack cannot be read.
+    pub fn planning_host(
+        &self,
+        header: &v1::SubmitHeader,
+    ) -> Result<Option<PlanningHost>, SubmitError> {
+        let (Some(_), Some(planner), Some(monitor)) =
+            (&header.configuration, &self.configurations, &self.monitor)
+        else {
+            return Ok(None);
+        };
+        let stack = self.replica.stack(&header.namespace, &header.name);
+        let head = stack.and_then(|it| it.head);
+        let head = head.map(|it| stored_head(&self.replica, it)).transpose()?;
+        let pinned = head.and_then(|it| planner.pinned_host(&it.template));
+        let own_host = monitor.host();
+        Ok(planning_host(&self.replica, pinned.as_deref(), own_host))
+    }
+
+    /// Verifies a reviewed plan on this member, and returns the input of [`Self::commit_delegated`].
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the configuration is invalid, or if the reviewed plan is stale.
+    pub async fn verify_delegated(
+        &self,
+        received: Arc<ReceivedSubmission>,
+    ) -> Result<Vec<v1::PreviewItem>, SubmitError> {
+        let change = self.verify_configuration(&received).await?;
+        let encoded = encode(&ChangeContext::of(&received)?, change);
+        let parts = document_parts(Kind::Record, &encoded);
+        Ok(parts.map(|it| v1::PreviewItem { item: Some(it) }).collect())
+    }
+
+    /// Commits the change that another member has verified. Must be called on the leader.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the change is rejected or cannot be committed.
+    pub async fn commit_delegated(
+        &self,
+        received: &ReceivedSubmission,
+        items: Vec<v1::PreviewItem>,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let context = ChangeContext::of(received)?;
+        let mut encoded = Vec::new();
+        for item in items {
+            if let Some(Item::Document(part)) = item.item {
+                encoded.extend_from_slice(&part.data);
+            }
+        }
+        let change = decode(encoded.into()).ok_or_else(|| {
+            SubmitError::Internal("the planning member returned an invalid change".to_owned())
+        })?;
+        self.deduplicated(context.request, async {
+            // The state machine compares only revisions, which a recreated stack repeats.
+            let current = self.replica.stack(&context.namespace, &context.name);
+            if current.map(|it| it.id) != change.base.map(|(id, _)| id) {
+                return Err(SubmitError::stack_changed());
+            }
+            self.commit_configuration(&context, received, change).await
+        })
+        .await
+    }
+
+    /// Returns the stored response if an earlier attempt has committed the submission.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if leadership cannot be confirmed, or if the submission was rejected.
+    pub async fn committed_outcome(
+        &self,
+        received: &ReceivedSubmission,
+    ) -> Result<Option<SubmitOutcome>, SubmitError> {
+        self.linearize().await?;
+        self.replayed_result(received.request_id()?).transpose()
+    }
+}
+
+/// Encodes `deletes_stack`, the stack's id or 0, and a command that contains the difference.
+fn encode(context: &ChangeContext, change: ConfigurationChange) -> Vec<u8> {
+    let difference = change.difference;
+    let (id, command) = match change.base {
+        None => (0, Change::Create { difference }),
+        Some((id, base)) => (id.0, Change::Update { base, difference }),
+    };
+    let command = encode_command(&Command {
+        stamp: Stamp::default(),
+        kind: CommandKind::ChangeStack(context.to_command(command)),
+    });
+    let deletes_stack = [u8::from(change.deletes_stack)];
+    [&deletes_stack[..], &id.to_be_bytes(), &command].concat()
+}
+
+fn decode(mut bytes: Bytes) -> Option<ConfigurationChange> {
+    let deletes_stack = bytes.try_get_u8().ok()? != 0;
+    let id = StackId(bytes.try_get_u64().ok()?);
+    let CommandKind::ChangeStack(command) = decode_command(bytes).ok()?.kind else {
+        return None;
+    };
+    let (base, difference) = match command.change {
+        Change::Create { difference } => (None, difference),
+        Change::Update { base, difference } => (Some((id, base)), difference),
+        _ => return None,
+    };
+    Some(ConfigurationChange {
+        base,
+        difference,
+        deletes_stack,
+    })
+}

@@ -1,0 +1,28 @@
+//! Prepares this host for the actions that a placement assigns to the host.
+
+use std::io;
+use std::sync::Arc;
+
+use anneal_statemachine::view::AssignmentView;
+use tokio::task::spawn_blocking;
+
+use super::executor::Executor;
+
+/// Brings the files that a stack keeps on this host up to date with the stack's newest revision.
+/// The arguments are the stack's namespace and name. Blocks.
+pub type PrepareHost = Arc<dyn Fn(&str, &str) -> io::Result<()> + Send + Sync>;
+
+/// Calls [`PrepareHost`] if the assignment's resource is placed on a host.
+pub(super) async fn prepare_host(shared: &Executor, assignment: &AssignmentView) -> io::Result<()> {
+    let stack = shared.replica.read(|state| {
+        let policy = state.resource(assignment.resource)?.policy?;
+        policy.placement.host.as_ref()?;
+        let row = state.stack(assignment.stack)?.row;
+        Some((row.namespace.clone(), row.name.clone()))
+    });
+    let Some((namespace, name)) = stack else {
+        return Ok(());
+    };
+    let prepare = Arc::clone(&shared.env.prepare_host);
+    spawn_blocking(move || prepare(&namespace, &name)).await?
+}

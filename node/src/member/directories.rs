@@ -1,0 +1,69 @@
+//! Keeps the working directories of Terraform configurations in step with the replicated state.
+
+use std::{io, sync::Arc, time::Duration};
+
+use anneal_configuration::WorkingDirectories;
+use anneal_provider::default_host_dir;
+use anneal_runtime::execute::PrepareHost;
+use anneal_store::replica::Replica;
+use tokio::{
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+/// Minimum time between two cleanups, each of which lists all working directories.
+const MIN_CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
+/// Time between two cleanups while the log does not grow.
+const MAX_CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
+
+fn directories(replica: &Replica) -> WorkingDirectories {
+    WorkingDirectories::new(&default_host_dir(), &replica.addressee().cluster_id)
+}
+
+/// Returns the function with which engines install the files of a stack's newest revision.
+pub(super) fn prepare_host(replica: &Replica) -> PrepareHost {
+    let (directories, replica) = (directories(replica), replica.clone());
+    Arc::new(move |namespace: &str, name: &str| directories.update(&replica, namespace, name))
+}
+
+/// Removes the directories of destroyed stacks until the member stops.
+pub(super) fn spawn_cleanup(replica: &Replica, stop: &CancellationToken) {
+    let (replica, stop) = (replica.clone(), stop.clone());
+    tokio::spawn(async move {
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = clean_up_repeatedly(&replica) => {}
+        }
+    });
+}
+
+async fn clean_up_repeatedly(replica: &Replica) {
+    let mut applied = replica.applied();
+    loop {
+        sleep(MIN_CLEANUP_INTERVAL).await;
+        applied.mark_unchanged();
+        let is_pending = clean_up(replica).await.unwrap_or_else(|error| {
+            anneal_telemetry::warn!(%error, "failed to clean up working directories");
+            false
+        });
+        if !is_pending {
+            let _ = timeout(MAX_CLEANUP_INTERVAL, applied.changed()).await;
+        }
+    }
+}
+
+/// Returns whether the cleanup must be repeated soon.
+async fn clean_up(replica: &Replica) -> io::Result<bool> {
+    let directories = directories(replica);
+    let cleanup = spawn_blocking(move || directories.scan()).await??;
+    if cleanup.is_empty() {
+        return Ok(false);
+    }
+    // A replica that lags behind would mistake a new stack for a deleted stack.
+    if replica.linearize().await.is_err() {
+        return Ok(true);
+    }
+    let replica = replica.clone();
+    spawn_blocking(move || cleanup.run(&replica)).await?
+}
