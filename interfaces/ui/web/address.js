@@ -39,6 +39,22 @@ export function moduleOf(name) {
 }
 
 /**
+ * Shortens a Terraform address to two lines: the resource's own name, and its innermost module or its kind
+ * of condition. `detail` is empty for any other resource.
+ * @param {string} name
+ * @param {string} type
+ */
+export function addressLabels(name, type) {
+  const module = moduleOf(name);
+  const local = withAddresses(module ? name.slice(module.length + 1) : name);
+  const condition = type === "terraform_condition" && /^(?:data\.)?[^.]+\.(.+):(\w+)$/.exec(local);
+  if (condition) return { title: condition[1], detail: condition[2] };
+  const innermost = withAddresses(module.slice(module.lastIndexOf("/") + 1)).slice("module.".length);
+  const title = local.startsWith(`${type}.`) ? local.slice(type.length + 1) : local;
+  return { title, detail: innermost && `in ${innermost}` };
+}
+
+/**
  * Returns whether Anneal adds a property or attribute for its own use.
  * @param {string} property
  */

@@ -1,7 +1,7 @@
 // Draws a stack's dependency graph. Nodes appear below their dependencies, and a blocking edge takes the
 // colour of the dependency's phase.
 
-import { moduleOf, withAddresses } from "./address.js";
+import { addressLabels, withAddresses } from "./address.js";
 import { el, render, svg } from "./dom.js";
 import { BOX_HEIGHT, layout, transitiveReduction, edgeRouter } from "./layout.js";
 import { bar, describeCounts, icon, mostUrgentPhase } from "./phases.js";
@@ -212,12 +212,10 @@ const shortType = (type) => type.split("::").pop() || "multiple types";
 function content(node) {
   if (!node.folded) {
     // A Terraform address is too long for a box, so the second line shows its module or its type.
-    const module = moduleOf(node.name);
-    const local = withAddresses(module ? node.name.slice(module.length + 1) : node.name);
-    const title = local.startsWith(`${node.type}.`) ? local.slice(node.type.length + 1) : local;
+    const { title, detail } = addressLabels(node.name, node.type);
     return [
       el("span", { class: "title" }, name(title)),
-      el("span", { class: "kind" }, module ? resourceName(module) : shortType(node.type)),
+      el("span", { class: "kind" }, detail ? name(detail) : shortType(node.type)),
     ];
   }
   const groupLabel = node.name ? [" in ", resourceName(node.name)] : [];

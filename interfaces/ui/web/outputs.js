@@ -14,8 +14,6 @@ import { duration, name, output as renderOutput, displayLabel, value } from "./w
 const MAX_TEMPLATE_CHARACTERS = 200_000;
 /** Above this many resources, the template may be many megabytes and is loaded only on request. */
 const LARGE_STACK_RESOURCES = 3000;
-/** Precedes each file in the source of a Terraform configuration. */
-const FILE_HEADING = "# ==> ";
 
 /**
  * @param {import("./stack.js").Context} context
@@ -29,18 +27,20 @@ export function outputsView({ ref, signal }) {
   let downloadUrl = "";
   signal.addEventListener("abort", () => URL.revokeObjectURL(downloadUrl), { once: true });
   const values = el("div", {});
-  const template = el("div", {});
+  const template = el("div", { hidden: "" });
 
   const load = () =>
     retry(signal, async () => {
       const request = { ...ref, show_secrets };
       const stack = await call("Stacks/Show", request, signal);
+      // A configuration has its own tab.
+      template.hidden = Boolean(stack.language);
       // A late response must not reveal secrets that the user has hidden in the meantime.
       if (request.show_secrets === show_secrets) render(values, ...tables(stack));
     }).catch((error) => render(values, errorView(error)));
 
   /** @param {Stack} stack */
-  function tables({ outputs, parameters, namespace, options }) {
+  function tables({ outputs, parameters, namespace, options, language }) {
     const hasSecrets = outputs.some((it) => it.hidden || it.sensitive) || parameters.some((it) => it.hidden);
     const toggle = () => ((show_secrets = !show_secrets), load());
     const table = (
@@ -92,8 +92,8 @@ export function outputsView({ ref, signal }) {
           : null,
       ),
       table("Outputs", ["Name", "Value", "Description"], outputs.map(output)),
-      el("h2", {}, "Parameters"),
-      table("Parameters", ["Name", "Value", "Source"], parameters.map(parameter)),
+      language ? null : el("h2", {}, "Parameters"),
+      language ? null : table("Parameters", ["Name", "Value", "Source"], parameters.map(parameter)),
       el("h2", {}, "Options"),
       el(
         "dl",
@@ -108,8 +108,7 @@ export function outputsView({ ref, signal }) {
     const requestedRevision = revision;
     const text = await downloadText("Stacks/Template", ref, signal);
     if (requestedRevision !== revision) return;
-    const [title, extension] = text.startsWith(FILE_HEADING) ? ["Configuration", "txt"] : ["Template", "yaml"];
-    const heading = el("h2", {}, title);
+    const heading = el("h2", {}, "Template");
     URL.revokeObjectURL(downloadUrl);
     downloadUrl = URL.createObjectURL(new Blob([text], { type: "text/yaml" }));
     render(
@@ -118,11 +117,11 @@ export function outputsView({ ref, signal }) {
         "div",
         { class: "head" },
         heading,
-        el("a", { class: "button", href: downloadUrl, download: `${ref.name}.${extension}` }, "Download"),
+        el("a", { class: "button", href: downloadUrl, download: `${ref.name}.yaml` }, "Download"),
       ),
       el(
         "pre",
-        { class: "template", tabindex: "0", role: "region", "aria-label": title },
+        { class: "template", tabindex: "0", role: "region", "aria-label": "Template" },
         text.slice(0, MAX_TEMPLATE_CHARACTERS),
       ),
       text.length > MAX_TEMPLATE_CHARACTERS

@@ -20,7 +20,7 @@ export const PHASE_DESCRIPTIONS = {
   unwanted: "pending deletion",
   ready: "ready to start",
   waiting: "blocked by a prerequisite",
-  settled: "up to date with the template",
+  settled: "up to date with its definition",
 };
 
 /** SVG paths for a 16 × 16 view box. */

@@ -136,7 +136,7 @@ function renderSummary(details, isChecked) {
     ["Host", details.host ? el("code", { class: "short", title: details.host }, details.host) : null],
   ]);
   const isDrifted = hasDrifted(details);
-  const driftDescription = details.observed === "absent" ? "no longer exists" : "differs from the template";
+  const driftDescription = details.observed === "absent" ? "no longer exists" : "differs from its definition";
   return [
     el(
       "p",

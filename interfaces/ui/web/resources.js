@@ -105,10 +105,10 @@ export function resourcesView({ ref, signal }) {
 
   /** @param {string} module */
   function heading(module) {
+    if (!module) return [el("span", { class: "module" }, "Root module")];
     const click = (/** @type {Event} */ event) => (event.preventDefault(), setFilters({ in: module }));
     const href = `${toStack(ref, "resources")}?${new URLSearchParams({ in: module })}`;
-    const label = module ? resourceName(module) : "Root module";
-    return [el("span", { class: "module" }, el("a", { href, click }, label))];
+    return [el("span", { class: "module" }, el("a", { href, click }, resourceName(module)))];
   }
 
   /** @param {Resource} resource */

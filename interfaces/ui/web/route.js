@@ -1,13 +1,13 @@
 // Client-side routing: parses and builds the UI's URLs.
 
-/** @typedef {"graph"|"resources"|"events"|"outputs"|"revisions"|"change"} View */
+/** @typedef {"graph"|"resources"|"events"|"outputs"|"source"|"revisions"|"change"} View */
 /**
  * @typedef {{page: "stacks"} | {page: "cluster"} | {page: "new"} | {page: "none"}
  *   | {page: "stack", namespace: string, name: string, view: View, resource: string}} Route
  */
 
 const ROOT = "/ui/";
-const VIEWS = ["resources", "events", "outputs", "revisions", "change"];
+const VIEWS = ["resources", "events", "outputs", "source", "revisions", "change"];
 
 /**
  * @param {string} path

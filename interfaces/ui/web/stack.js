@@ -16,6 +16,7 @@ import { resourcesView } from "./resources.js";
 import { revisionsView } from "./revisions.js";
 import { toStack } from "./route.js";
 import { hasRole } from "./session.js";
+import { sourceView } from "./source.js";
 import { watch } from "./watch.js";
 import { count, pastTense, name, number, displayLabel, time } from "./words.js";
 
@@ -47,6 +48,7 @@ const VIEWS = [
   ["resources", "Resources"],
   ["events", "Events"],
   ["outputs", "Outputs"],
+  ["source", "Source"],
   ["revisions", "Revisions"],
 ];
 
@@ -90,6 +92,7 @@ export function stackPage(first, signal) {
       resources: resourcesView,
       events: eventsView,
       outputs: outputsView,
+      source: sourceView,
       revisions: revisionsView,
       change: changeView,
     }[route.view];
@@ -103,7 +106,7 @@ export function stackPage(first, signal) {
       el("a", { href: toStack(ref, key), "aria-current": route.view === key ? "page" : null }, text);
     render(
       tabs,
-      ...VIEWS.map(([key, text]) => link(key, text)),
+      ...VIEWS.filter(([key]) => key !== "source" || language).map(([key, text]) => link(key, text)),
       hasRole("operator", ref.namespace) && stack?.status !== "deleted" && !language
         ? link("change", "Edit")
         : null,

@@ -55,8 +55,46 @@ impl<'r> ResourceFilter<'r> {
         let has_phase = |phase| self.phases.contains(&state.displayed_phase(id, phase));
         (self.phases.is_empty() || resource.phase.is_some_and(has_phase))
             && (!self.drifted || resource.has_drifted())
-            && (part.is_empty() || name.to_lowercase().contains(part))
+            && (part.is_empty() || name_contains(name, part))
             && (self.place.is_empty() || template_path(name).eq(self.place.split('/')))
             && (self.types.is_empty() || resource.type_name().is_some_and(|it| is_wanted(it)))
+    }
+}
+
+/// Searches a resource's name and, in a Terraform configuration, the address that the name encodes.
+fn name_contains(name: &str, lowercase_part: &str) -> bool {
+    let name = name.to_lowercase();
+    if name.contains(lowercase_part) {
+        return true;
+    }
+    // A name separates modules with slashes, and percent-encodes keys.
+    let is_encoded = name.starts_with("module.") || name.contains("[\"");
+    let escapes = [
+        ("/", "."),
+        ("%2f", "/"),
+        ("%22", "\\\""),
+        ("%5c", "\\\\"),
+        ("%25", "%"),
+    ];
+    let decode = |name: String, (from, to): (&str, &str)| name.replace(from, to);
+    is_encoded
+        && escapes
+            .into_iter()
+            .fold(name, decode)
+            .contains(lowercase_part)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::name_contains;
+
+    #[test]
+    fn search_matches_terraform_addresses() {
+        let name = r#"module.Net["eu%2Fwest"]/aws_route.to["50%252F"]"#;
+        for part in [r#"net["eu/west"].aws_route"#, "50%2f", "]/aws_"] {
+            assert!(name_contains(name, part), "{part}");
+        }
+        assert!(!name_contains(name, "50/"));
+        assert!(!name_contains("web/server", "web.server"));
     }
 }

@@ -79,7 +79,7 @@ async fn resource_panel_follows_start_removal_and_recreation() {
     browser.wait_for_text("no longer in the stack").await;
     fixture.declare("up work", &work);
     browser
-        .wait_for_text_in(".resource", "up to date with the template")
+        .wait_for_text_in(".resource", "up to date with its definition")
         .await;
     fixture.finish().await;
 }
@@ -185,5 +185,33 @@ async fn collapsed_stack_lists_failed_running_and_waiting_resources() {
     browser
         .wait_for_texts(".rows .name", &["slow", "zone"])
         .await;
+    fixture.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn configuration_is_searched_by_address_and_shows_its_source_by_module() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
+    std::fs::create_dir_all(fixture.cluster.dir().join("app/net")).expect("a directory");
+    let root =
+        "module \"net\" {\n source = \"./net\"\n for_each = toset([\"eu/west\", \"us\"])\n}\n";
+    fixture.write("app/main.tf", root);
+    fixture.write("app/net/vpc.tf", r#"resource "terraform_data" "vpc" {}"#);
+    fixture.anneal("apply --yes ./app");
+
+    fixture.visit("stacks/default/app").await;
+    browser.wait_for_text(r#"in net["eu/west"]"#).await;
+    browser.press("Resources").await;
+    browser.wait_for_text("2 resources found").await;
+    let address = r#"["eu/west"].terraform_data"#;
+    browser.fill("Search by name", address).await;
+    browser.wait_for_text("1 resource found").await;
+
+    browser.press("Source").await;
+    browser
+        .wait_for_texts(".source h2", &["Root module", "net"])
+        .await;
+    browser.press("vpc.tf").await;
+    browser.wait_for_text(r#""terraform_data" "vpc""#).await;
     fixture.finish().await;
 }
