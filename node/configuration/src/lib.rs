@@ -8,6 +8,7 @@
 
 mod actions;
 mod applied;
+mod blocks;
 mod data_sources;
 mod directory;
 mod document;

@@ -258,11 +258,6 @@ impl Run<'_> {
         let Some(stack) = self.request.stack else {
             return notes;
         };
-        if !self.configuration.targets.is_empty() && !self.configuration.destroy {
-            let note = "resources that reference a target are updated in place if their inputs \
-                        change,\nalthough this plan omits them.";
-            notes.push(note.to_owned());
-        }
         if !stack.is_converged {
             let note = "an earlier apply is unfinished or has failed. Applying continues its work.";
             notes.push(note.to_owned());
@@ -308,6 +303,7 @@ impl Run<'_> {
             compiled: changes.compiled,
             retained: changes.retained,
             instances: changes.instances,
+            blocks: changes.blocks,
             new_host,
             summary,
             document,

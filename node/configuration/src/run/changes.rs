@@ -6,12 +6,12 @@ use anneal_definition::Compiled;
 use anneal_hcl_compile::{Compilation, CompileOptions};
 use anneal_hcl_plan::{DeferralReason, Plan};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
-use anneal_planner::configuration::{PlannedInstance, Purpose};
+use anneal_planner::configuration::{BlockGraph, PlannedInstance, Purpose};
 
 use super::{Run, Session};
 use crate::directory::WorkingDirectory;
 use crate::record::Record;
-use crate::{actions, document, late, partial_destroy, pin, remote_state, state_import};
+use crate::{actions, blocks, document, late, partial_destroy, pin, remote_state, state_import};
 
 /// The declaration and the actions that carry out a plan.
 #[derive(Default)]
@@ -19,6 +19,7 @@ pub(super) struct Changes {
     pub(super) compiled: Option<Compiled>,
     pub(super) retained: BTreeSet<String>,
     pub(super) instances: Vec<PlannedInstance>,
+    pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
     /// Whether the actions run on this host, in the working directory.
     pub(super) is_pinned: bool,
@@ -94,6 +95,7 @@ impl Run<'_> {
         actions::retain_renames(&mut compiled, &instances);
         instances.extend(actions::outdated_data_sources(plan, stored, &compiled));
         Ok(Changes {
+            blocks: blocks::graph(plan, stored, &instances),
             compiled: Some(compiled),
             retained,
             instances,

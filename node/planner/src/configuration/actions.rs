@@ -3,13 +3,25 @@
 use std::collections::{HashMap, HashSet};
 
 use anneal_statemachine::{
-    command::{Definition, Difference, MAX_PLANNED_ACTIONS, PlannedActions, ReplacementPolicy},
+    command::{
+        Definition, Difference, MAX_PLANNED_ACTIONS, PlannedActions, ReplacementPolicy, StepActions,
+    },
     id::{InstanceId, StackId},
 };
 use anneal_store::replica::Replica;
 
-use super::{InstanceAction, PlannedInstance, RecordedDrift, StoredStack};
+use super::{
+    ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance, StoredStack,
+    blocks, order,
+};
 use crate::submit::{StackReader as _, SubmitError};
+
+/// Maximum number of instances and resources in the steps of a plan, and of skipped instances. A
+/// single log entry evaluates all of them, and the stack's row stores them.
+const MAX_ORDERED_ACTIONS: usize = 10_000;
+
+/// Maximum number of dependencies between the steps of a plan, which the stack's row stores too.
+const MAX_STEP_DEPENDENCIES: usize = 200_000;
 
 /// Returns the actions that `difference` alone would not cause or consent to.
 ///
@@ -18,7 +30,7 @@ use crate::submit::{StackReader as _, SubmitError};
 pub(super) fn planned_actions(
     replica: &Replica,
     stack: &StoredStack,
-    instances: &[PlannedInstance],
+    plan: &ConfigurationPlan,
     difference: &Difference,
 ) -> Result<PlannedActions, SubmitError> {
     let set = difference.set.iter();
@@ -27,20 +39,15 @@ pub(super) fn planned_actions(
     let removed: HashSet<&str> = difference.remove.iter().map(|name| &**name).collect();
     let mut actions = PlannedActions::default();
     let mut forgotten = HashSet::new();
-    let (mut deleted, mut deleted_first) = (HashSet::new(), Vec::new());
-    for planned in instances {
+    let mut created_first = HashSet::new();
+    for planned in &plan.instances {
         let Some(id) = planned.instance.map(InstanceId) else {
             continue;
         };
         let name = planned.name.as_str();
         let (is_redefined, creates_first) =
             compare(replica, StackId(stack.id), name, set.get(name).copied());
-        match planned.action {
-            _ if creates_first || planned.drift == Some(RecordedDrift::Vanished) => {}
-            InstanceAction::Replace { .. } => deleted_first.push(id),
-            InstanceAction::Delete if removed.contains(name) => drop(deleted.insert(id)),
-            _ => {}
-        }
+        created_first.extend(creates_first.then_some(id));
         match planned.action {
             _ if planned.drift == Some(RecordedDrift::Vanished) => actions.vanished.push(id),
             InstanceAction::Forget => drop(forgotten.insert(name)),
@@ -66,42 +73,91 @@ pub(super) fn planned_actions(
         .iter()
         .filter(|it| forgotten.contains(&*it.name));
     actions.forget.extend(forget.map(|it| InstanceId(it.id)));
-    actions
-        .taint
-        .extend(removed_dependents(replica, deleted_first, deleted));
-    if actions.count() > MAX_PLANNED_ACTIONS {
-        return Err(SubmitError::Argument(format!(
-            "the plan replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects: apply \
-             it in parts with -target"
-        )));
+    let is_declared = |name: &str| {
+        set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
+    };
+    actions.restore = restored(replica, stack, plan, is_declared);
+    actions.skip = skipped(replica, stack, plan);
+    if !plan.blocks.by_name.is_empty() {
+        let blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
+        actions.order = order::steps(blocks);
     }
+    check_size(&actions)?;
     Ok(actions)
 }
 
-/// Returns the `deleted` instances that depend on the `replaced` instances, directly or through each
-/// other. Tainting them makes the replacements wait for their deletion.
-fn removed_dependents(
+/// Returns the instances whose unfinished deletion ends, because the plan counts on their objects.
+fn restored(
     replica: &Replica,
-    mut replaced: Vec<InstanceId>,
-    mut deleted: HashSet<InstanceId>,
+    stack: &StoredStack,
+    plan: &ConfigurationPlan,
+    is_declared: impl Fn(&str) -> bool,
 ) -> Vec<InstanceId> {
-    let mut found = Vec::new();
-    while let Some(id) = replaced.pop() {
-        replica.read(|state| {
-            let dependents = state
-                .dependent_instances(id)
-                .filter(|it| deleted.remove(it));
-            // The state machine rejects a plan that taints a busy instance.
-            let idle = dependents
-                .filter_map(|it| state.instance(it))
-                .filter(|it| it.row.is_restorable());
-            for dependent in idle {
-                found.push(dependent.id);
-                replaced.push(dependent.id);
-            }
-        });
+    let planned = plan.instances.iter();
+    let planned: HashMap<u64, _> = planned.filter_map(|it| Some((it.instance?, it))).collect();
+    let is_used = |stored: &&StoredInstance| match planned.get(&stored.id) {
+        Some(planned) => !ends_instance(planned),
+        None => is_declared(&stored.name) && !plan.retained.contains(&stored.name),
+    };
+    let is_restorable = |id: &InstanceId| {
+        replica.read(|state| (state.instance(*id)).is_some_and(|it| it.row.is_restorable_by_plan()))
+    };
+    let instances = stack.instances.iter();
+    let unsettled = instances.filter(|it| !(it.is_settled || it.is_deposed || it.is_tainted));
+    let used = unsettled.filter(is_used).map(|it| InstanceId(it.id));
+    used.filter(is_restorable).collect()
+}
+
+/// Returns the instances that the plan does not cover, and whose inputs this plan or an earlier
+/// partial plan may change.
+fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> Vec<InstanceId> {
+    if plan.retained.is_empty() {
+        return Vec::new();
     }
-    found
+    let mut affected = HashSet::new();
+    replica.read(|state| {
+        let stack = state.stack(StackId(stack.id));
+        let earlier = stack.and_then(|stack| stack.row.consent.plan.as_ref());
+        affected.extend(earlier.into_iter().flat_map(|plan| &plan.skipped).copied());
+    });
+    for id in plan.instances.iter().filter_map(|it| it.instance) {
+        replica.read(|state| affected.extend(state.dependent_instances(InstanceId(id))));
+    }
+    let instances = stack.instances.iter();
+    let retained = instances.filter(|it| plan.retained.contains(&it.name));
+    let retained = retained.map(|it| InstanceId(it.id));
+    retained.filter(|id| affected.contains(id)).collect()
+}
+
+fn ends_instance(planned: &PlannedInstance) -> bool {
+    matches!(
+        planned.action,
+        InstanceAction::Delete | InstanceAction::Forget
+    ) || planned.drift == Some(RecordedDrift::Vanished)
+}
+
+fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
+    let ordered = actions.order.iter().map(|step| match &step.actions {
+        StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => ids.len(),
+        StepActions::Apply(names) => names.len(),
+    });
+    let waits = actions.order.iter().map(|step| step.after.len());
+    let excess = if actions.count() > MAX_PLANNED_ACTIONS {
+        format!("replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects")
+    } else if ordered.sum::<usize>() > MAX_ORDERED_ACTIONS {
+        format!("orders more than {MAX_ORDERED_ACTIONS} actions around deletions")
+    } else if waits.sum::<usize>() > MAX_STEP_DEPENDENCIES {
+        format!("has more than {MAX_STEP_DEPENDENCIES} dependencies between changed blocks")
+    } else if actions.skip.len() > MAX_ORDERED_ACTIONS {
+        return Err(SubmitError::Argument(format!(
+            "the plan omits more than {MAX_ORDERED_ACTIONS} dependents of the objects that it \
+             changes: include the dependents in the plan"
+        )));
+    } else {
+        return Ok(());
+    };
+    let message = format!("the plan {excess}: apply it in parts with -target");
+    Err(SubmitError::Argument(message))
 }
 
 /// Returns whether the resource's body changes, and whether its replacement is created first.
@@ -138,13 +194,9 @@ pub(super) fn check_deletions_are_planned(
             removed.remove(&**old);
         }
     }
-    let ends = |it: &&PlannedInstance| {
-        matches!(it.action, InstanceAction::Delete | InstanceAction::Forget)
-            || it.drift == Some(RecordedDrift::Vanished)
-    };
     let listed: HashSet<u64> = instances
         .iter()
-        .filter(ends)
+        .filter(|it| ends_instance(it))
         .filter_map(|it| it.instance)
         .collect();
     let unlisted = stack.instances.iter().find(|it| {

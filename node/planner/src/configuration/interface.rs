@@ -4,7 +4,7 @@
 //! sources and on existing objects. The planner supplies the stored stack, and turns the result into
 //! log entries. The planner knows nothing about the language.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_proto::v1;
@@ -120,6 +120,7 @@ pub struct ConfigurationPlan {
     pub retained: BTreeSet<String>,
     /// The instances that have an action, have moved or have drifted.
     pub instances: Vec<PlannedInstance>,
+    pub blocks: BlockGraph,
     /// The host on which the change recreates a lost working directory.
     pub new_host: Option<String>,
     /// The counts, `plan_id`, `has_changes`, `deferred`, `refreshed` and the warnings.
@@ -129,6 +130,16 @@ pub struct ConfigurationPlan {
     /// The reviewed actions and the results of data sources, for [`Purpose::Apply`]. Empty if
     /// the preview cannot be applied.
     pub record: Vec<u8>,
+}
+
+/// The groups of resources whose actions are ordered together. May be empty if the plan deletes
+/// nothing.
+#[derive(Clone, Debug, Default)]
+pub struct BlockGraph {
+    /// The position of the block of each stored or planned resource that manages an object.
+    pub by_name: BTreeMap<String, usize>,
+    /// For each block, the blocks that it depended on before the plan.
+    pub dependencies: Vec<BTreeSet<usize>>,
 }
 
 /// The planned action on a resource's object.

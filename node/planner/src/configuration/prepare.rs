@@ -168,7 +168,7 @@ impl ConfigurationSources<'_> {
         if let Some((current, stack)) = base {
             check_removals(replica, current, &difference)?;
             check_deletions_are_planned(replica, stack, &plan.instances, &difference)?;
-            let mut actions = planned_actions(replica, stack, &plan.instances, &difference)?;
+            let mut actions = planned_actions(replica, stack, plan, &difference)?;
             actions.host = plan.new_host.as_deref().map(Into::into);
             difference.consent = Consent::Actions(Box::new(actions));
         }

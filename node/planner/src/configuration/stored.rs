@@ -6,7 +6,7 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{InstanceId, Text},
-    row::ReportedDrift,
+    row::{InstanceRow, ReportedDrift},
     view::{Phase, ResourceView},
 };
 use anneal_store::replica::{Replica, Rows};
@@ -87,8 +87,18 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
         .chain(state.deposed(resource.id));
     let existing: Vec<_> = all.filter(|it| it.row.may_exist()).collect();
     // While its replacement does not exist, the engine can put a deposed instance back into use.
-    let restorable = || existing.iter().rfind(|it| it.row.is_restorable());
+    let restorable = || {
+        let mut existing = existing.iter();
+        existing.rfind(|it| it.row.is_restorable() || it.row.is_restorable_by_plan())
+    };
+    // An instance that a plan deletes first is never deposed, but is in the same situation.
+    let is_replaced = |row: &InstanceRow| {
+        row.delete_begun
+            && row.drift == Some(ReportedDrift::Replaced)
+            && !row.is_restorable_by_plan()
+    };
     let current = resource.current.filter(|it| it.row.may_exist());
+    let current = current.filter(|it| resource.desired.is_none() || !is_replaced(it.row));
     let current = current.or_else(|| restorable().copied().filter(|_| resource.desired.is_some()));
     let listed = existing.iter().filter_map(|view| {
         let row = view.row;
@@ -100,11 +110,11 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
             id: view.id.0,
             type_name: state.definition(row.definition)?.0.to_string(),
             is_deposed,
-            // A deletion that has started cannot be undone, so the object will be replaced.
+            // Only a deletion that has failed can be undone. Otherwise the object will be replaced.
             is_tainted: row.tainted
                 || row.consent.failed_create
                 || is_marked
-                || (row.delete_begun && !is_deposed),
+                || (row.delete_begun && !is_deposed && !row.is_restorable_by_plan()),
             is_settled: !is_deposed && resource.phase == Some(Phase::Settled),
             drift: match row.drift {
                 Some(ReportedDrift::Vanished) => Some(RecordedDrift::Vanished),

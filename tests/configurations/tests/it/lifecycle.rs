@@ -6,12 +6,12 @@ use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 /// Returns a `rehearsal_thing` block whose object has the name of the resource.
-fn thing(name: &str, body: &str) -> String {
+pub(crate) fn thing(name: &str, body: &str) -> String {
     format!("resource \"rehearsal_thing\" \"{name}\" {{\n  name = \"{name}\"\n{body}\n}}\n")
 }
 
 /// Applies `blocks` on a running member, and discards the record of the creates.
-fn applied(blocks: &[String]) -> Project {
+pub(crate) fn applied(blocks: &[String]) -> Project {
     let project = Project::new(&blocks.concat()).with_provider().served();
     project.apply();
     project.cloud.take_changes();
@@ -19,7 +19,7 @@ fn applied(blocks: &[String]) -> Project {
 }
 
 #[track_caller]
-fn assert_applies(project: &Project, args: &[&str], changes: &[&str]) {
+pub(crate) fn assert_applies(project: &Project, args: &[&str], changes: &[&str]) {
     project.ok(&[&["apply", "--yes"], args].concat());
     assert_eq!(project.cloud.take_changes(), changes);
     project.assert_no_changes();
@@ -141,11 +141,10 @@ fn replace_flag_also_replaces_triggered_dependents() {
             "lifecycle { replace_triggered_by = [rehearsal_thing.a] }",
         ),
     ]);
-    // Unlike OpenTofu, Anneal deletes `b` last, because `b` references no attribute of `a`.
-    let changes = ["delete a", "create a", "delete b", "create b"];
+    let changes = ["delete b", "delete a", "create a", "create b"];
     assert_applies(&project, &["-replace=rehearsal_thing.a"], &changes);
     project.edit("value = 1", "value = 2");
-    assert_applies(&project, &[], &["update a", "delete b", "create b"]);
+    assert_applies(&project, &[], &["delete b", "update a", "create b"]);
 }
 
 #[test]

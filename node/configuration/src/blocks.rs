@@ -1,0 +1,51 @@
+//! Describes the blocks of the stored and the planned resources, from which the planner derives the
+//! order of deletions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_hcl_config::address::ConfigResource;
+use anneal_hcl_plan::{Action, Plan};
+use anneal_planner::configuration::{BlockGraph, PlannedInstance};
+
+use crate::stored::{Stored, managed_address};
+
+/// Returns an empty graph if nothing is deleted. A block that has moved is a single block.
+pub(crate) fn graph(plan: &Plan, stored: &Stored<'_>, instances: &[PlannedInstance]) -> BlockGraph {
+    let deletes = |action: Action| action == Action::Delete || action.is_replace();
+    if !plan.resources.iter().any(|it| deletes(it.action)) && plan.deposed.is_empty() {
+        return BlockGraph::default();
+    }
+    let moves = plan.resources.iter().filter_map(|change| {
+        let previous = change.previous_address.as_ref()?;
+        Some((previous.config_resource(), change.address.config_resource()))
+    });
+    let moves: BTreeMap<_, _> = moves.collect();
+    let mut positions = BTreeMap::new();
+    let mut position = |block: &ConfigResource| {
+        let (block, next) = (moves.get(block).unwrap_or(block), positions.len());
+        *positions.entry(block.clone()).or_insert(next)
+    };
+    let names = stored.stack.instances.iter().map(|it| &it.name);
+    let names = names.chain(instances.iter().map(|it| &it.name));
+    let by_name = names.filter_map(|name| {
+        let block = managed_address(name)?.config_resource();
+        Some((name.clone(), position(&block)))
+    });
+    let by_name: BTreeMap<_, _> = by_name.collect();
+    let mut edges = BTreeSet::new();
+    for instance in &stored.stack.instances {
+        let record = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment);
+        if let Some((own, record)) = by_name.get(&instance.name).zip(record) {
+            let dependencies = record.dependency_blocks();
+            edges.extend(dependencies.iter().map(|block| (*own, position(block))));
+        }
+    }
+    let mut dependencies = vec![BTreeSet::new(); positions.len()];
+    for (dependent, dependency) in edges {
+        dependencies[dependent].insert(dependency);
+    }
+    BlockGraph {
+        by_name,
+        dependencies,
+    }
+}

@@ -1,0 +1,123 @@
+//! Groups the actions of a plan by block, and links the blocks by their stored dependencies.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use anneal_statemachine::{StateMachine, command::ReplacementPolicy, id::InstanceId, row::Role};
+use anneal_store::replica::Replica;
+
+use super::{
+    BlockGraph, ConfigurationPlan, InstanceAction, RecordedDrift, StoredInstance, StoredStack,
+    order::Block,
+};
+use crate::submit::PAGE;
+
+/// Returns the blocks of a plan. `removed` holds the names that the change removes, and
+/// `creates_first` the instances whose replacement is created first.
+pub(super) fn collect(
+    replica: &Replica,
+    stack: &StoredStack,
+    plan: &ConfigurationPlan,
+    removed: &HashSet<&str>,
+    creates_first: &HashSet<InstanceId>,
+) -> Vec<Block> {
+    let mut collector = Collector::new(&plan.blocks, stack);
+    let mut deleted = HashSet::new();
+    for planned in &plan.instances {
+        let Some(block) = plan.blocks.by_name.get(&planned.name) else {
+            continue;
+        };
+        let block = &mut collector.blocks[*block];
+        let id = planned.instance.map(InstanceId);
+        let id = id.filter(|_| planned.drift != Some(RecordedDrift::Vanished));
+        match planned.action {
+            InstanceAction::Unchanged | InstanceAction::Forget => continue,
+            InstanceAction::Delete => {
+                deleted.extend(id);
+                continue;
+            }
+            InstanceAction::Replace { .. } if id.is_some_and(|id| creates_first.contains(&id)) => {
+                block.replaced_last.extend(id);
+            }
+            InstanceAction::Replace { .. } => block.replaced.extend(id),
+            InstanceAction::Create | InstanceAction::Update => {}
+        }
+        block.applied.push(planned.name.as_str().into());
+    }
+    for page in stack.instances.chunks(PAGE) {
+        replica.read(|state| {
+            for stored in page {
+                let is_deleted = deleted.contains(&InstanceId(stored.id));
+                collector.add_stored(state, stored, is_deleted);
+            }
+        });
+    }
+    let moved: HashSet<u64> = plan.instances.iter().filter_map(|it| it.instance).collect();
+    for stored in stack.instances.iter().filter(|it| !it.is_deposed) {
+        let is_declared = stack.declared.contains(&stored.name) && !removed.contains(&*stored.name);
+        let is_moved = moved.contains(&stored.id) && !deleted.contains(&InstanceId(stored.id));
+        collector.blocks[collector.by_instance[&stored.id]].is_kept |= is_declared || is_moved;
+    }
+    collector.blocks
+}
+
+struct Collector<'a> {
+    graph: &'a BlockGraph,
+    blocks: Vec<Block>,
+    by_instance: HashMap<u64, usize>,
+}
+
+impl<'a> Collector<'a> {
+    /// A resource that belongs to no block of `graph` gets a block without actions, which only passes
+    /// on its dependencies.
+    fn new(graph: &'a BlockGraph, stack: &StoredStack) -> Self {
+        let blocks = graph.dependencies.iter().map(|dependencies| Block {
+            dependencies: dependencies.clone(),
+            ..Block::default()
+        });
+        let mut blocks: Vec<Block> = blocks.collect();
+        let mut others = BTreeMap::new();
+        let by_instance = stack.instances.iter().map(|stored| {
+            let block = graph.by_name.get(&stored.name).unwrap_or_else(|| {
+                others.entry(&stored.name).or_insert_with(|| {
+                    blocks.push(Block::default());
+                    blocks.len() - 1
+                })
+            });
+            (stored.id, *block)
+        });
+        let by_instance = by_instance.collect();
+        Self {
+            graph,
+            blocks,
+            by_instance,
+        }
+    }
+
+    /// Adds the dependencies of a stored instance, and its deletion if the instance is deposed or
+    /// `is_deleted`.
+    fn add_stored(&mut self, state: &StateMachine, stored: &StoredInstance, is_deleted: bool) {
+        let Some(instance) = state.instance(InstanceId(stored.id)) else {
+            return;
+        };
+        let block = &mut self.blocks[self.by_instance[&stored.id]];
+        let requires = instance.row.requires.iter();
+        (block.dependencies).extend(requires.filter_map(|id| self.by_instance.get(&id.0)));
+        let policy = state
+            .resource(instance.row.resource)
+            .and_then(|it| it.policy);
+        let creates_first =
+            policy.is_some_and(|it| it.replacement == ReplacementPolicy::CreateFirst);
+        let list = match instance.row.role {
+            _ if !self.graph.by_name.contains_key(&stored.name) => return,
+            _ if is_deleted && creates_first => &mut block.removed_last,
+            _ if is_deleted => &mut block.removed,
+            _ if !stored.is_deposed => return,
+            Role::Deposed {
+                before_successor: false,
+                ..
+            } => &mut block.replaced_last,
+            _ => &mut block.replaced,
+        };
+        list.push(instance.id);
+    }
+}
