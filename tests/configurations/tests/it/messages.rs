@@ -23,6 +23,14 @@ fn mistyped_directory_gets_a_suggestion() {
 }
 
 #[test]
+fn mistyped_plan_file_gets_a_suggestion() {
+    let project = Project::new(MAIN);
+    assert_fails(&project, "apply tf.plna", "anneal plan --out FILE");
+    project.ok(&["plan", "-out=tf.plan"]);
+    assert_fails(&project, "apply tf.plna", "did you mean tf.plan?");
+}
+
+#[test]
 fn mistyped_flag_gets_a_suggestion() {
     let project = Project::new(MAIN);
     assert_fails(&project, "apply -auto-aprove", "'--auto-approve'");

@@ -260,12 +260,12 @@ const RULES: &[Rule] = &[
             "anneal-definition",
             "anneal-hcl-compile",
             "anneal-hcl-config",
-            "anneal-hcl-eval",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
             "anneal-provider",
             "anneal-template",
             "anneal-terraform",
+            "anneal-tfconfig",
         ],
     ),
     (

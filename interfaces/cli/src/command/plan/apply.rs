@@ -7,9 +7,8 @@ use anneal_client::{Error, Read, StackName};
 use clap::Args;
 
 use super::args::{ChangeArgs, Selection};
-use super::file::{self, SavedPlan};
 use super::request::{ComputedPlan, PlanRequest, stale_plan};
-use super::{cluster_id, directory};
+use super::{cluster_id, directory, file};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::{failure, with_sources};
 use crate::command::change::StackOptions;
@@ -22,6 +21,9 @@ use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::warn_about_other_stacks;
 use crate::output::Out;
+
+const MISSING_PLAN_HINT: &str =
+    "to save a plan, run: anneal plan --out FILE\n  to name a stack, pass --stack NAME";
 
 /// Flags that control how a plan is confirmed and awaited.
 #[derive(Debug, Args)]
@@ -90,8 +92,11 @@ impl Apply {
         match (file::is_plan_file(path), is_other) {
             (false, true) => Ok(None),
             (false, false) if !path.exists() => Err(Failure::with_hint(
-                format!("{source}: no such plan or template file"),
-                "to name a stack, use --stack NAME",
+                format!("{source}: no such plan file, template or directory"),
+                target::did_you_mean(source, |it| {
+                    file::is_plan_file(it) || it.to_str().is_some_and(target::is_template)
+                })
+                .unwrap_or_else(|| MISSING_PLAN_HINT.into()),
             )),
             (false, false) => match configuration::wrong_path(path) {
                 Some(problem) => Err(Failure::Usage(problem)),
@@ -103,10 +108,10 @@ impl Apply {
 
     async fn apply_saved(&self, ctx: &CliContext, path: &Path) -> Outcome {
         let (change, flags) = (&self.change, &self.configuration);
-        let is_configuration = directory::is_saved_plan(path);
-        let saved = (!is_configuration).then(|| file::read(path)).transpose()?;
+        let saved = file::read(path)?;
+        let request = saved.template_request();
         // The saved plan of a configuration takes the values of its ephemeral variables again.
-        let has_flags = !flags.targets.is_empty() || (!is_configuration && flags.has_inputs());
+        let has_flags = !flags.targets.is_empty() || (request.is_some() && flags.has_inputs());
         if change.has_inputs() || has_flags {
             return Err(Failure::Usage(
                 "a saved plan contains its template, inputs and options; pass these flags to \
@@ -114,16 +119,17 @@ impl Apply {
                     .into(),
             ));
         }
-        let Some(saved) = saved else {
-            return directory::apply_saved(ctx, path, change, flags, &self.execution).await;
+        let Some(request) = request else {
+            return directory::apply_saved(ctx, (path, &saved), change, flags, &self.execution)
+                .await;
         };
         change.state.reject_for_template()?;
-        check_stack(ctx, change, saved.request.stack(), path)?;
+        check_stack(ctx, change, request.stack(), path)?;
         let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
-            let plan = recompute(&session, &saved, path).await?;
-            let execution = &self.execution;
-            execution.review(ctx, &session, saved.request, plan).await
+            check_cluster(&session, &saved.cluster_id, path).await?;
+            let plan = recompute(&session, &request, saved.header.plan_id()).await?;
+            self.execution.review(ctx, &session, request, plan).await
         }
         .await;
         session.close().await;
@@ -163,12 +169,10 @@ pub(super) async fn check_cluster(session: &Session, expected_id: &str, path: &P
 }
 
 /// Computes a saved plan again, and fails unless the result is the same plan.
-async fn recompute(session: &Session, saved: &SavedPlan, path: &Path) -> Outcome<ComputedPlan> {
-    check_cluster(session, &saved.cluster_id, path).await?;
-    let request = &saved.request;
+async fn recompute(session: &Session, request: &PlanRequest, id: &str) -> Outcome<ComputedPlan> {
     let fetched = session.unless_interrupted(request.fetch(&session.client));
     match fetched.await? {
-        Ok(plan) if plan.summary.plan_id == saved.plan_id => Ok(plan),
+        Ok(plan) if plan.summary.plan_id == id => Ok(plan),
         Ok(_) | Err(Error::NotFound(_)) => Err(stale_plan(request.stack())),
         Err(error) => Err(with_sources(error, &request.sources())),
     }

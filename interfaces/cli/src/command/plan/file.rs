@@ -2,48 +2,58 @@
 //! file.
 //!
 //! Format 1 consists of the line `anneal-plan 1`, a line with the BLAKE3 hash of the remaining
-//! bytes in hexadecimal, and a [`Contents`] message in Protocol Buffers encoding.
+//! bytes in hexadecimal, and a [`SavedPlan`] message in Protocol Buffers encoding.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 
-use anneal_client::{PlanOptions, StackName, Submission, SubmitOptions, Text, v1};
-pub(super) use anneal_tfconfig::SAVED_PLAN_MAGIC as MAGIC;
+use anneal_client::{
+    ConfigurationPlan, ConfigurationRequest, PlanOptions, StackName, Submission, SubmitOptions,
+    Text, v1,
+};
+use anneal_tfconfig::SAVED_PLAN_MAGIC as MAGIC;
 use bytes::Bytes;
 use prost::Message;
 
 use super::request::PlanRequest;
 use crate::exit::{Failure, Outcome};
 
-/// The format of the plan of a template.
 const FORMAT: &str = "1";
 
-/// A plan's inputs and id, bound to the cluster that computed the plan.
-#[derive(Debug)]
-pub(super) struct SavedPlan {
-    pub(super) cluster_id: String,
-    pub(super) plan_id: String,
-    pub(super) request: PlanRequest,
-}
-
-/// The body of a plan file. Field numbers are part of the format.
+/// A plan and its inputs, bound to the cluster that computed the plan. Field numbers are part of the
+/// format. Fields 3 and 4 belong to a template, and fields from 6 to a Terraform configuration.
 #[derive(Message)]
-struct Contents {
+pub(super) struct SavedPlan {
     #[prost(string, tag = "1")]
-    cluster_id: String,
+    pub(super) cluster_id: String,
     #[prost(message, required, tag = "2")]
-    header: v1::SubmitHeader,
-    #[prost(message, required, tag = "3")]
-    template: Document,
+    pub(super) header: v1::SubmitHeader,
+    #[prost(message, optional, tag = "3")]
+    template: Option<Document>,
     #[prost(message, repeated, tag = "4")]
     environments: Vec<Document>,
     #[prost(message, repeated, tag = "5")]
     files: Vec<Document>,
+    #[prost(message, optional, tag = "6")]
+    terraform_state: Option<Document>,
+    #[prost(message, optional, tag = "7")]
+    summary: Option<v1::PreviewSummary>,
+    /// The text that `apply` shows.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub(super) text: Bytes,
+    #[prost(bytes = "bytes", tag = "9")]
+    record: Bytes,
+    /// Describes another state whose objects the plan would duplicate.
+    #[prost(string, optional, tag = "10")]
+    pub(super) unused_state: Option<String>,
+    /// The variables whose values are not saved.
+    #[prost(string, repeated, tag = "11")]
+    pub(super) ephemeral_variables: Vec<String>,
 }
 
 #[derive(Message)]
-pub(super) struct Document {
+struct Document {
     #[prost(string, tag = "1")]
     name: String,
     #[prost(bytes = "bytes", tag = "2")]
@@ -59,22 +69,18 @@ impl From<&Text> for Document {
     }
 }
 
-impl From<Document> for Text {
-    fn from(document: Document) -> Self {
-        Self::new(document.name, document.data)
+impl From<&Document> for Text {
+    fn from(document: &Document) -> Self {
+        Self::new(document.name.clone(), document.data.clone())
     }
 }
 
 /// Returns `true` if `path` is a regular file that starts like a plan file.
 pub(super) fn is_plan_file(path: &Path) -> bool {
-    starts_with(path, MAGIC)
-}
-
-pub(super) fn starts_with(path: &Path, prefix: &str) -> bool {
-    let mut start = vec![0; prefix.len()];
+    let mut start = [0; MAGIC.len()];
     path.is_file()
         && File::open(path).is_ok_and(|mut file| file.read_exact(&mut start).is_ok())
-        && start == prefix.as_bytes()
+        && start == MAGIC.as_bytes()
 }
 
 /// Fails if saving a plan at `path` would replace anything but an earlier plan or an empty file.
@@ -90,15 +96,10 @@ pub(super) fn check_destination(path: &Path) -> Outcome {
     }
 }
 
-/// Saves the plan of a template.
-pub(super) fn write(path: &Path, cluster_id: &str, plan_id: &str, plan: &PlanRequest) -> Outcome {
-    write_message(path, FORMAT, &contents(cluster_id, plan_id, plan))
-}
-
 /// Saves a plan atomically. Only the owner can read the file, because inputs may be secret.
-pub(super) fn write_message(path: &Path, format: &str, contents: &impl Message) -> Outcome {
-    let body = contents.encode_to_vec();
-    let head = format!("{MAGIC}{format}\n{}\n", blake3::hash(&body).to_hex());
+pub(super) fn write(path: &Path, plan: &SavedPlan) -> Outcome {
+    let body = plan.encode_to_vec();
+    let head = format!("{MAGIC}{FORMAT}\n{}\n", blake3::hash(&body).to_hex());
     let write_atomically = || -> io::Result<()> {
         let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
         // A temporary file is created with mode 0600.
@@ -115,13 +116,8 @@ pub(super) fn write_message(path: &Path, format: &str, contents: &impl Message) 
     })
 }
 
-/// Reads the plan of a template.
-pub(super) fn read(path: &Path) -> Outcome<SavedPlan> {
-    read_message::<Contents>(path, FORMAT).map(Into::into)
-}
-
 /// Reads and verifies a plan file.
-pub(super) fn read_message<T: Message + Default>(path: &Path, expected_format: &str) -> Outcome<T> {
+pub(super) fn read(path: &Path) -> Outcome<SavedPlan> {
     let name = path.display();
     let cannot_read = |error| Failure::new(format!("cannot read {name}: {error}"));
     let invalid = |problem: &str| {
@@ -139,57 +135,59 @@ pub(super) fn read_message<T: Message + Default>(path: &Path, expected_format: &
     let (Some(format), Some(hash), Some(body)) = (parts.next(), parts.next(), parts.next()) else {
         return Err(damaged());
     };
-    if format != expected_format.as_bytes() {
+    if format != FORMAT.as_bytes() {
         return Err(invalid("has a format that this release does not support"));
     }
     if hash != blake3::hash(body).to_hex().as_bytes() {
         return Err(damaged());
     }
-    T::decode(data.slice_ref(body)).map_err(|_| damaged())
+    SavedPlan::decode(data.slice_ref(body)).map_err(|_| damaged())
 }
 
-fn contents(cluster_id: &str, plan_id: &str, plan: &PlanRequest) -> Contents {
-    let (submission, options) = (&plan.submission, &plan.options);
-    let parameter = |(name, value)| v1::Parameter { name, value };
-    let import = |(resource, physical_id)| v1::Import {
-        resource,
-        physical_id,
-    };
-    Contents {
-        cluster_id: cluster_id.to_owned(),
-        header: v1::SubmitHeader {
-            namespace: submission.stack.namespace.clone(),
-            name: submission.stack.name.clone(),
-            verb: submission.verb.into(),
-            options: Some(submission.options),
-            parameters: submission
-                .parameters
-                .iter()
-                .cloned()
-                .map(parameter)
-                .collect(),
-            plan_id: Some(plan_id.to_owned()),
-            imports: options.submit.imports.iter().cloned().map(import).collect(),
-            adopt: options.submit.adopt,
-            tags: options.submit.tags.clone().map(|tags| v1::Tags { tags }),
-            keep_absent: options.submit.keep_absent,
-            refresh: options.refresh,
-            replace: options.replace.clone(),
-            ..Default::default()
-        },
-        template: (&submission.document).into(),
-        environments: submission.environments.iter().map(Into::into).collect(),
-        files: submission.files.iter().map(Into::into).collect(),
+impl SavedPlan {
+    pub(super) fn of_template(cluster_id: String, plan_id: &str, plan: &PlanRequest) -> Self {
+        let (submission, options) = (&plan.submission, &plan.options);
+        let parameter = |(name, value)| v1::Parameter { name, value };
+        let import = |(resource, physical_id)| v1::Import {
+            resource,
+            physical_id,
+        };
+        Self {
+            cluster_id,
+            header: v1::SubmitHeader {
+                namespace: submission.stack.namespace.clone(),
+                name: submission.stack.name.clone(),
+                verb: submission.verb.into(),
+                options: Some(submission.options),
+                parameters: submission
+                    .parameters
+                    .iter()
+                    .cloned()
+                    .map(parameter)
+                    .collect(),
+                plan_id: Some(plan_id.to_owned()),
+                imports: options.submit.imports.iter().cloned().map(import).collect(),
+                adopt: options.submit.adopt,
+                tags: options.submit.tags.clone().map(|tags| v1::Tags { tags }),
+                keep_absent: options.submit.keep_absent,
+                refresh: options.refresh,
+                replace: options.replace.clone(),
+                ..Default::default()
+            },
+            template: Some((&submission.document).into()),
+            environments: submission.environments.iter().map(Into::into).collect(),
+            files: submission.files.iter().map(Into::into).collect(),
+            ..Self::default()
+        }
     }
-}
 
-impl From<Contents> for SavedPlan {
-    fn from(contents: Contents) -> Self {
-        let header = contents.header;
+    /// Returns `None` for the plan of a configuration.
+    pub(super) fn template_request(&self) -> Option<PlanRequest> {
+        let (template, header) = (self.template.as_ref()?, self.header.clone());
         let stack = StackName::within(&header.namespace, &header.name);
-        let mut submission = Submission::new(header.verb(), stack, contents.template.into());
-        submission.environments = contents.environments.into_iter().map(Into::into).collect();
-        submission.files = contents.files.into_iter().map(Into::into).collect();
+        let mut submission = Submission::new(header.verb(), stack, template.into());
+        submission.environments = self.environments.iter().map(Into::into).collect();
+        submission.files = self.files.iter().map(Into::into).collect();
         let parameters = header.parameters.into_iter();
         submission.parameters = parameters.map(|it| (it.name, it.value)).collect();
         submission.options = header.options.unwrap_or_default();
@@ -203,10 +201,34 @@ impl From<Contents> for SavedPlan {
         });
         options.refresh = header.refresh;
         options.replace = header.replace;
+        Some(PlanRequest::new(submission, options))
+    }
+
+    pub(super) fn of_configuration(
+        cluster_id: String,
+        request: &ConfigurationRequest,
+        plan: &ConfigurationPlan,
+    ) -> Self {
         Self {
-            cluster_id: contents.cluster_id,
-            plan_id: header.plan_id.unwrap_or_default(),
-            request: PlanRequest::new(submission, options),
+            cluster_id,
+            header: request.header.clone(),
+            files: request.files.iter().map(Into::into).collect(),
+            terraform_state: request.terraform_state.as_ref().map(Into::into),
+            summary: Some(plan.summary.clone()),
+            text: plan.document.clone(),
+            record: plan.record.clone(),
+            ..Self::default()
         }
+    }
+
+    pub(super) fn configuration(&self) -> (ConfigurationRequest, ConfigurationPlan) {
+        let mut request = ConfigurationRequest::new(&StackName::new(""), Default::default());
+        request.header = self.header.clone();
+        request.files = self.files.iter().map(Into::into).collect();
+        request.terraform_state = self.terraform_state.as_ref().map(Into::into);
+        let mut plan = ConfigurationPlan::default();
+        plan.summary = self.summary.clone().unwrap_or_default();
+        (plan.document, plan.record) = (self.text.clone(), self.record.clone());
+        (request, plan)
     }
 }

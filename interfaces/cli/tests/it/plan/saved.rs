@@ -103,7 +103,10 @@ fn damaged_or_missing_plan_changes_nothing() {
         assert_contains(&project.run("apply damaged --yes", 1).stderr, &[problem]);
     }
     let missing = project.run("apply svaed --yes", 1);
-    assert_contains(&missing.stderr, &["no such plan or template file"]);
+    assert_contains(
+        &missing.stderr,
+        &["no such plan file", "did you mean saved?"],
+    );
     assert_eq!(project.json("stack list -o json"), serde_json::json!([]));
 }
 

@@ -5,11 +5,12 @@ use std::path::Path;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
 
 use super::change::{Change, has_setting};
-use super::{print, saved};
+use super::print;
 use crate::cli::OutputFormat;
 use crate::command::configuration::{self, PlanFlags};
 use crate::command::plan::apply::{Execution, check_cluster, check_stack};
 use crate::command::plan::args::ChangeArgs;
+use crate::command::plan::file::SavedPlan;
 use crate::command::plan::request::stale_plan;
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
@@ -63,30 +64,30 @@ pub(in crate::command::plan) async fn apply(
 /// Shows the saved plan at `path`, and applies the plan if the operator confirms.
 pub(in crate::command::plan) async fn apply_saved(
     ctx: &CliContext,
-    path: &Path,
+    (path, saved): (&Path, &SavedPlan),
     args: &ChangeArgs,
     flags: &PlanFlags,
     execution: &Execution,
 ) -> Outcome {
-    let mut saved = saved::read(path)?;
-    if let Some(settings) = &mut saved.request.header.configuration {
+    let (mut request, plan) = saved.configuration();
+    if let Some(settings) = &mut request.header.configuration {
         (flags.variables).add_ephemeral(&mut settings.variables, &saved.ephemeral_variables)?;
     }
-    let stack = saved.request.stack();
-    check_stack(ctx, args, &stack, path)?;
+    check_stack(ctx, args, &request.stack(), path)?;
     if !args.state.start_empty {
         refuse_duplicates(saved.unused_state.as_deref())?;
     }
-    if let Some(directory) = &saved.directory {
-        configuration::enter(ctx, directory)?;
+    let settings = saved.header.configuration.as_ref();
+    if let Some(local) = settings.filter(|it| !it.local_directory.is_empty()) {
+        configuration::enter(ctx, &Path::new(&local.local_directory).join(&local.root))?;
     }
     let session = ctx.open(Purpose::ChangeThenExecute).await?;
     let applier = Applier::new(ctx, &session, flags, execution);
     let outcome = async {
         check_cluster(&session, &saved.cluster_id, path).await?;
-        applier.review(&saved.request, &saved.plan).await?;
-        match applier.submit(&saved.request, &saved.plan).await? {
-            Submitted::Applied => applier.apply_deferred(saved.request, saved.plan).await,
+        applier.review(&request, &plan).await?;
+        match applier.submit(&request, &plan).await? {
+            Submitted::Applied => applier.apply_deferred(request, plan).await,
             Submitted::Stale(failure) => Err(failure),
         }
     }

@@ -11,6 +11,7 @@ use crate::cli::OutputChoice;
 use crate::command::change::Imports;
 use crate::command::configuration::{self, PlanFlags};
 use crate::command::plan::args::ChangeArgs;
+use crate::command::plan::file::SavedPlan;
 use crate::context::{CliContext, Session};
 use crate::embedded::Embedded;
 use crate::exit::{Failure, Outcome};
@@ -19,7 +20,7 @@ use crate::submission::read_document;
 /// A requested change to the stack of a configuration.
 pub(super) struct Change {
     pub(super) request: ConfigurationRequest,
-    pub(super) storable_variables: Option<StorableVariables>,
+    storable_variables: Option<StorableVariables>,
     identity: Identity,
     is_name_derived: bool,
     /// The arguments of `--tag`, if any.
@@ -108,6 +109,26 @@ impl Change {
     /// Describes the state that the plan ignores, unless the stack has replaced that state.
     pub(super) fn unused_state(&self) -> Option<&str> {
         self.other_state.as_deref().filter(|_| !self.stack_exists)
+    }
+
+    pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
+        let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
+        saved.unused_state = self.unused_state().map(str::to_owned);
+        // The JSON shows secrets, so `apply` must not print it.
+        if has_setting(&self.request, |it| it.terraform_json) {
+            let (counts, replaced) = (&plan.summary, plan.summary.replace);
+            let (added, deleted) = (counts.create + replaced, counts.delete + replaced);
+            let changed = counts.update;
+            let text =
+                format!("Plan: {added} to add, {changed} to change, {deleted} to destroy.\n");
+            saved.text = text.into();
+        }
+        let settings = saved.header.configuration.as_mut();
+        if let Some((settings, storable)) = settings.zip(self.storable_variables.clone()) {
+            settings.variables = vec![storable.source];
+            saved.ephemeral_variables = storable.ephemeral;
+        }
+        saved
     }
 
     /// Requests the plan, and prints any errors.

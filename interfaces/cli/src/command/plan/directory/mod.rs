@@ -3,7 +3,6 @@
 mod apply;
 mod change;
 mod print;
-mod saved;
 
 use std::path::{self, Path, PathBuf};
 
@@ -12,7 +11,6 @@ use anneal_node::submit::SubmitError;
 
 pub(super) use self::apply::{apply, apply_saved};
 use self::change::Change;
-pub(super) use self::saved::is_saved_plan;
 use super::args::ChangeArgs;
 use super::{Plan, cluster_id, file};
 use crate::cli::OutputChoice;
@@ -110,7 +108,7 @@ async fn plan_on_member(
         let plan = change.plan(&session).await?;
         if let Some(path) = destination {
             print::require_applicable(&plan)?;
-            saved::write(path, &cluster_id(&session).await?, change, &plan)?;
+            file::write(path, &change.saved(cluster_id(&session).await?, &plan))?;
         }
         Ok(plan)
     }
