@@ -172,6 +172,16 @@ impl LateInputs {
     }
 }
 
+impl Drop for LateInputs {
+    /// Closing an ephemeral resource blocks, which an asynchronous task must not do.
+    fn drop(&mut self) {
+        let applies = std::mem::take(&mut *lock(&self.applies));
+        if !applies.is_empty() {
+            std::thread::spawn(move || drop(applies));
+        }
+    }
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -127,6 +127,14 @@ impl Plugins {
         serde_json::to_value(selected).map_err(|error| error.to_string())
     }
 
+    /// Renews the open ephemeral resources whose providers have asked for a renewal by now. Returns
+    /// `false` if a renewal has failed. Must not run concurrently with a read.
+    pub fn renew_ephemerals(&self) -> bool {
+        let sessions = self.plugins.values().flat_map(|it| it.sessions());
+        let renewed = sessions.map(|it| self.runtime().block_on(it.renew_ephemerals()));
+        renewed.filter(|is_renewed| !is_renewed).count() == 0
+    }
+
     /// Returns warnings about the CLI configuration.
     pub fn warnings(&self) -> &[Diagnostic] {
         &self.warnings

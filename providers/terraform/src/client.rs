@@ -27,9 +27,10 @@ use crate::wire::{
     MoveResourceStateResponse, OpenEphemeralResourceRequest, OpenEphemeralResourceResponse,
     PlanResourceChangeRequest, PlanResourceChangeResponse, PrepareProviderConfigResponse,
     ReadDataSourceRequest, ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse,
-    StopResponse, UpgradeResourceIdentityRequest, UpgradeResourceIdentityResponse,
-    UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
-    ValidateProviderConfigRequest, ValidateProviderConfigResponse, v5, v6,
+    RenewEphemeralResourceRequest, RenewEphemeralResourceResponse, StopResponse,
+    UpgradeResourceIdentityRequest, UpgradeResourceIdentityResponse, UpgradeResourceStateRequest,
+    UpgradeResourceStateResponse, ValidateConfigRequest, ValidateProviderConfigRequest,
+    ValidateProviderConfigResponse, v5, v6,
 };
 
 /// The MessagePack encoding of null.
@@ -413,6 +414,15 @@ impl Client {
         request: &CloseEphemeralResourceRequest,
     ) -> Result<DiagnosticsResponse, CallError> {
         self.call(&self.version.method("CloseEphemeralResource"), request)
+            .await
+    }
+
+    /// Extends the lifetime of an open ephemeral resource.
+    pub async fn renew_ephemeral(
+        &self,
+        request: &RenewEphemeralResourceRequest,
+    ) -> Result<RenewEphemeralResourceResponse, CallError> {
+        self.call(&self.version.method("RenewEphemeralResource"), request)
             .await
     }
 

@@ -7,8 +7,10 @@ use anneal_terraform::value::{Type, TypeExt as _, Value, ValueExt as _};
 use anneal_terraform::wire::{
     CallFunctionRequest, CallFunctionResponse, DynamicValue, Function, FunctionError,
     FunctionParameter, FunctionReturn, OpenEphemeralResourceRequest, OpenEphemeralResourceResponse,
+    RenewalTime,
 };
 
+use crate::fault::mode;
 use crate::login;
 use crate::objects::{set, text};
 use crate::schemas::{meta_schema, token_schema};
@@ -91,6 +93,7 @@ pub(crate) fn open_token(request: &OpenEphemeralResourceRequest) -> OpenEphemera
     });
     OpenEphemeralResourceResponse {
         result: result.ok(),
+        renew_at: (mode() == "renew").then_some(RenewalTime { seconds: 0 }),
         ..OpenEphemeralResourceResponse::default()
     }
 }

@@ -150,7 +150,9 @@ async fn handle(
         "MoveResourceState" => call!(request, async |message| provider.move_state(message)),
         "CallFunction" => call!(request, async |message| call_function(&message)),
         "OpenEphemeralResource" => call!(request, async |message| open_token(&message)),
-        "CloseEphemeralResource" => call!(request, async |Empty {}| DiagnosticsResponse::default()),
+        "RenewEphemeralResource" | "CloseEphemeralResource" => {
+            call!(request, async |Empty {}| DiagnosticsResponse::default())
+        }
         "Stop" | "StopProvider" => call!(request, async |Empty {}| StopResponse::default()),
         _ => Status::unimplemented(path).into_http(),
     };

@@ -47,6 +47,23 @@ impl Reads {
         owners.into_iter().for_each(|owner| self.retire(owner));
     }
 
+    /// Renews the ephemeral resources that are due. After a failure, the next evaluation opens the
+    /// resources again, unless their values are pinned.
+    pub(super) fn renew(&mut self) {
+        let mut owners: Vec<_> = self
+            .results
+            .values()
+            .flat_map(|it| it.owner.clone())
+            .collect();
+        owners.extend(self.retired.iter().cloned());
+        owners.sort_by_key(Arc::as_ptr);
+        owners.dedup_by(|a, b| Arc::ptr_eq(a, b));
+        owners.retain(|owner| !owner.renew_ephemerals());
+        if !owners.is_empty() {
+            self.expire_credentials();
+        }
+    }
+
     fn retire(&mut self, owner: Arc<Plugins>) {
         if !self.retired.iter().any(|it| Arc::ptr_eq(it, &owner)) {
             self.retired.push_back(owner);

@@ -61,11 +61,12 @@ impl Session {
         outcome
     }
 
-    /// Closes the session if it has been idle for `timeout`.
+    /// Closes the session if it has been idle for `timeout`, and renews its resources otherwise.
     pub(super) fn maintain(&mut self, timeout: Duration) {
         if self.used.is_some_and(|used| used.elapsed() > timeout) {
             self.close();
         }
+        self.reads.renew();
     }
 
     /// Closes the ephemeral resources, and forgets all values.

@@ -16,7 +16,7 @@ use anneal_terraform::{Client, SchemaKind, TERRAFORM_VERSION};
 use super::lock;
 use super::plugin::{Schemas, TypedSchema};
 use super::response::{Reporter, path};
-use super::session::Session;
+use super::session::{OpenEphemeral, Session};
 
 const CAPABILITIES: Option<ClientCapabilities> = Some(ClientCapabilities {
     deferral_allowed: false,
@@ -260,9 +260,12 @@ impl Call {
             .await?;
         reporter.check(&response.diagnostics)?;
         reject_deferral(response.deferred, reporter)?;
-        lock(&self.session.ephemerals).push(wire::CloseEphemeralResourceRequest {
-            type_name: message.type_name,
-            private: response.private,
+        lock(&self.session.ephemerals).push(OpenEphemeral {
+            renew_at: response.renew_at,
+            close: wire::CloseEphemeralResourceRequest {
+                type_name: message.type_name,
+                private: response.private,
+            },
         });
         present(
             decode(response.result.as_ref(), &typed.ty, reporter)?,

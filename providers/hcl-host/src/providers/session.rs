@@ -2,22 +2,31 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anneal_hcl_value::Value;
-use anneal_terraform::wire::{CloseEphemeralResourceRequest, Diagnostic, IdentitySchema};
+use anneal_terraform::wire::{
+    CloseEphemeralResourceRequest, Diagnostic, IdentitySchema, RenewEphemeralResourceRequest,
+    RenewalTime, Severity,
+};
 use anneal_terraform::{CallError, ChildPlugin};
 use tokio::sync::OnceCell;
 
 use super::lock;
 use super::pool::Origin;
 
-/// How long a provider may take to close an ephemeral resource at the end of a run.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a provider may take to renew or close an ephemeral resource.
+const EPHEMERAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum number of remembered provider configurations. A plan validates up to two for each
 /// provider block: with unknown variables, and with their values.
 const MAX_ACCEPTED_CONFIGS: usize = 64;
+
+/// An ephemeral resource that must be closed.
+pub(super) struct OpenEphemeral {
+    pub(super) close: CloseEphemeralResourceRequest,
+    pub(super) renew_at: Option<RenewalTime>,
+}
 
 pub(super) struct Session {
     pub(super) process: ChildPlugin,
@@ -31,7 +40,7 @@ pub(super) struct Session {
     /// The diagnostics of the only request to configure the process.
     pub(super) configuration: OnceCell<Vec<Diagnostic>>,
     /// The open ephemeral resources, in the order of their opening.
-    pub(super) ephemerals: Mutex<Vec<CloseEphemeralResourceRequest>>,
+    pub(super) ephemerals: Mutex<Vec<OpenEphemeral>>,
     /// The provider configurations that passed validation, with their warnings, oldest first. The
     /// plugin SDK checks the schemas of all resource types in that call, which is slow for AWS.
     accepted_configs: Mutex<Vec<(Value, Vec<Diagnostic>)>>,
@@ -80,12 +89,44 @@ impl Session {
         }
     }
 
+    /// Renews the ephemeral resources that are due. Returns `false` if a renewal has failed. The
+    /// caller must not open or close a resource meanwhile.
+    pub(super) async fn renew_ephemerals(&self) -> bool {
+        let now = UNIX_EPOCH
+            .elapsed()
+            .unwrap_or_default()
+            .as_secs()
+            .cast_signed();
+        let mut open = std::mem::take(&mut *lock(&self.ephemerals));
+        let mut is_renewed = true;
+        for resource in &mut open {
+            if resource.renew_at.take_if(|at| at.seconds <= now).is_none() {
+                continue;
+            }
+            let request = RenewEphemeralResourceRequest {
+                type_name: resource.close.type_name.clone(),
+                private: resource.close.private.clone(),
+            };
+            let renewal = self.process.client().renew_ephemeral(&request);
+            let is_error = |it: &Diagnostic| it.severity() != Severity::Warning;
+            match tokio::time::timeout(EPHEMERAL_TIMEOUT, renewal).await {
+                Ok(Ok(response)) if !response.diagnostics.iter().any(is_error) => {
+                    resource.close.private = response.private;
+                    resource.renew_at = response.renew_at;
+                }
+                _ => is_renewed = false,
+            }
+        }
+        *lock(&self.ephemerals) = open;
+        is_renewed
+    }
+
     /// Closes the ephemeral resources. A failure cannot change the result of the run any more.
     pub(super) async fn close_ephemerals(&self) {
         let open = std::mem::take(&mut *lock(&self.ephemerals));
-        for request in open.iter().rev() {
-            let closing = self.process.client().close_ephemeral(request);
-            let _ = tokio::time::timeout(CLOSE_TIMEOUT, closing).await;
+        for resource in open.iter().rev() {
+            let closing = self.process.client().close_ephemeral(&resource.close);
+            let _ = tokio::time::timeout(EPHEMERAL_TIMEOUT, closing).await;
         }
     }
 }

@@ -193,6 +193,23 @@ fn ephemeral_resource_is_opened_once_for_an_apply_and_closed() {
 }
 
 #[test]
+fn ephemeral_resource_is_renewed_while_an_action_runs() {
+    let project = with_password(
+        r#"
+        ephemeral "rehearsal_token" "lease" { name = "lease" }
+        resource "terraform_data" "a" {
+          provisioner "local-exec" {
+            command     = "timeout 60 sh -c 'until grep -q RenewEph ../calls; do sleep 0.1; done'"
+            environment = { LEASE = ephemeral.rehearsal_token.lease.value }
+          }
+        }"#,
+    );
+    project.write("../mode", "renew");
+    project.apply();
+    assert_eq!(project.take_calls()["RenewEphemeralResource"], 1);
+}
+
+#[test]
 fn saved_plan_takes_its_ephemeral_variables_again() {
     let source = format!("{PASSWORD}\nvariable \"zone\" {{ type = list(string) }}");
     for project in [with_password(&source), with_password(&source).served()] {
