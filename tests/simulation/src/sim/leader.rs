@@ -224,6 +224,7 @@ fn next_to_create(
             !in_chunk.contains(id)
                 && model.is_desired(**id)
                 && model.is_chunkable(**id)
+                && !model.apply_awaits_step(**id)
                 && !unsettled.is_empty()
                 && unsettled
                     .iter()
