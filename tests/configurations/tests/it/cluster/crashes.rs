@@ -1,0 +1,212 @@
+//! Applies that are interrupted by `SIGKILL`, or that run concurrently.
+
+use std::fs;
+use std::process::Child;
+
+use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
+
+use super::{Cluster, MEMBERS};
+
+/// While its gate file exists, the create of `b` stalls after changing the cloud. The delete of `a`
+/// stalls before changing the cloud.
+const SOURCE: &str = r#"
+resource "rehearsal_thing" "a" {
+  name       = "a"
+  place      = local.place
+  fault      = "wait@delete"
+  while_file = "@GATES@/delete b"
+}
+
+resource "rehearsal_thing" "b" {
+  name       = "b"
+  place      = local.place
+  refs       = [rehearsal_thing.a.id]
+  fault      = "hang@create"
+  while_file = "@GATES@/create b"
+}
+
+resource "rehearsal_thing" "c" {
+  name  = "c"
+  place = local.place
+  refs  = [rehearsal_thing.b.id]
+}
+
+locals {
+  place = "east"
+}
+"#;
+
+const CREATES: [&str; 3] = ["create a", "create b", "create c"];
+/// An adopted object is updated, because the cloud does not store all of its arguments.
+const ADOPTION: [&str; 4] = ["create a", "create b", "update b", "create c"];
+const DELETES: [&str; 3] = ["delete c", "delete b", "delete a"];
+
+fn project() -> Project {
+    let project = Project::new("").with_provider();
+    let gates = project.path("../gates").display().to_string();
+    project.write("main.tf", &SOURCE.replace("@GATES@", &gates));
+    project
+}
+
+/// A command whose provider call stalls after a given change of the cloud.
+struct Stalled {
+    command: Option<Child>,
+    gate: String,
+    changes: Vec<String>,
+}
+
+impl Stalled {
+    fn start(cluster: &Cluster, verb: &str, change: &str) -> Self {
+        let gate = format!("../gates/{change}");
+        cluster.project.write(&gate, "");
+        let command = Some(cluster.spawn(&[verb, "--yes"]));
+        let mut changes = Vec::new();
+        eventually(change, TEST_TIMEOUT, || {
+            changes.extend(cluster.project.cloud.take_changes());
+            let is_reached = changes.iter().any(|it| it == change);
+            is_reached.then_some(()).ok_or(format!("{changes:?}"))
+        });
+        Self {
+            command,
+            gate,
+            changes,
+        }
+    }
+
+    fn kill_command(&mut self) {
+        let mut command = self.command.take().unwrap();
+        command.kill().unwrap();
+        command.wait().unwrap();
+    }
+
+    /// Lets the provider respond, waits for the command, and returns all changes of the cloud.
+    fn finish(mut self, cluster: &Cluster) -> Vec<String> {
+        fs::remove_file(cluster.project.path(&self.gate)).unwrap();
+        if let Some(command) = self.command {
+            let output = command.wait_with_output().unwrap();
+            assert!(output.status.success(), "{output:#?}");
+        }
+        cluster.wait_until_idle();
+        self.changes.extend(cluster.project.cloud.take_changes());
+        self.changes
+    }
+}
+
+/// Calls `crash` inside a create, a replacement and a destroy. Each change must happen once.
+fn crash_in_each_phase(crash: impl Fn(&mut Cluster, &mut Stalled, &str)) {
+    let mut cluster = Cluster::start(project());
+    let run = |cluster: &mut Cluster, verb: &str, change: &str| {
+        let mut stalled = Stalled::start(cluster, verb, change);
+        crash(cluster, &mut stalled, verb);
+        stalled.finish(cluster)
+    };
+    assert_eq!(run(&mut cluster, "apply", "create b"), CREATES);
+    cluster.assert_no_changes();
+
+    cluster.project.edit("east", "west");
+    let changes = run(&mut cluster, "apply", "create b");
+    assert_eq!(changes, [DELETES, CREATES].concat());
+    let cloud = &cluster.project.cloud;
+    assert_eq!(cloud.object("c")["refs"][0], cloud.object("b")["id"]);
+    cluster.assert_no_changes();
+
+    assert_eq!(run(&mut cluster, "destroy", "delete b"), DELETES);
+    assert_eq!(cluster.project.cloud.names(), [""; 0]);
+}
+
+#[test]
+fn killing_the_leader_repeats_no_change() {
+    crash_in_each_phase(|cluster, _, _| {
+        let leader = (cluster.executor() + 1) % MEMBERS;
+        cluster.make_leader(leader);
+        cluster.kill(leader);
+        cluster.restart(leader);
+    });
+}
+
+#[test]
+fn killing_the_executing_member_repeats_no_change() {
+    crash_in_each_phase(|cluster, _, verb| {
+        let executor = cluster.executor();
+        let is_leader_too = verb == "destroy";
+        cluster.make_leader((executor + usize::from(!is_leader_too)) % MEMBERS);
+        cluster.kill(executor);
+        cluster.restart(executor);
+    });
+}
+
+#[test]
+fn killing_the_command_and_running_it_again_repeats_no_change() {
+    crash_in_each_phase(|cluster, stalled, verb| {
+        stalled.kill_command();
+        cluster.submit(verb);
+    });
+}
+
+/// Loses the host that is creating `b`. Returns the changes so far.
+fn lose_host_during_create(cluster: &mut Cluster) -> Vec<String> {
+    let mut stalled = Stalled::start(cluster, "apply", "create b");
+    stalled.kill_command();
+    let executor = cluster.executor();
+    cluster.kill(executor);
+    fs::remove_file(cluster.project.path(&stalled.gate)).unwrap();
+    cluster.remove(executor);
+    stalled.changes
+}
+
+#[test]
+fn object_of_a_lost_host_is_found_and_adopted() {
+    let mut cluster = Cluster::start(project());
+    let mut changes = lose_host_during_create(&mut cluster);
+    cluster.anneal().ok(&["apply", "--yes"]);
+    changes.extend(cluster.project.cloud.take_changes());
+    assert_eq!(changes, ADOPTION);
+    cluster.assert_no_changes();
+}
+
+#[test]
+fn object_that_cannot_be_found_is_not_created_again() {
+    let project = project();
+    project.install_provider("1.0.0", "REHEARSAL_IDENTITY=none");
+    let mut cluster = Cluster::start(project);
+    let mut changes = lose_host_during_create(&mut cluster);
+    let held = cluster.anneal().run(&["apply", "--yes"]);
+    assert_ne!(held.code, 0, "{held:#?}");
+    assert!(held.err.contains("anneal resource resolve"), "{held:#?}");
+    assert_eq!(cluster.project.cloud.names(), ["a", "b"]);
+
+    let object = cluster.project.cloud.object("b");
+    let present = format!("--present={}", object["id"].as_str().unwrap());
+    let anneal = cluster.anneal();
+    anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
+    anneal.ok(&["apply", "--yes"]);
+    changes.extend(cluster.project.cloud.take_changes());
+    assert_eq!(changes, ADOPTION);
+}
+
+#[test]
+fn saved_plan_survives_the_leader_and_applies_once() {
+    let mut cluster = Cluster::start(project());
+    cluster.make_leader(0);
+    cluster.through(1).ok(&["plan", "-out=saved"]);
+    cluster.kill(0);
+    cluster.through(1).ok(&["apply", "--yes", "saved"]);
+    let again = cluster.through(2).run(&["apply", "--yes", "saved"]);
+    assert!(again.err.contains("stale"), "{again:#?}");
+    assert_eq!(cluster.project.cloud.take_changes(), CREATES);
+}
+
+#[test]
+fn concurrent_applies_create_each_object_once() {
+    let cluster = Cluster::start(project());
+    let applies = [0, 1, 2].map(|member| {
+        let mut command = cluster.through(member).command(&["apply", "--yes"]);
+        std::thread::spawn(move || command.output().unwrap())
+    });
+    for apply in applies {
+        let output = apply.join().unwrap();
+        assert!(output.status.success(), "{output:#?}");
+    }
+    assert_eq!(cluster.project.cloud.take_changes(), CREATES);
+}
