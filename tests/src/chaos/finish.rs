@@ -11,6 +11,7 @@ use anneal_client::{Client, Ended, Error, Goal, Read, RequestId, StackName, v1};
 use tokio::time::sleep;
 
 use super::{
+    configurations,
     content::draw_content,
     faults::PlannedFault,
     load::{StackHistory, submit_once},
@@ -47,7 +48,8 @@ impl Run {
         self.log("converged");
         self.collect_evidence().await?;
         self.check_openstack().await?;
-        stacks.retain(|stack| stack.namespace != NAMESPACE);
+        self.check_configurations().await?;
+        stacks.retain(|stack| ![NAMESPACE, configurations::NAMESPACE].contains(&&*stack.namespace));
         let inventory = self.cloud.inventory().await?;
         self.check_inventory(&stacks, &inventory);
         self.check_shared_stacks(&inventory).await?;

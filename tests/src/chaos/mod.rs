@@ -5,6 +5,7 @@
 mod archive;
 mod auxiliary;
 mod checks;
+mod configurations;
 pub mod content;
 mod ending;
 mod era;

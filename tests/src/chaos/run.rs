@@ -21,6 +21,7 @@ use super::{
     archive::Archiver,
     auxiliary::AuxiliaryClients,
     checks::CheckResults,
+    configurations::ConfigurationTarget,
     content::CloudConfig,
     evidence::Evidence,
     failure::Failure,
@@ -81,6 +82,7 @@ pub(super) struct Run {
     /// Must be dropped after the members.
     pub(super) plugins: Plugins,
     pub(super) openstack: OpenStackTarget,
+    pub(super) configurations: ConfigurationTarget,
     pub(super) client: Client,
     pub(super) histories: StackHistories,
     /// Stack histories from before the last re-bootstrap.
@@ -188,6 +190,8 @@ impl Run {
         });
         let cluster = catch_unwind(cluster).map_err(|reason| startup_failure(reason.as_ref()))?;
         let cloud = CloudProcess::start(&settings.cloud, cluster.dir(), &host)?;
+        let configurations =
+            ConfigurationTarget::start(&settings.cloud, cluster.dir(), &host).await?;
         let outside = CloudConfig {
             url: cloud.url().to_owned(),
             // The released build does not support Terraform providers.
@@ -203,6 +207,7 @@ impl Run {
             outside,
             plugins,
             openstack,
+            configurations,
             client,
             histories: Vec::new(),
             past_histories: Vec::new(),
@@ -247,8 +252,11 @@ impl Run {
             Some(_) => self
                 .histories
                 .push(Arc::new(Mutex::new(StackHistory::new(LARGE)))),
-            // The released build may not support the OpenStack resource types.
-            None => tasks.extend(self.load_openstack(pacer)?),
+            // The released build supports neither configurations nor all OpenStack types.
+            None => {
+                tasks.extend(self.load_openstack(pacer)?);
+                tasks.extend(self.load_configurations(pacer)?);
+            }
         }
         Ok(tasks)
     }

@@ -257,3 +257,23 @@ resources:
         "{output}"
     );
 }
+
+#[test]
+fn keystone_users_cannot_plan_or_apply_terraform_configurations() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    fs::create_dir(cluster.dir().join("app")).expect("a directory");
+    let source = "resource \"terraform_data\" \"a\" {}\n";
+    fs::write(cluster.dir().join("app/main.tf"), source).expect("a file");
+    for name in ["demo", "admin"] {
+        let user = KeystoneUser::log_in(&cloud, name, cluster.members[0].address());
+        let token = vec![("ANNEAL_TOKEN".to_owned(), user.token.clone())];
+        let anneal = cluster.anneal().with_variables(token);
+        for command in [&["plan"][..], &["apply", "--yes"]] {
+            let refused = anneal.run(&[command, &["./app", "--namespace", &user.project]].concat());
+            assert_ne!(refused.code, 0, "{refused:#?}");
+            let reason = "requires a token issued by this cluster";
+            assert!(refused.err.contains(reason), "{refused:#?}");
+        }
+    }
+}

@@ -1,6 +1,6 @@
 //! Tests plans in a cluster whose feature level does not support consent yet.
 
-use anneal_client::{PlanOptions, StackName, Submission};
+use anneal_client::{ConfigurationRequest, PlanOptions, StackName, Submission, Text, v1};
 use anneal_node::Config;
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_test_support::eventually_async;
@@ -70,4 +70,15 @@ async fn rollback_and_deletion_are_planned_and_applied() {
     })
     .await;
     assert_eq!(fixture.cloud.take_effects(), ["delete disk"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn terraform_configuration_is_rejected_with_advice_to_upgrade() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = old_cluster(&directory).await;
+    let stack = StackName::new("configuration");
+    let mut request = ConfigurationRequest::new(&stack, v1::Configuration::default());
+    request.files = vec![Text::new("main.tf", r#"resource "terraform_data" "a" {}"#)];
+    let (_, message) = rejection(fixture.server.client.plan_configuration(&request).await);
+    assert!(message.contains("anneal cluster upgrade"), "{message}");
 }
