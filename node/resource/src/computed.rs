@@ -197,7 +197,7 @@ impl ConfigSources<'_> {
         };
         merge_config(&mut prepared.config, &hidden);
         if let Some(body) = &prepared.expression {
-            let lookup = SourceLookup::new(self, dependents);
+            let lookup = SourceLookup::new(self, dependents).for_secrets();
             evaluate(self.evaluator, body, &lookup)?;
             lookup.check_known()?;
             let (values, data_sources) = lookup.into_found();

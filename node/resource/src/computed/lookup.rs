@@ -20,6 +20,8 @@ pub(super) struct SourceLookup<'a> {
     sources: &'a ConfigSources<'a>,
     /// The instances whose dependencies take precedence over the current instances, in order.
     dependents: &'a [InstanceId],
+    /// Whether the caller reads the data sources again, so that their planned results do not matter.
+    rereads: bool,
     values: RefCell<SourceValues>,
     /// The data sources whose stored results were read.
     data_sources: RefCell<BTreeMap<String, InstanceId>>,
@@ -32,9 +34,19 @@ impl<'a> SourceLookup<'a> {
         Self {
             sources,
             dependents,
+            rereads: false,
             values: RefCell::default(),
             data_sources: RefCell::default(),
             unknown: RefCell::default(),
+        }
+    }
+
+    /// Returns a lookup for secret expressions. A data source whose new result is unknown resolves
+    /// to its stored result, which the caller must renew.
+    pub(super) fn for_secrets(self) -> Self {
+        Self {
+            rereads: true,
+            ..self
         }
     }
 
@@ -49,7 +61,15 @@ impl<'a> SourceLookup<'a> {
 
     fn find(&self, resource: &str, attribute: Option<&str>) -> Option<KnownValue> {
         let new = (self.sources.new_values).and_then(|it| it.new_value(resource, attribute));
-        let Some(found) = new.unwrap_or_else(|| self.stored(resource, attribute)) else {
+        let is_data_source = || self.data_sources.borrow().contains_key(resource);
+        let found = match new {
+            None => self.stored(resource, attribute),
+            Some(None) if self.rereads => {
+                (self.stored(resource, attribute)).filter(|_| is_data_source())
+            }
+            Some(new) => new,
+        };
+        let Some(found) = found else {
             (self.unknown.borrow_mut()).get_or_insert_with(|| resource.to_owned());
             return None;
         };
