@@ -13,4 +13,5 @@ mod planning;
 mod providers;
 mod provisioners;
 mod remote_state;
+mod templates;
 mod transient;
