@@ -15,8 +15,7 @@ use super::instances::Instance;
 pub(super) const BARRIER: &str = ":barrier";
 
 /// Maximum number of edges between the instances of two blocks. Above the limit, a barrier takes
-/// their place. Direct edges are preferred, because only they order the deletion of a removed
-/// dependent before the replacement of its dependency.
+/// their place.
 const MAX_DIRECT_EDGES: usize = 10_000;
 
 pub(super) struct Dependencies<'a> {

@@ -9,6 +9,7 @@ mod expressions;
 mod lifecycle;
 mod messages;
 mod moving;
+mod order;
 mod planning;
 mod providers;
 mod provisioners;

@@ -1,0 +1,154 @@
+//! The order of the actions in an apply, and the absence of actions that its plan does not show.
+
+use anneal_test_configurations::Project;
+
+use crate::lifecycle::{applied, assert_applies, thing};
+
+const CREATE_FIRST: &str = "lifecycle { create_before_destroy = true }";
+
+/// Makes the provider fail an `operation` until `../fault` is removed.
+fn fault(project: &Project, operation: &str) -> String {
+    project.write("../fault", "");
+    let file = project.path("../fault");
+    format!("fault = \"fail_before@{operation}\"\nwhile_file = {file:?}")
+}
+
+fn clear_fault(project: &Project) {
+    std::fs::remove_file(project.path("../fault")).unwrap();
+}
+
+/// Applies `blocks` to a project without objects, and discards the record of the creates.
+fn apply_initial(project: &Project, blocks: &[String]) {
+    project.write("main.tf", &blocks.concat());
+    project.apply();
+    project.cloud.take_changes();
+}
+
+#[test]
+fn removed_create_before_destroy_object_outlives_the_replacement_of_its_dependent() {
+    let project = applied(&[
+        thing("a", CREATE_FIRST),
+        thing("b", "place = rehearsal_thing.a.id"),
+    ]);
+    let replacement = format!("place = \"x\"\n{}", fault(&project, "create"));
+    project.write("main.tf", &thing("b", &replacement));
+    project.fails(&["apply", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), ["delete b"]);
+    clear_fault(&project);
+    project.apply();
+    assert_eq!(project.cloud.names(), ["b"]);
+}
+
+#[test]
+fn replacements_that_depends_on_links_delete_the_dependent_first() {
+    let project = applied(&[
+        thing("a", "place = \"x\""),
+        thing("b", "place = \"y\"\ndepends_on = [rehearsal_thing.a]"),
+    ]);
+    project.edit("\"x\"", "\"xx\"");
+    project.edit("\"y\"", "\"yy\"");
+    let changes = ["delete b", "delete a", "create a", "create b"];
+    assert_applies(&project, &[], &changes);
+}
+
+#[test]
+fn replacements_that_an_updated_object_links_delete_the_dependent_first() {
+    let project = applied(&[
+        thing("a", "place = \"x\""),
+        thing("b", "refs = [rehearsal_thing.a.id]"),
+        thing("c", "place = \"y\"\nrefs = [rehearsal_thing.b.id]"),
+    ]);
+    project.edit("\"x\"", "\"xx\"");
+    project.edit("\"y\"", "\"yy\"");
+    let changes = ["delete c", "delete a", "create a", "update b", "create c"];
+    assert_applies(&project, &[], &changes);
+}
+
+#[test]
+fn removed_dependent_is_deleted_before_its_dependency_changes() {
+    let project = applied(&[
+        thing("a", "value = 1"),
+        thing("b", "refs = [rehearsal_thing.a.id]"),
+        thing("c", "refs = [rehearsal_thing.b.id]"),
+    ]);
+    let blocks = [
+        thing("a", "value = 2"),
+        thing("c", "refs = [rehearsal_thing.a.id]"),
+    ];
+    project.write("main.tf", &blocks.concat());
+    assert_applies(&project, &[], &["delete b", "update a", "update c"]);
+}
+
+#[test]
+fn reverting_the_files_keeps_the_objects_that_wait_for_a_failed_deletion() {
+    let project = applied(&[]);
+    let dependent = format!(
+        "place = rehearsal_thing.a.id\n{}",
+        fault(&project, "delete")
+    );
+    apply_initial(
+        &project,
+        &[thing("a", "place = \"x\""), thing("b", &dependent)],
+    );
+    project.edit("\"x\"", "\"y\"");
+    project.fails(&["apply", "--yes"]);
+    project.edit("\"y\"", "\"x\"");
+    assert_eq!(project.actions(&[]), [""; 0]);
+    assert_applies(&project, &[], &[]);
+}
+
+#[test]
+fn restoring_a_block_ends_its_failed_deletion() {
+    let project = applied(&[]);
+    let body = fault(&project, "delete");
+    apply_initial(&project, &[thing("a", &body), thing("kept", "")]);
+    project.write("main.tf", &thing("kept", ""));
+    project.fails(&["apply", "--yes"]);
+    let protected = body + "\nlifecycle { prevent_destroy = true }";
+    project.write("a.tf", &thing("a", &protected));
+    assert_eq!(project.actions(&[]), [""; 0]);
+    project.apply();
+    clear_fault(&project);
+    assert_applies(&project, &[], &[]);
+    assert_eq!(project.cloud.names(), ["a", "kept"]);
+}
+
+#[test]
+fn reverting_a_replacement_ends_its_failed_deletion() {
+    let project = applied(&[]);
+    let body = format!("place = \"x\"\n{}", fault(&project, "delete"));
+    apply_initial(&project, &[thing("a", &body)]);
+    project.edit("\"x\"", "\"y\"");
+    project.fails(&["apply", "--yes"]);
+    project.edit("\"y\"", "\"x\"");
+    assert_eq!(project.actions(&[]), [""; 0]);
+    assert_applies(&project, &[], &[]);
+}
+
+#[test]
+fn target_leaves_its_dependents_to_the_next_plan() {
+    let project = applied(&[
+        thing("a", "value = 1"),
+        thing("b", "value = rehearsal_thing.a.value"),
+        thing("c", "value = 5"),
+    ]);
+    project.edit("value = 1", "value = 2");
+    project.edit("value = 5", "value = 6");
+    for name in ["a", "c"] {
+        project.ok(&["apply", "--yes", &format!("-target=rehearsal_thing.{name}")]);
+        assert_eq!(project.cloud.take_changes(), [format!("update {name}")]);
+    }
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.b: update"]);
+    assert_applies(&project, &[], &["update b"]);
+}
+
+#[test]
+fn failed_replacement_does_not_recreate_the_old_object() {
+    let project = applied(&[thing("a", "place = \"x\"")]);
+    let replacement = format!("place = \"y\"\n{}", fault(&project, "create"));
+    project.write("main.tf", &thing("a", &replacement));
+    project.fails(&["apply", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), ["delete a"]);
+    clear_fault(&project);
+    assert_applies(&project, &[], &["create a"]);
+}
