@@ -88,8 +88,10 @@ impl<'a> SourceStacks<'a> {
             },
         };
         self.mark_used(source, request)?;
+        // The result may be stored as a whole, so it must not carry secrets that nothing uses.
         let outputs = source.outputs().iter();
         let known = outputs.filter_map(|(name, output)| match output {
+            SourceOutput::Known(output) if output.is_sensitive && !source.is_used(name) => None,
             SourceOutput::Known(output) => Some((name.as_str().into(), typed(output)?)),
             SourceOutput::Withheld | SourceOutput::Unavailable(_) => None,
         });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_hcl_config::Module;
-use anneal_hcl_syntax::{Body, StepKind, Traversal, parse_file};
+use anneal_hcl_syntax::{Body, Ident, StepKind, Traversal, parse_file};
 
 const TYPE: &str = "terraform_remote_state";
 
@@ -20,28 +20,31 @@ impl Usage {
     pub(super) fn of(module: &Module, name: &str) -> Self {
         let mut usage = Self::default();
         for source in module.sources.iter().filter(|it| it.text().contains(TYPE)) {
-            usage.add_body(&parse_file(source).0, name);
+            usage.add_body(&parse_file(source).0, name, false);
         }
         usage
     }
 
-    fn add_body(&mut self, body: &Body, name: &str) {
+    /// `is_inside` is set within the data source's own block, where `self` refers to the result.
+    fn add_body(&mut self, body: &Body, name: &str, is_inside: bool) {
         let content = body.content(|_| None, &mut Vec::new());
-        let is_reference = |it: &&Traversal| {
-            it.root.as_str() == "data" && it.attr(0) == Some(TYPE) && it.attr(1) == Some(name)
+        let is_reference = |it: &&Traversal| match it.root.as_str() {
+            "data" => it.attr(0) == Some(TYPE) && it.attr(1) == Some(name),
+            root => root == "self" && is_inside,
         };
         for attribute in &content.attributes {
             let traversals = attribute.expr.traversals().into_iter();
             traversals.filter(is_reference).for_each(|it| self.add(it));
         }
         for block in &content.blocks {
-            self.add_body(&block.body, name);
+            let is_own = block.labels.iter().map(Ident::as_str).eq([TYPE, name]);
+            self.add_body(&block.body, name, is_inside || is_own);
         }
     }
 
     fn add(&mut self, traversal: &Traversal) {
-        // An instance key may come before the attribute.
-        let at = [2, 3]
+        // The attribute follows `self`, the data source's name, or an instance key.
+        let at = [0, 2, 3]
             .into_iter()
             .find(|at| traversal.attr(*at) == Some("outputs"));
         let output = at.and_then(|at| traversal.steps.get(at + 1));

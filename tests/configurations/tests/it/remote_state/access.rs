@@ -90,6 +90,8 @@ fn viewer_of_the_source_reads_only_outputs_that_are_not_sensitive() {
     for args in PLANS {
         text(&viewer, args, 0);
     }
+    let unused = project.plan_json(&[]).to_string();
+    assert!(!unused.contains(PASSWORD), "{unused}");
     viewer.ok(&["apply", "--yes", "../web.yaml", "--stack", "web"]);
     assert_contains(&text(&viewer, &["stack", "show", "web"], 0), "10.0.0.0/16");
 
