@@ -329,6 +329,7 @@ function changedSources(stack, language) {
         ? ` has new values for ${source.outputs.join(", ")}. `
         : " has new outputs. ",
   ]);
-  const command = `anneal apply ${language ? "" : "FILE "}--stack ${stack.name}`;
+  const namespace = stack.namespace === "default" ? "" : ` --namespace ${stack.namespace}`;
+  const command = `anneal apply ${language ? "" : "FILE "}--stack ${stack.name}${namespace}`;
   return [...changes, "To read the outputs again, run ", el("code", {}, command), "."];
 }

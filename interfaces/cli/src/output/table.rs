@@ -69,7 +69,10 @@ fn changed_sources(stack: &v1::Stack) -> String {
 
 /// Returns the command that brings a stack up to date with its sources.
 fn next_step(stack: &v1::Stack) -> String {
-    let name = &stack.name;
+    let name = match stack.namespace.as_str() {
+        "default" => stack.name.clone(),
+        namespace => format!("{} --namespace {namespace}", stack.name),
+    };
     let command = match stack.language.is_empty() {
         _ if stack.out_of_date.is_empty() => return String::new(),
         true => format!("run `anneal apply FILE --stack {name}` with the stack's template"),
