@@ -39,6 +39,9 @@ use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
 use crate::{document, load, state_import};
 
+const NO_REFRESH_NOTE: &str = "this plan relies on the last drift check instead of reading every \
+                               object.\nTo read them all, pass -refresh=true.";
+
 /// The `$program` of each provider.
 type Programs = BTreeMap<ProviderAddress, Json>;
 
@@ -150,6 +153,11 @@ impl Run<'_> {
         } else {
             let (inputs, mut notes) = (&options.variables, self.notes(&plan));
             notes.extend(sources_note.clone());
+            notes.extend(
+                record
+                    .trusts_observations
+                    .then(|| NO_REFRESH_NOTE.to_owned()),
+            );
             document = document::write(self.configuration, context, inputs, &plan, &notes)?;
         }
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;

@@ -229,6 +229,9 @@ fn recently_checked_objects_are_read_only_if_they_change() {
     };
     assert_eq!(reads(&[], &[]), None);
     assert_eq!(reads(&["--refresh"], &[]), Some(2));
+    let has_note = |args: &[&str]| project.ok(args).out.contains("the last drift check");
+    assert!(has_note(&["plan"]));
+    assert!(!has_note(&["plan", "--refresh"]));
     project.edit("value = 1", "value = 2");
     assert_eq!(reads(&[], &["rehearsal_thing.a: update"]), Some(1));
     let deletions = ["rehearsal_thing.a: delete", "rehearsal_thing.b: delete"];
