@@ -180,6 +180,10 @@ fn object_that_cannot_be_found_is_not_created_again() {
     let present = format!("--present={}", object["id"].as_str().unwrap());
     let anneal = cluster.anneal();
     anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
+    // The lost engine may have been assigned `c` together with `b`.
+    if anneal.run(&["apply", "--yes"]).code != 0 {
+        anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.c", "--absent"]);
+    }
     anneal.ok(&["apply", "--yes"]);
     changes.extend(cluster.project.cloud.take_changes());
     assert_eq!(changes, ADOPTION);
