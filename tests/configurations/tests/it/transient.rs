@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{Launch, MemberProcess};
 use serde_json::json;
 
 #[test]
@@ -227,13 +228,35 @@ fn saved_plan_takes_its_ephemeral_variables_again() {
 }
 
 #[test]
+fn engine_of_another_member_receives_the_ephemeral_variable() {
+    let mut project = with_password(PASSWORD);
+    let start = |directory: &str, join: Vec<String>, flags: &[&str]| {
+        let mut member = MemberProcess::start(Launch {
+            variables: project.variables(),
+            join,
+            ..Launch::new(project.path(directory)).with_flags(flags)
+        });
+        member.wait_until_serving();
+        member
+    };
+    let leader = start("../member", Vec::new(), &["--capacity", "0"]);
+    let _follower = start("../follower", vec![leader.address().to_owned()], &[]);
+    project.member = Some(leader);
+    project.ok(&APPLY_WITH_PASSWORD);
+    assert_eq!(project.output("length"), 7);
+    assert_not_stored(&project, "hunter2");
+    assert!(!contains(&project.path("../follower"), "hunter2"));
+}
+
+#[test]
 fn lost_variable_stops_a_repair_until_the_next_apply() {
     let project = with_password(PASSWORD);
     project.ok(&[&APPLY_WITH_PASSWORD[..], &["--drift", "heal"]].concat());
     project.cloud.remove("a");
-    let check = project.anneal().run(&["stack", "check", ROOT]);
-    let shown = project.anneal().run(&["stack", "show", ROOT]);
-    let text = format!("{check:?} {shown:?}");
+    project.anneal().run(&["stack", "check", ROOT]);
+    let text = project
+        .ok(&["resource", "show", ROOT, "rehearsal_thing.a"])
+        .out;
     assert!(text.contains("`password` is no longer in memory"), "{text}");
     assert!(project.cloud.names().is_empty());
     project.ok(&APPLY_WITH_PASSWORD);
