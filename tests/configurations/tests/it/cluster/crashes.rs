@@ -127,11 +127,13 @@ fn killing_the_leader_repeats_no_change() {
 
 #[test]
 fn killing_the_executing_member_repeats_no_change() {
-    crash_in_each_phase(|cluster, _, verb| {
+    crash_in_each_phase(|cluster, stalled, verb| {
         let executor = cluster.executor();
         let is_leader_too = verb == "destroy";
         cluster.make_leader((executor + usize::from(!is_leader_too)) % MEMBERS);
         cluster.kill(executor);
+        // The command fails while the host has no engine, but the cluster resumes by itself.
+        stalled.kill_command();
         cluster.restart(executor);
     });
 }
