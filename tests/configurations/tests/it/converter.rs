@@ -14,6 +14,9 @@ fn move_out(project: &Project, flags: &[&str]) {
     project.ok(&[&export[..], &[STATE]].concat());
     project.ok(&["stack", "abandon", "app", "--wait=60s"]);
     project.cloud.take_changes();
+    // The mirror has the test provider only under the name that OpenTofu records.
+    let state = project.read(STATE);
+    project.write(STATE, &state.replace("terraform.io", "opentofu.org"));
 }
 
 fn moved_out(source: &str) -> Project {
@@ -62,10 +65,7 @@ fn null_argument_is_omitted_although_the_state_has_a_value() {
           port { number = 80 }
         }"#,
     );
-    assert_contains(
-        &project.read(STATE),
-        &["\"comment\": \"", "\"protocol\": \""],
-    );
+    assert_contains(&project.read(STATE), &["\"comment\":\"", "\"protocol\":\""]);
     let (template, _) = import(&project);
     assert!(
         template.ends_with("properties:name:logsport:-number:80"),
