@@ -463,10 +463,28 @@ impl Resource<'_> {
             prior: object.state.clone(),
             config: null().clone(),
         };
-        self.check_deleted(&self.apply(key, &planned).await?)?;
+        let response = self.apply(key, &planned).await?;
+        self.check_refused(object, &response).await?;
+        self.check_deleted(&response)?;
         // The stored response can be dropped: if the report is lost, repeating the delete is safe.
         self.session.acknowledge(key).await;
         Ok(Applied::Deleted)
+    }
+
+    /// Returns a definite failure if the provider rejected a configuration's deletion and the object
+    /// still exists. The attempt then counts towards the limit, and a plan can end the deletion.
+    async fn check_refused(
+        &self,
+        object: &ExistingObject,
+        response: &ApplyResourceChangeResponse,
+    ) -> Result<(), Failure> {
+        let Some(error) = error_summary(&response.diagnostics).filter(|_| self.is_hcl) else {
+            return Ok(());
+        };
+        match self.refresh(object).await {
+            Ok(Some(_)) => Err(provider_failure(self.provider(), &error)),
+            Ok(None) | Err(_) => Ok(()),
+        }
     }
 
     async fn apply(
