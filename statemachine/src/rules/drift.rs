@@ -9,8 +9,15 @@ use crate::row::{ObservedState, ReportedDrift};
 use crate::state::State;
 
 /// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
+///
+/// The drift of an instance that the stack's last plan skipped is only reported, because a repair
+/// would also write inputs that no plan has shown.
 pub(crate) fn drift_policy(state: &State, id: InstanceId) -> DriftPolicy {
     let resource = state.resource(state.instance(id).row.resource);
+    let plan = state.stack(resource.row.stack).row.consent.plan.as_ref();
+    if plan.is_some_and(|plan| plan.skipped.binary_search(&id).is_ok()) {
+        return DriftPolicy::Report;
+    }
     let of_policy = |policy: &Policy| {
         policy
             .drift
