@@ -110,6 +110,8 @@ impl<'a> Writer<'a> {
             },
             Origin::Text(pieces) => return self.text(path, traced, pieces, is_secret),
             Origin::Computed(addresses) => addresses.iter().for_each(|it| self.copy(it)),
+            // The keys and the length of a sensitive collection are secret too.
+            Origin::Parts(_) if traced.value.marks().sensitive => self.copy_sources(traced),
             Origin::Parts(_) => return self.parts(path, traced, shape, is_secret),
             Origin::Constant => {}
         }
@@ -156,6 +158,17 @@ impl<'a> Writer<'a> {
     fn copy(&mut self, address: &str) {
         let target = self.targets.get(address);
         self.copied.extend(target.map(|(at, _)| at));
+    }
+
+    fn copy_sources(&mut self, traced: &Traced) {
+        match &traced.origin {
+            Origin::Reference(address, _) => self.copy(address),
+            Origin::Computed(addresses) => addresses.iter().for_each(|it| self.copy(it)),
+            Origin::Text(parts) | Origin::Parts(parts) => {
+                parts.iter().for_each(|it| self.copy_sources(it));
+            }
+            Origin::Constant => {}
+        }
     }
 
     /// Returns `None` if the template must not refer to the attribute.

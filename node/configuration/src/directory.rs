@@ -9,7 +9,7 @@
 //!     staged/UPLOAD/  the changes to apply/ of a submitted plan, until the plan is committed
 //!     apply/          used by engines
 //!     manifest.json   the upload that apply/ contains, and the stack that owns apply/
-//!     destroyed.json  the stack whose deletion allows the removal of these files
+//!     destroyed.json  the stack whose destroy was requested; its events decide on the removal
 //!     lock            held during a plan
 //! ```
 //!
@@ -145,7 +145,7 @@ impl<'a> WorkingDirectory<'a> {
         }))
     }
 
-    /// Allows the removal of the uploaded and the generated files once the stack is deleted.
+    /// Makes the cleanup examine the directory once the stack is deleted.
     pub(crate) fn mark_destroyed(&self) -> Result<(), SubmitError> {
         let marked = self.copies.as_ref().map_or(Ok(()), Copies::mark_destroyed);
         marked.map_err(disk_error)

@@ -5,6 +5,11 @@ use std::{io, sync::Arc, time::Duration};
 use anneal_configuration::WorkingDirectories;
 use anneal_provider::default_host_dir;
 use anneal_runtime::execute::PrepareHost;
+use anneal_statemachine::{
+    event::{Event, EventKind},
+    id::StackId,
+    message::Message,
+};
 use anneal_store::replica::Replica;
 use tokio::{
     task::spawn_blocking,
@@ -16,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 const MIN_CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
 /// Time between two cleanups while the log does not grow.
 const MAX_CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
+/// Number of a deleted stack's events that are held in memory at a time.
+const PAGE_EVENTS: usize = 1024;
 
 fn directories(replica: &Replica) -> WorkingDirectories {
     WorkingDirectories::new(&default_host_dir(), &replica.addressee().cluster_id)
@@ -65,5 +72,38 @@ async fn clean_up(replica: &Replica) -> io::Result<bool> {
         return Ok(true);
     }
     let replica = replica.clone();
-    spawn_blocking(move || cleanup.run(&replica)).await?
+    spawn_blocking(move || cleanup.run(&replica, &|id| was_destroyed(&replica, StackId(id))))
+        .await?
+}
+
+/// Returns whether the events prove that the stack was deleted and never left an object behind. Such
+/// an object may be a file in the working directory. An incomplete history proves nothing.
+fn was_destroyed(replica: &Replica, stack: StackId) -> io::Result<bool> {
+    replica.read_then(
+        |_| (),
+        |(), rows| {
+            let mut page = rows.events(Some(stack), (0, 0), PAGE_EVENTS)?;
+            // A stack's id is the index of the log entry that created the stack.
+            if page.first().is_none_or(|first| first.index != stack.0) {
+                return Ok(false);
+            }
+            let mut is_deleted = false;
+            while let Some(after) = page.last().map(|last| (last.index, last.ordinal)) {
+                if page.iter().any(leaves_objects) {
+                    return Ok(false);
+                }
+                is_deleted |= page.iter().any(|event| event.kind == EventKind::Deleted);
+                page = rows.events(Some(stack), after, PAGE_EVENTS)?;
+            }
+            Ok(is_deleted)
+        },
+    )
+}
+
+fn leaves_objects(event: &Event) -> bool {
+    match event.kind {
+        EventKind::Forgotten => true,
+        EventKind::Deleting => !matches!(event.message(), Message::Deleting),
+        _ => false,
+    }
 }

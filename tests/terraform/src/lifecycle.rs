@@ -371,6 +371,7 @@ impl Provider {
         let mut diagnostics = Vec::new();
         match fault {
             Some(Fault::CrashAfter) => crash(),
+            Some(Fault::Hang) if operation == Operation::Delete => wait(&prior).await,
             Some(Fault::Hang) => wait(&state).await,
             Some(Fault::FailAfter) => {
                 diagnostics = error_diagnostic("rehearsed: it was done", None)

@@ -161,8 +161,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Allows the removal of the files once `stack` no longer exists. An abandoned stack gets no
-    /// such permission, because generated files may be among its objects.
+    /// Makes the cleanup examine the directory once `stack` no longer exists. The marker does not
+    /// permit a removal, because the destroy may still be rejected or followed by an abandon.
     pub(super) fn mark_destroyed(&self, stack: &StackKey) -> io::Result<()> {
         let Some(_lock) = tree::if_exists(self.lock_files())? else {
             return Ok(());

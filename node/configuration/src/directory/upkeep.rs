@@ -19,6 +19,9 @@ const MAX_PLAIN_NAME_BYTES: usize = 100;
 /// How long the files of a preview or of an uncommitted apply are kept. A commit takes seconds.
 const UNUSED_FILES_TTL: Duration = Duration::from_secs(3600);
 
+/// Returns whether the stack with the given id was deleted without leaving any object behind.
+type WasDestroyed<'a> = &'a dyn Fn(u64) -> io::Result<bool>;
+
 /// The working directories of a cluster's stacks on this host.
 pub struct WorkingDirectories {
     top: PathBuf,
@@ -98,15 +101,20 @@ impl Cleanup {
     }
 
     /// Removes the obsolete files. `stacks` must include all changes that were committed before the
-    /// scan. Returns whether a running plan has postponed a removal.
+    /// scan. A deleted stack's files are removed only if `was_destroyed` returns `true` for its id.
+    /// Returns whether a running plan has postponed a removal.
     ///
     /// # Errors
     ///
     /// Returns the first error, after all directories have been tried.
-    pub fn run(self, stacks: &dyn StackReader) -> io::Result<bool> {
+    pub fn run(
+        self,
+        stacks: &dyn StackReader,
+        was_destroyed: WasDestroyed<'_>,
+    ) -> io::Result<bool> {
         let results = self.candidates.iter().map(|candidate| {
             candidate.resolve_staged(stacks)?;
-            candidate.remove(stacks)
+            candidate.remove(stacks, was_destroyed)
         });
         let results: Vec<_> = results.collect();
         let mut is_postponed = false;
@@ -133,7 +141,11 @@ impl Candidate {
     }
 
     /// Removes only the entries that Anneal creates. Returns `true` if a plan is running.
-    fn remove(&self, stacks: &dyn StackReader) -> io::Result<bool> {
+    fn remove(
+        &self,
+        stacks: &dyn StackReader,
+        was_destroyed: WasDestroyed<'_>,
+    ) -> io::Result<bool> {
         let storage = &self.storage;
         let exists = |key: &StackKey| {
             let current = stacks.stack(&key.namespace, &key.name);
@@ -143,6 +155,10 @@ impl Candidate {
         if destroyed.is_none() && !is_expired(&storage.path(LOCK)) {
             return Ok(false);
         }
+        let is_obsolete = match destroyed {
+            Some(stack) => was_destroyed(stack.id)?,
+            None => false,
+        };
         let plan_lock = File::open(storage.path(LOCK))?;
         match plan_lock.try_lock() {
             Ok(()) if storage.is_lock_file(&plan_lock)? => {}
@@ -151,7 +167,7 @@ impl Candidate {
         }
         let _lock = storage.lock_files()?;
         if let Some(destroyed) = destroyed {
-            if storage.manifest()?.is_some_and(|it| it.stack == *destroyed) {
+            if is_obsolete && storage.manifest()?.is_some_and(|it| it.stack == *destroyed) {
                 tree::remove(&storage.path(APPLY))?;
                 tree::remove(&storage.path(MANIFEST))?;
             }

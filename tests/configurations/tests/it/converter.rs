@@ -144,6 +144,32 @@ fn secrets_become_references_or_hidden_parameters() {
 }
 
 #[test]
+fn keys_of_a_sensitive_map_stay_out_of_the_template() {
+    let project = moved_out(
+        r#"variable "tags" {
+          default   = { hunter_key = "hunter_value" }
+          sensitive = true
+        }
+        resource "rehearsal_thing" "db" {
+          name = "db"
+        }
+        resource "rehearsal_thing" "user" {
+          name = "user"
+          tags = merge(var.tags, { db = rehearsal_thing.db.id })
+        }"#,
+    );
+    let (template, notes) = import(&project);
+    assert!(!template.contains("hunter"), "{template}");
+    assert!(!notes.contains("hunter"), "{notes}");
+    assert_contains(&template, &["tags:get_param:user_tags", "depends_on:-db"]);
+    assert_contains(
+        &notes,
+        &["tags of rehearsal_thing.user keeps its current value"],
+    );
+    assert_contains(&project.read("moved.secrets.yaml"), &["hunter_key"]);
+}
+
+#[test]
 fn references_in_strings_follow_their_target() {
     let project = moved_out(
         r#"resource "rehearsal_thing" "topic" {

@@ -175,6 +175,17 @@ fn only_the_accepted_one_of_two_plans_changes_the_directory() {
     assert_eq!(log(&cluster), format!("one\n{accepted}"));
 }
 
+/// Waits until the cleanup on host 0 has examined the marker of a destroy, and asserts that the
+/// generated file still exists.
+fn assert_kept_by_cleanup(directory: &std::path::Path) {
+    let stack = directory.ancestors().find(|it| it.join("lock").exists());
+    let marker = stack.expect("the directory exists").join("destroyed.json");
+    eventually("the cleanup has run", TEST_TIMEOUT, || {
+        (!marker.exists()).then_some(()).ok_or(String::new())
+    });
+    assert!(directory.join("log.txt").exists());
+}
+
 #[test]
 fn directory_of_an_abandoned_stack_is_kept() {
     let cluster = pinned_to_follower();
@@ -189,4 +200,34 @@ fn directory_of_an_abandoned_stack_is_kept() {
     anneal.ok(&["stack", "delete", "other", "--wait"]);
     wait_until_removed(other.out.as_ref());
     assert!(abandoned.join("log.txt").exists());
+}
+
+#[test]
+fn directory_is_kept_if_an_unfinished_destroy_is_abandoned_while_its_host_is_down() {
+    let mut cluster = pinned_to_follower();
+    let abandoned = directory(&cluster);
+    let anneal = cluster.anneal();
+    anneal.ok(&["cluster", "drain", cluster.members[0].address()]);
+    cluster.submit("destroy");
+    cluster.kill(0);
+    anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
+    anneal.ok(&["cluster", "undrain", cluster.members[0].address()]);
+    cluster.restart(0);
+    assert_kept_by_cleanup(&abandoned);
+}
+
+#[test]
+fn directory_is_kept_if_the_destroyed_stack_has_forgotten_an_object() {
+    let cluster = pinned_to_follower();
+    let kept = directory(&cluster);
+    let source = cluster.project.read("main.tf");
+    let rest = &source[source.find("resource \"terraform_data\" \"b\"").unwrap()..];
+    let removed =
+        "removed {\n  from = terraform_data.a\n  lifecycle {\n    destroy = false\n  }\n}";
+    cluster
+        .project
+        .write("main.tf", &format!("{removed}\n{rest}"));
+    assert_eq!(apply(&cluster), kept);
+    cluster.anneal().ok(&["destroy", "--yes"]);
+    assert_kept_by_cleanup(&kept);
 }
