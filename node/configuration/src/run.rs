@@ -102,6 +102,7 @@ impl Run<'_> {
 
         let (state, plugins, programs) = self.start(&loaded.config, &host, stored)?;
         diagnostics.extend_from_slice(plugins.warnings());
+        diagnostics.extend(stored.unknown_deletions());
         let no_results = Results::new();
         let apply_root = &self.directory.apply_root;
         let sources =

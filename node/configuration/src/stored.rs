@@ -45,6 +45,18 @@ impl<'a> Stored<'a> {
         instances.filter_map(|instance| Some((managed_address(&instance.name)?, *instance)))
     }
 
+    /// Returns a warning for each object whose deletion continues whatever the plan shows.
+    pub(crate) fn unknown_deletions(&self) -> impl Iterator<Item = Diagnostic> {
+        let unknown = self.managed().filter(|it| it.1.is_deletion_unknown);
+        unknown.map(|(address, _)| {
+            Diagnostic::warning(format!(
+                "no plan can cancel the deletion of {address}, because the outcome of the last \
+                 attempt is unknown: Anneal retries unless the stack is paused, and rejects an \
+                 apply that declares the object in the meantime"
+            ))
+        })
+    }
+
     /// Returns the objects, without their types, and the outputs. A create that has not returned
     /// an object is left out, so that the plan shows the create again.
     pub(crate) fn state(&self) -> Result<State, Diagnostic> {

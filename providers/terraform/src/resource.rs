@@ -471,8 +471,11 @@ impl Resource<'_> {
         Ok(Applied::Deleted)
     }
 
-    /// Returns a definite failure if the provider rejected a configuration's deletion and the object
-    /// still exists. The attempt then counts towards the limit, and a plan can end the deletion.
+    /// Returns a definite failure if the provider rejected a configuration's deletion, unless the
+    /// object is gone. The attempt then counts towards the limit, and a plan can end the deletion.
+    ///
+    /// An object that cannot be read, as during an outage, counts as existing. This is safe because
+    /// the call has returned, and both a retry and a plan's refresh handle a missing object.
     async fn check_refused(
         &self,
         object: &ExistingObject,
@@ -482,8 +485,8 @@ impl Resource<'_> {
             return Ok(());
         };
         match self.refresh(object).await {
-            Ok(Some(_)) => Err(provider_failure(self.provider(), &error)),
-            Ok(None) | Err(_) => Ok(()),
+            Ok(Some(_)) | Err(_) => Err(provider_failure(self.provider(), &error)),
+            Ok(None) => Ok(()),
         }
     }
 

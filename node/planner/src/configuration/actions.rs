@@ -177,6 +177,37 @@ fn compare(
     )
 }
 
+/// Rejects a targeted plan that omits an object whose deletion is unfinished. The change would
+/// resume that deletion, even if the configuration declares the object again.
+///
+/// Deposed objects are exempt, because every plan lists them.
+pub(super) fn check_unfinished_deletions_are_targeted(
+    replica: &Replica,
+    stack: &StoredStack,
+    plan: &ConfigurationPlan,
+    difference: &Difference,
+) -> Result<(), SubmitError> {
+    let planned: HashSet<u64> = plan.instances.iter().filter_map(|it| it.instance).collect();
+    let set = difference.set.iter().filter(|it| it.definition.is_some());
+    let set: HashSet<&str> = set.map(|it| &*it.name).collect();
+    let is_targeted = |name: &str| {
+        !plan.retained.contains(name) && (set.contains(name) || stack.declared.contains(name))
+    };
+    let omitted = stack.instances.iter().find(|it| {
+        it.awaits_deletion
+            && !(it.is_deposed || planned.contains(&it.id) || is_targeted(&it.name))
+            && replica.read(|state| state.is_stateful(InstanceId(it.id)))
+    });
+    match omitted {
+        Some(instance) => Err(SubmitError::Argument(format!(
+            "the plan omits {}, whose deletion by an earlier apply is unfinished and would \
+             continue: add the address with -target, or plan without -target",
+            instance.name
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Rejects a difference that would delete a stateful object whose deletion the plan does not show.
 pub(super) fn check_deletions_are_planned(
     replica: &Replica,

@@ -98,6 +98,10 @@ pub struct StoredInstance {
     pub is_deposed: bool,
     /// Whether the create failed partway, or an operator marked the object for replacement.
     pub is_tainted: bool,
+    /// Whether an earlier revision has removed the resource or is replacing the object.
+    pub awaits_deletion: bool,
+    /// Whether a call to delete the object has an unknown outcome. No plan can end such a deletion.
+    pub is_deletion_unknown: bool,
     /// Whether the instance matches its definition, and no action is pending or running.
     pub is_settled: bool,
     pub drift: Option<RecordedDrift>,

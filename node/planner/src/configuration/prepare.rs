@@ -13,7 +13,9 @@ use anneal_store::replica::Replica;
 use super::{
     ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, InstanceAction, Purpose,
     StoredStack,
-    actions::{check_deletions_are_planned, planned_actions},
+    actions::{
+        check_deletions_are_planned, check_unfinished_deletions_are_targeted, planned_actions,
+    },
     declare::Declarer,
     planning_host, stored,
 };
@@ -110,6 +112,11 @@ impl ConfigurationSources<'_> {
             check_protection(current, &header.name, &plan, deletes_stack)?;
         }
         let difference = self.difference(&mut plan, stored, options)?;
+        let settings = header.configuration.as_ref();
+        let is_targeted = settings.is_some_and(|it| !it.targets.is_empty());
+        if let Some(stack) = stack.as_ref().filter(|_| is_targeted) {
+            check_unfinished_deletions_are_targeted(replica, stack, &plan, &difference)?;
+        }
         stage::check(&difference)?;
         Ok(PreparedConfiguration {
             plan,

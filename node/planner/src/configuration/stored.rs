@@ -6,7 +6,7 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{InstanceId, Text},
-    row::{InstanceRow, ReportedDrift},
+    row::{InstanceRow, ObservedState, ReportedDrift},
     view::{Phase, ResourceView},
 };
 use anneal_store::replica::{Replica, Rows};
@@ -115,6 +115,11 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 || row.consent.failed_create
                 || is_marked
                 || (row.delete_begun && !is_deposed && !row.is_restorable_by_plan()),
+            awaits_deletion: resource.desired.is_none_or(|it| it.definition.is_none())
+                || resource.current.is_none_or(|it| it.id != view.id)
+                || row.delete_begun
+                || row.drift == Some(ReportedDrift::Replaced),
+            is_deletion_unknown: row.delete_begun && row.observed == ObservedState::Unknown,
             is_settled: !is_deposed && resource.phase == Some(Phase::Settled),
             drift: match row.drift {
                 Some(ReportedDrift::Vanished) => Some(RecordedDrift::Vanished),

@@ -292,7 +292,7 @@ fn start_hanging_apply() -> (Project, Child) {
     (project, apply)
 }
 
-fn spawn_apply(project: &Project) -> Child {
+pub(crate) fn spawn_apply(project: &Project) -> Child {
     let mut command = project.anneal().command(&["apply", "--yes"]);
     command
         .stdin(Stdio::null())

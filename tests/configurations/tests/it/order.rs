@@ -1,8 +1,9 @@
 //! The order of the actions in an apply, and the absence of actions that its plan does not show.
 
-use anneal_test_configurations::Project;
+use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 
-use crate::lifecycle::{applied, assert_applies, thing};
+use crate::lifecycle::{applied, assert_applies, spawn_apply, thing};
 
 const CREATE_FIRST: &str = "lifecycle { create_before_destroy = true }";
 
@@ -114,6 +115,59 @@ fn restoring_a_block_ends_its_failed_deletion() {
 }
 
 #[test]
+fn restoring_a_block_ends_a_deletion_that_failed_while_reads_failed_too() {
+    let project = applied(&[]);
+    let block = thing("a", &fault(&project, "delete"));
+    apply_initial(&project, &[block.clone(), thing("kept", "")]);
+    project.write("main.tf", &thing("kept", ""));
+    project.write("../mode", "defer_read");
+    project.fails(&["apply", "--yes", "-refresh=false"]);
+    project.write("../mode", "");
+    project.write("a.tf", &block);
+    assert_eq!(project.actions(&[]), [""; 0]);
+    project.apply();
+    clear_fault(&project);
+    assert_applies(&project, &[], &[]);
+    assert_eq!(project.cloud.names(), ["a", "kept"]);
+}
+
+#[test]
+fn plan_warns_that_a_deletion_with_an_unknown_outcome_continues() {
+    let project = applied(&[
+        thing("a", "fault = \"crash_before@delete\""),
+        thing("kept", ""),
+    ]);
+    project.write("main.tf", &thing("kept", ""));
+    let mut apply = spawn_apply(&project);
+    eventually("the plan has the warning", TEST_TIMEOUT, || {
+        let plan = project.anneal().run(&["plan"]);
+        let text = plan.out + &plan.err;
+        let has_warning = text.contains("no plan can cancel the deletion of rehearsal_thing.a");
+        has_warning.then_some(()).ok_or(text)
+    });
+    apply.kill().unwrap();
+    apply.wait().unwrap();
+}
+
+#[test]
+fn targeted_plan_must_include_an_unfinished_deletion() {
+    let project = applied(&[]);
+    let block = thing("a", &fault(&project, "delete"));
+    apply_initial(&project, &[block.clone(), thing("c", "value = 1")]);
+    project.write("main.tf", &thing("c", "value = 1"));
+    project.fails(&["apply", "--yes"]);
+    project.write("a.tf", &block);
+    project.edit("value = 1", "value = 2");
+    let target_c = "-target=rehearsal_thing.c";
+    let error = project.fails(&["apply", "--yes", target_c]);
+    assert!(error.contains("omits rehearsal_thing.a"), "{error}");
+    project.ok(&["apply", "--yes", target_c, "-target=rehearsal_thing.a"]);
+    clear_fault(&project);
+    assert_applies(&project, &[], &["update c"]);
+    assert_eq!(project.cloud.names(), ["a", "c"]);
+}
+
+#[test]
 fn reverting_a_replacement_ends_its_failed_deletion() {
     let project = applied(&[]);
     let body = format!("place = \"x\"\n{}", fault(&project, "delete"));
@@ -140,6 +194,26 @@ fn target_leaves_its_dependents_to_the_next_plan() {
     }
     assert_eq!(project.actions(&[]), ["rehearsal_thing.b: update"]);
     assert_applies(&project, &[], &["update b"]);
+}
+
+#[test]
+fn drift_of_a_skipped_dependent_is_not_healed_with_unreviewed_inputs() {
+    let project = applied(&[
+        thing("a", "value = 1"),
+        thing("b", "value = rehearsal_thing.a.value"),
+    ]);
+    project.ok(&["apply", "--yes", "--drift", "heal"]);
+    project.edit("value = 1", "value = 2");
+    let targeted = ["apply", "--yes", "-target=rehearsal_thing.a"];
+    project.ok(&targeted);
+    project.cloud.set_value("b", 9);
+    let check = project.anneal().run(&["stack", "check", ROOT]);
+    assert!(check.out.contains("rehearsal_thing.b"), "{check:#?}");
+    // An apply waits for any repair that the check has started.
+    project.ok(&targeted);
+    assert_eq!(project.cloud.take_changes(), ["update a"]);
+    assert_applies(&project, &[], &["update b"]);
+    assert_eq!(project.cloud.object("b")["value"], 2);
 }
 
 #[test]
