@@ -4,6 +4,7 @@
 //! [`PreparedConfig::resolve`] then reads the data sources behind its secrets again, because their
 //! stored results may have expired. Neither step writes to the log.
 
+mod location;
 mod lookup;
 mod renew;
 
@@ -20,6 +21,7 @@ use serde_json::Value as Json;
 
 use crate::config::hidden_texts;
 use crate::secrets::texts_at;
+pub use location::AppliedLocation;
 use lookup::SourceLookup;
 use renew::DataSourceRead;
 pub use renew::PreparedConfig;
@@ -68,7 +70,8 @@ pub struct ConfigSources<'a> {
     pub stack: StackId,
     pub parameters: &'a ParameterValues,
     /// The instance whose existing object the call is for. References then resolve to the instances
-    /// that the object was applied with, such as a replaced cluster, instead of the current ones.
+    /// that the object was applied with, such as a replaced cluster, instead of the current ones,
+    /// and the object's [`AppliedLocation`] takes precedence over their values.
     pub applied_to: Option<InstanceId>,
     pub new_values: Option<&'a dyn NewValues>,
 }
@@ -94,12 +97,6 @@ impl PublicConfig {
         (LOCATION_POINTERS.iter()).all(|pointer| self.is_known_at(pointer))
     }
 
-    /// Returns whether an expression selects the objects' location.
-    pub fn has_computed_location(&self) -> bool {
-        let is_computed = |it: &&str| self.computed.pointer(it).is_some() || !self.is_known_at(it);
-        LOCATION_POINTERS.iter().any(is_computed)
-    }
-
     /// Returns whether `other` certainly selects another location. Keys that are constant in both
     /// configurations are left to the provider, and so are keys that only one of them sets.
     pub fn contradicts(&self, other: &Self) -> bool {
@@ -121,8 +118,7 @@ impl PublicConfig {
         let value = self.value.pointer(pointer);
         match value.filter(|_| self.is_known_at(pointer))? {
             Json::Null => None,
-            Json::String(text) => Some(text.trim_end_matches('/').to_ascii_lowercase()),
-            other => Some(other.to_string()),
+            value => Some(location::normalized(value)),
         }
     }
 }
@@ -135,7 +131,7 @@ impl ConfigSources<'_> {
     /// Returns an error if a function rejects its arguments.
     pub fn public(&self, declared: &ProviderConfig) -> Result<PublicConfig, ConfigError> {
         let lookup = SourceLookup::new(self, self.applied_to.as_slice());
-        self.public_with(declared, &lookup)
+        self.public_with(declared, &lookup, &self.applied_location()?)
     }
 
     /// Evaluates a whole configuration with the stored values of its sources.
@@ -144,15 +140,27 @@ impl ConfigSources<'_> {
     ///
     /// Returns an error if a source has no value yet, or if a function rejects its arguments.
     pub fn prepare(&self, declared: &ProviderConfig) -> Result<PreparedConfig, ConfigError> {
-        self.prepare_for(declared, self.applied_to.as_slice())
+        self.prepare_for(
+            declared,
+            self.applied_to.as_slice(),
+            self.applied_location()?,
+        )
+    }
+
+    fn applied_location(&self) -> Result<AppliedLocation, ConfigError> {
+        match self.applied_to {
+            Some(instance) => AppliedLocation::load(self.replica, instance),
+            None => Ok(AppliedLocation::default()),
+        }
     }
 
     fn public_with(
         &self,
         declared: &ProviderConfig,
         lookup: &SourceLookup<'_>,
+        applied: &AppliedLocation,
     ) -> Result<PublicConfig, ConfigError> {
-        let computed = match declared.computed() {
+        let mut computed = match declared.computed() {
             Some(body) => evaluate(self.evaluator, body, lookup)?,
             None => EvaluatedOutput {
                 value: Json::Null,
@@ -160,6 +168,7 @@ impl ConfigSources<'_> {
                 sensitive: Vec::new(),
             },
         };
+        applied.restore(&mut computed.value);
         let mut value = declared.public.clone();
         merge_config(&mut value, &computed.value);
         Ok(PublicConfig {
@@ -175,9 +184,10 @@ impl ConfigSources<'_> {
         &self,
         declared: &ProviderConfig,
         dependents: &[InstanceId],
+        applied: AppliedLocation,
     ) -> Result<PreparedConfig, ConfigError> {
         let lookup = SourceLookup::new(self, dependents);
-        let public = self.public_with(declared, &lookup)?;
+        let public = self.public_with(declared, &lookup, &applied)?;
         lookup.check_known()?;
         // Without its address, a provider would fall back to a default, such as a local cluster.
         let is_null = |it: &&&str| public.computed.pointer(it).is_some_and(Json::is_null);
@@ -189,6 +199,8 @@ impl ConfigSources<'_> {
         let expression = (hidden.as_object_mut()).and_then(|it| it.remove(COMPUTED_KEY));
         let mut prepared = PreparedConfig {
             stack: self.stack,
+            location: AppliedLocation::of_public(&public.computed, &public.secrets),
+            required_location: applied,
             config: public.value,
             secrets: [public.secrets, hidden_texts(&hidden)].concat(),
             expression: expression.and_then(|it| Some(it.as_str()?.as_bytes().to_vec())),
@@ -236,7 +248,7 @@ impl ConfigSources<'_> {
         let evaluated = evaluated.map_err(|error| invalid(error.to_string()))?;
         let declared = ProviderConfig::of(&definition.body).ok().flatten();
         let declared = declared.ok_or_else(|| invalid("no provider is declared".to_owned()))?;
-        let mut config = self.prepare_for(&declared, &dependents)?;
+        let mut config = self.prepare_for(&declared, &dependents, AppliedLocation::default())?;
         let properties = Json::Object(evaluated.properties.clone());
         (config.secrets).extend(texts_at(&properties, &evaluated.sensitive));
         Ok(DataSourceRead {

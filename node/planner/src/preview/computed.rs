@@ -21,7 +21,6 @@ pub(super) struct ConfigChange {
     pub(super) may_differ: bool,
     /// Whether the object must be created at another location.
     pub(super) moves: bool,
-    pub(super) has_computed_location: bool,
     is_location_unknown: bool,
 }
 
@@ -133,7 +132,6 @@ impl Planner<'_> {
         ConfigChange {
             may_differ: !now.is_known() || stored.as_ref() != Ok(&now),
             moves,
-            has_computed_location: now.has_computed_location(),
             is_location_unknown: !now.is_location_known(),
         }
     }

@@ -134,15 +134,6 @@ impl Planner<'_> {
                 attributes = found.attributes;
                 planned
             }
-            Ok(None)
-                if config.has_computed_location
-                    && (config.may_differ || !is_applied || !changed.is_empty()) =>
-            {
-                return Ok(PlannedChange {
-                    reason: "the object is not found at the provider's current address".to_owned(),
-                    ..self.plan_replace(definition)
-                });
-            }
             Ok(None) => {
                 return Ok(PlannedChange {
                     reason: "the object no longer exists".to_owned(),

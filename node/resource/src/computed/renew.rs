@@ -13,8 +13,8 @@ use anneal_statemachine::digest::value_digest;
 use anneal_statemachine::id::{StackId, Text};
 use serde_json::{Value as Json, json};
 
-use super::evaluate;
 use super::lookup::SourceValues;
+use super::{AppliedLocation, evaluate};
 use crate::config::ResolvedConfig;
 use crate::secrets::{masked, texts_of};
 use crate::tokens::TokenCache;
@@ -25,6 +25,10 @@ pub struct PreparedConfig {
     pub(super) stack: StackId,
     pub(super) config: Json,
     pub(super) secrets: Vec<String>,
+    /// The location that the public expressions select.
+    pub(super) location: AppliedLocation,
+    /// The location of the existing object, which the complete configuration must select.
+    pub(super) required_location: AppliedLocation,
     /// The encoded secret expressions.
     pub(super) expression: Option<Vec<u8>>,
     /// The values that `expression` reads.
@@ -44,34 +48,57 @@ pub(super) struct DataSourceRead {
 type Resolving<'a> = Pin<Box<dyn Future<Output = Result<ResolvedConfig, Failure>> + Send + 'a>>;
 
 impl PreparedConfig {
+    /// Makes [`Self::resolve`] fail unless the configuration selects `location`.
+    #[must_use]
+    pub fn requiring(mut self, location: AppliedLocation) -> Self {
+        self.required_location = location;
+        self
+    }
+
     /// Returns the complete configuration. `ctx` is the context of the call that needs the
     /// configuration, and lends its deadline to the reads.
     ///
-    /// Fails without side effects if a data source cannot be read.
+    /// Fails without side effects if a data source cannot be read, or if the configuration does not
+    /// select the address of the existing object.
     pub fn resolve<'a>(
-        mut self,
-        (evaluator, registry): (&'a dyn Evaluator, &'a Registry),
+        self,
+        env: (&'a dyn Evaluator, &'a Registry),
         tokens: &'a TokenCache,
         ctx: &'a CallContext,
     ) -> Resolving<'a> {
-        Box::pin(async move {
-            for read in std::mem::take(&mut self.reads) {
-                let resource = read.resource.clone();
-                let found = read.run((evaluator, registry), tokens, ctx).await?;
-                self.renew(&resource, &found);
-            }
-            if let Some(body) = &self.expression {
-                let secret = evaluate(evaluator, body, &self)?.value;
-                let sources = self.values.values().filter(|it| it.sensitive);
-                let texts = sources.flat_map(|it| texts_of(&it.value));
-                self.secrets.extend(texts.chain(texts_of(&secret)));
-                merge_config(&mut self.config, &secret);
-            }
-            Ok(ResolvedConfig {
-                config: Arc::new(self.config),
-                secrets: self.secrets,
-            })
-        })
+        Box::pin(async move { Ok(self.resolve_with_location(env, tokens, ctx).await?.0) })
+    }
+
+    /// Like [`Self::resolve`], but also returns the location to record with the object.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`Self::resolve`].
+    pub async fn resolve_with_location(
+        mut self,
+        (evaluator, registry): (&dyn Evaluator, &Registry),
+        tokens: &TokenCache,
+        ctx: &CallContext,
+    ) -> Result<(ResolvedConfig, AppliedLocation), Failure> {
+        for read in std::mem::take(&mut self.reads) {
+            let resource = read.resource.clone();
+            let found = read.run((evaluator, registry), tokens, ctx).await?;
+            self.renew(&resource, &found);
+        }
+        if let Some(body) = &self.expression {
+            let secret = evaluate(evaluator, body, &self)?.value;
+            let sources = self.values.values().filter(|it| it.sensitive);
+            let texts = sources.flat_map(|it| texts_of(&it.value));
+            self.secrets.extend(texts.chain(texts_of(&secret)));
+            self.location.record(&secret, |_| true);
+            merge_config(&mut self.config, &secret);
+        }
+        self.required_location.verify(&self.config)?;
+        let resolved = ResolvedConfig {
+            config: Arc::new(self.config),
+            secrets: self.secrets,
+        };
+        Ok((resolved, self.location))
     }
 
     fn renew(&mut self, resource: &str, found: &ObjectState) {

@@ -114,7 +114,10 @@ impl Rows<'_> {
         )
     }
 
-    /// Reads all named attributes of an instance, sorted by name.
+    /// The reserved attribute in which an engine records the address of an instance's object.
+    pub const LOCATION_ATTRIBUTE: &'static str = "$anneal.location";
+
+    /// Reads all named attributes of an instance except [`Self::LOCATION_ATTRIBUTE`], sorted by name.
     pub fn attributes(&self, instance: InstanceId) -> io::Result<Vec<(Text, AttributeRow)>> {
         let mut attributes = Vec::new();
         self.scan(
@@ -123,6 +126,7 @@ impl Rows<'_> {
             None,
             |row, value| {
                 if let (RowKey::Attribute(_, Some(name)), RowValue::Attribute(value)) = (row, value)
+                    && &*name != Self::LOCATION_ATTRIBUTE
                 {
                     attributes.push((name, value));
                 }

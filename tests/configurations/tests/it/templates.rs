@@ -1,6 +1,7 @@
 //! YAML templates whose provider configurations read resources and data sources.
 
 use anneal_test_configurations::Project;
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 /// The address of `workload` contains the cluster's id, so each cluster has its own address. All
 /// addresses lead to the same cloud, which records the order of the calls.
@@ -122,16 +123,65 @@ fn old_workload_is_deleted_through_the_old_cluster() {
     assert_eq!(new.cloud.take_changes(), ["create app"]);
 }
 
+/// Returns a project whose workload runs at an address that the cluster can change in place.
+fn project_with_mutable_address() -> Project {
+    project(&REMOTE.replace("place", "comment"))
+}
+
 #[test]
-fn new_address_of_the_same_cluster_keeps_the_workload() {
-    let project =
-        project(&CLUSTER.replace("get_resource: cluster", "get_attr: [cluster, comment]"));
-    edit(&project, "place: west", "comment: one");
-    up(&project);
-    edit(&project, "comment: one", "comment: two");
-    let line = planned(&project, "app");
-    assert!(line.contains("update"), "{line}");
-    assert_eq!(up(&project), ["update cluster"]);
+fn retried_deletion_goes_to_the_address_of_the_object() {
+    let (old, new) = (Project::new(""), Project::new(""));
+    let project = project_with_mutable_address().served();
+    project.write("../fault", "");
+    let file = project.path("../fault");
+    let faulty = format!("name: app, fault: fail_before@delete, while_file: {file:?}");
+    edit(&project, "name: app", &faulty);
+    project.ok(&["up", "app.yaml", &address_of(&old)]);
+    assert_eq!(
+        new.cloud.insert("unrelated", 1),
+        old.cloud.object("app")["id"]
+    );
+    project.cloud.take_changes();
+
+    edit(&project, "  app: {", "  # app: {");
+    let address = address_of(&new);
+    project.ok(&["stack", "update", "app", "-f", "app.yaml", &address]);
+    eventually(
+        "the address has changed and the deletion has failed",
+        TEST_TIMEOUT,
+        || {
+            let cluster = project.ok(&["resource", "show", "app", "cluster"]).out;
+            let events = project.ok(&["stack", "events", "app"]).out;
+            match cluster.contains(new.cloud.endpoint()) && events.contains("nothing was done") {
+                true => Ok(()),
+                false => Err(cluster + &events),
+            }
+        },
+    );
+    std::fs::remove_file(file).unwrap();
+    project.ok(&["up", "app.yaml", &address]);
+    assert_eq!(old.cloud.take_changes(), ["create app", "delete app"]);
+    assert_eq!(new.cloud.names(), ["unrelated"]);
+}
+
+#[test]
+fn address_that_changes_in_place_replaces_the_workload() {
+    let (old, new) = (Project::new(""), Project::new(""));
+    let project = project_with_mutable_address();
+    edit(
+        &project,
+        "app: {",
+        "app: { replacement_policy: create_first,",
+    );
+    project.ok(&["up", "app.yaml", &address_of(&old)]);
+    let id = old.cloud.object("app")["id"].clone();
+    let plan = project.ok(&["plan", "app.yaml", &address_of(&new)]).out;
+    assert!(plan.contains("targets a different location"), "{plan}");
+    project.ok(&["apply", "app.yaml", "--yes", &address_of(&new)]);
+    assert_eq!(old.cloud.take_changes(), ["create app", "delete app"]);
+    assert_eq!(new.cloud.take_changes(), ["create app"]);
+    // A deletion at the new address would have hit the replacement.
+    assert_eq!(new.cloud.object("app")["id"], id);
 }
 
 #[test]

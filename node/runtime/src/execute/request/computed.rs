@@ -3,10 +3,10 @@
 
 use anneal_definition::provider::{DATA_SOURCE_PREFIX, ProviderConfig};
 use anneal_provider::{CallContext, Failure, FailureClass};
-use anneal_resource::computed::{ConfigError, ConfigSources, PreparedConfig};
+use anneal_resource::computed::{AppliedLocation, ConfigError, ConfigSources, PreparedConfig};
 use anneal_resource::config::ResolvedConfig;
 use anneal_resource::parameters::stored_parameters;
-use anneal_statemachine::command::{ActionResult, ProbeResult, ReportedObject};
+use anneal_statemachine::command::{ActionResult, ProbeResult, ReportedObject, Value};
 use anneal_statemachine::row::Action;
 use anneal_store::replica::{Replica, Rows};
 
@@ -20,8 +20,8 @@ pub(super) struct ComputedConfig {
     declared: ProviderConfig,
     /// The configuration that was last applied, for an update or its probe.
     applied: Option<ProviderConfig>,
-    /// Whether an expression selects the object's location.
-    selects_location: bool,
+    /// The attribute that records the address of the call.
+    location: Option<Value>,
 }
 
 impl ProviderRequest {
@@ -49,7 +49,7 @@ impl ProviderRequest {
             self.computed = Some(ComputedConfig {
                 declared,
                 applied,
-                selects_location: false,
+                location: None,
             });
             return Ok(None);
         }
@@ -103,7 +103,8 @@ impl ProviderRequest {
             }
             Err(error) => return Err(self.into_config_failure(error.into())),
         };
-        let resolving = prepared.resolve((&*env.evaluator, &env.registry), &env.tokens, ctx);
+        let resolving =
+            prepared.resolve_with_location((&*env.evaluator, &env.registry), &env.tokens, ctx);
         let resolved = tokio::select! {
             biased;
             resolved = resolving => resolved,
@@ -112,7 +113,12 @@ impl ProviderRequest {
             }
         };
         match resolved {
-            Ok(resolved) => {
+            Ok((resolved, location)) => {
+                // Data sources and external objects are only read, and follow the current address.
+                let is_managed = !is_data_source && self.external_id.is_none();
+                if let Some(computed) = self.computed.as_mut().filter(|_| is_managed) {
+                    computed.location = location.into_attribute();
+                }
                 ctx.config = resolved.config.clone();
                 self.config = resolved;
                 Ok(self)
@@ -127,7 +133,7 @@ impl ProviderRequest {
         replica: &Replica,
         progress: &ChunkProgress,
     ) -> Result<Option<PreparedConfig>, ConfigError> {
-        let computed = self.computed.as_mut().expect("the caller has checked");
+        let computed = self.computed.as_ref().expect("the caller has checked");
         let assignment = &self.snapshot.assignment;
         let parameters = stored_parameters(&replica.rows().newest(), self.snapshot.parameters);
         let desired = ConfigSources {
@@ -143,19 +149,24 @@ impl ProviderRequest {
             new_values: None,
             ..desired
         };
+        let prepare_update = || -> Result<_, ConfigError> {
+            let location = AppliedLocation::load(replica, assignment.instance)?;
+            Ok(Some(
+                desired.prepare(&computed.declared)?.requiring(location),
+            ))
+        };
         let Some(applied) = &computed.applied else {
-            let sources = match assignment.action {
-                Action::Create | Action::Update => desired,
-                Action::Delete | Action::Probe => existing,
+            return match assignment.action {
+                Action::Create => desired.prepare(&computed.declared).map(Some),
+                Action::Update => prepare_update(),
+                Action::Delete | Action::Probe => existing.prepare(&computed.declared).map(Some),
             };
-            return sources.prepare(&computed.declared).map(Some);
         };
         let now = desired.public(&computed.declared)?;
-        computed.selects_location = now.has_computed_location();
         // An expression that has become invalid does not tell where the object is.
         let before = existing.public(applied);
         if !before.is_ok_and(|before| before.contradicts(&now)) {
-            return desired.prepare(&computed.declared).map(Some);
+            return prepare_update();
         }
         if assignment.action == Action::Update {
             return Ok(None);
@@ -180,31 +191,39 @@ impl ProviderRequest {
 
     /// Returns a function that adjusts the result of a call with a computed configuration.
     ///
-    /// A source can change its value in place, so an object that an update does not find may still
-    /// exist at the previous address. Giving up such an object is a replacement, which needs
-    /// consent. After a failure, the retry gets new tokens.
+    /// Reported attributes replace the stored ones, so every report of an object must include the
+    /// object's address. After a failure, the retry gets new tokens.
     pub(crate) fn after_computed_call<'e>(
         &self,
         env: &'e ProviderEnv,
     ) -> impl FnOnce(&mut ActionResult) + use<'e> {
         let assignment = &self.snapshot.assignment;
         let (stack, is_computed) = (assignment.stack, self.has_computed_config());
-        let may_have_moved = assignment.action == Action::Update
-            && self.computed.as_ref().is_some_and(|it| it.selects_location);
-        move |result| match result {
-            ActionResult::Gone if may_have_moved => {
-                *result = ActionResult::NeedsReplace {
-                    reason: "the object is not found at the provider's current address".into(),
-                    is_repair: false,
-                    is_requested: false,
-                    may_share_name: true,
-                    cascade: Vec::new(),
-                };
+        let location = self.computed.as_ref().and_then(|it| it.location.clone());
+        move |result| {
+            if let Some(values) = reported_values(result) {
+                values.extend(location);
             }
-            ActionResult::Failed(_) | ActionResult::Indeterminate { .. } if is_computed => {
+            let has_failed = matches!(
+                result,
+                ActionResult::Failed(_) | ActionResult::Indeterminate { .. }
+            );
+            if is_computed && has_failed {
                 env.tokens.discard(stack);
             }
-            _ => {}
         }
     }
+}
+
+/// Returns the attributes in `result`, if the result describes an object.
+fn reported_values(result: &mut ActionResult) -> Option<&mut Vec<Value>> {
+    let values = match result {
+        ActionResult::Done(object)
+        | ActionResult::Probed(ProbeResult::MatchesTarget(object) | ProbeResult::Differs(object)) => {
+            &mut object.values
+        }
+        ActionResult::Failed(failure) => &mut failure.partial_object.as_mut()?.values,
+        _ => return None,
+    };
+    (!values.is_empty()).then_some(values)
 }
