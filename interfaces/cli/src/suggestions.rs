@@ -47,10 +47,14 @@ const TIPS: &[(&[&str], &str)] = &[
             "--migrate-state",
             "--plugin-dir",
             "--show-sensitive",
-            "--state",
             "--target-file",
         ],
         "Anneal does not support this flag of Terraform",
+    ),
+    (
+        &["--state"],
+        "Anneal does not support this flag of Terraform; to adopt the objects of a state file, \
+         pass --import-state FILE",
     ),
     (
         &["taint"],

@@ -39,8 +39,8 @@ use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
 use crate::{document, load, state_import};
 
-const NO_REFRESH_NOTE: &str = "this plan relies on the last drift check instead of reading every \
-                               object.\nTo read them all, pass -refresh=true.";
+const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
+                               every object.\nTo read them all, pass -refresh=true.";
 
 /// The `$program` of each provider.
 type Programs = BTreeMap<ProviderAddress, Json>;

@@ -41,8 +41,8 @@ pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
         .resources
         .iter()
         .filter(|it| it.action == Action::Delete);
-    let advice = "Declare the resource again, delete the object with `tofu apply`, or add a \
-                  `removed` block with `destroy = false`.";
+    let advice = "Check that the state file belongs to this directory. If so, declare the resource \
+                  again, or add a `removed` block with `destroy = false`.";
     let undeclared = deleted.map(|change| &change.address);
     refuse(undeclared, "is not in the configuration", advice)?;
     let objects = plan.prior_state.resources.keys();

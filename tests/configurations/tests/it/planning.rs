@@ -229,7 +229,7 @@ fn recently_checked_objects_are_read_only_if_they_change() {
     };
     assert_eq!(reads(&[], &[]), None);
     assert_eq!(reads(&["--refresh"], &[]), Some(2));
-    let has_note = |args: &[&str]| project.ok(args).out.contains("the last drift check");
+    let has_note = |args: &[&str]| project.ok(args).out.contains("recorded drift check");
     assert!(has_note(&["plan"]));
     assert!(!has_note(&["plan", "--refresh"]));
     project.edit("value = 1", "value = 2");
@@ -237,4 +237,22 @@ fn recently_checked_objects_are_read_only_if_they_change() {
     let deletions = ["rehearsal_thing.a: delete", "rehearsal_thing.b: delete"];
     assert_eq!(reads(&["--destroy"], &deletions), None);
     assert_eq!(reads(&["--destroy", "--refresh"], &deletions), Some(2));
+}
+
+#[test]
+fn plan_shows_recorded_drift_and_report_only_says_that_it_records_nothing() {
+    let project = Project::new(THING).with_provider().served();
+    project.ok(&["apply", "--yes", "--observe-interval", "1000h"]);
+    project.ok(&["stack", "check", ROOT]);
+    project.cloud.set_value("a", 7);
+    let report = project
+        .anneal()
+        .run(&["stack", "check", ROOT, "--report-only"]);
+    assert!(report.err.contains("pass -refresh=true"), "{}", report.err);
+    assert_eq!(
+        project.actions(&["--refresh"]),
+        ["rehearsal_thing.a: update"]
+    );
+    project.ok(&["stack", "check", ROOT]);
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: update"]);
 }

@@ -269,7 +269,8 @@ impl Check {
             note_held_actions(&stack);
         }
         if self.report_only {
-            note_unread_resources(&session.client, &stack).await;
+            let is_unrecorded = has_drift && !session.is_embedded();
+            note_report_limits(&session.client, &stack, is_unrecorded).await;
         }
         let repaired = match self.wait.mode() {
             WaitMode::UntilCommitted => Ok(()),
@@ -308,10 +309,18 @@ async fn held_actions(client: &Client, stack: &StackName) -> Outcome<Vec<v1::Hel
 }
 
 /// Warns that a check skips the resources with pending work, so that "no drift" is not mistaken for
-/// a converged stack.
-async fn note_unread_resources(client: &Client, stack: &StackName) {
-    let current = client.show_stack(stack, Read::default()).await;
-    let counts = current.ok().and_then(|it| it.counts).unwrap_or_default();
+/// a converged stack. Also warns about drift that the plans of a configuration will not show.
+async fn note_report_limits(client: &Client, stack: &StackName, has_unrecorded_drift: bool) {
+    let Ok(current) = client.show_stack(stack, Read::default()).await else {
+        return;
+    };
+    if has_unrecorded_drift && !current.language.is_empty() {
+        output::note(
+            "note: --report-only does not record the drift; to include the drift in a plan or an \
+             apply, pass -refresh=true",
+        );
+    }
+    let counts = current.counts.unwrap_or_default();
     if let unsettled @ 1.. = counts.total.saturating_sub(counts.settled) {
         output::note(&format!(
             "note: skipped {} with pending actions; to list the actions, run `anneal plan --stack {}`",
