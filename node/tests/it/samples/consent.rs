@@ -76,12 +76,16 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         replace: vec![InstanceId(2)],
         taint: vec![InstanceId(3)],
         update: vec![InstanceId(4)],
+        vanished: vec![InstanceId(5)],
+        forget: vec![InstanceId(6)],
+        ..PlannedActions::default()
+    }));
+    let ordered = Consent::Actions(Box::new(PlannedActions {
         restore: vec![InstanceId(7)],
         skip: vec![InstanceId(8)],
         order: steps(),
-        vanished: vec![InstanceId(5)],
-        forget: vec![InstanceId(6)],
         host: Some("host-b".into()),
+        ..PlannedActions::default()
     }));
     let settings = Difference {
         set: vec![resource_with_settings()],
@@ -102,6 +106,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         ("report_requested_replacement", replacement(false, true)),
         ("change_with_plan", with_consent(plan)),
         ("change_with_actions", with_consent(actions)),
+        ("change_with_ordered_actions", with_consent(ordered)),
         ("change_with_removals", with_consent(Consent::Removals)),
         ("change_without_consent", with_consent(Consent::Withheld)),
         ("change_with_consent_settings", update(settings)),
@@ -153,11 +158,17 @@ fn stack() -> Row {
             count: 5,
             since_ms: 900,
         }],
-        plan: Some(Arc::new(AppliedPlan {
-            order: steps(),
-            skipped: vec![InstanceId(8)],
-        })),
+        plan: None,
     };
+    (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
+}
+
+fn stack_with_plan() -> Row {
+    let mut row = rows::stack(None, None);
+    row.consent.plan = Some(Arc::new(AppliedPlan {
+        order: steps(),
+        skipped: vec![InstanceId(8)],
+    }));
     (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
 }
 
@@ -203,6 +214,7 @@ pub(super) fn rows() -> Vec<Sample<Row>> {
         ),
         ("resource_with_cause", resource()),
         ("stack_with_consent", stack()),
+        ("stack_with_plan", stack_with_plan()),
         ("resource_recreating", recreating_resource()),
         ("stack_drifted", drifted_stack()),
     ];
