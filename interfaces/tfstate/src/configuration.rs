@@ -3,15 +3,16 @@
 //! A state holds all attributes, but does not record which were configured, where their values came
 //! from, or how the providers were configured.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anneal_hcl_compile::trace::{ExistingObject, Traced, TracedArguments, Tracer, trace};
 use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_config::{Config, IgnoreChanges, Module, ProviderConfig, ProvisionerWhen, Resource};
-use anneal_hcl_syntax::{Diagnostics, StepKind};
+use anneal_hcl_config::{Config, Module, ProviderConfig};
+use anneal_hcl_syntax::Diagnostics;
 use anneal_terraform::state_file::{Provider, StateFile};
 use anneal_tfconfig::run::{Invocation, inspect, is_configuration};
 
+use crate::block::ResourceBlock;
 use crate::configured::to_json;
 use crate::object::ImportedObject;
 
@@ -33,18 +34,6 @@ pub(crate) struct Output {
     /// `None` unless the configuration yields the value in the state.
     pub(crate) traced: Option<Traced>,
     pub(crate) is_sensitive: bool,
-}
-
-/// A `resource` block, evaluated for one of its instances.
-#[derive(Debug)]
-pub(crate) struct ResourceBlock {
-    pub(crate) arguments: TracedArguments,
-    /// Value of `prevent_destroy`.
-    pub(crate) protect: bool,
-    /// The arguments that `ignore_changes` lists in whole or in part, or `all`.
-    ignored: BTreeSet<String>,
-    /// The provisioners and lifecycle rules that a template cannot express.
-    pub(crate) unconverted: Vec<String>,
 }
 
 impl Configuration {
@@ -142,41 +131,4 @@ fn outputs(state: &StateFile, tracer: Option<&Tracer<'_>>) -> BTreeMap<String, O
         (name.clone(), output)
     });
     outputs.collect()
-}
-
-impl ResourceBlock {
-    fn new(block: &Resource, arguments: TracedArguments) -> Self {
-        let lifecycle = &block.lifecycle;
-        let ignored = match &lifecycle.ignore_changes {
-            IgnoreChanges::All => ["all".to_owned()].into(),
-            IgnoreChanges::Paths(paths) => {
-                let first = paths.iter().filter_map(|(steps, _)| steps.first());
-                let name = |step: &StepKind| {
-                    let (StepKind::Attr(name) | StepKind::Key(name) | StepKind::Index(name)) = step;
-                    name.to_string()
-                };
-                first.map(name).collect()
-            }
-        };
-        let provisioners = block.provisioners.iter().map(|it| match it.when {
-            ProvisionerWhen::Create => format!("provisioner \"{}\"", it.type_name),
-            ProvisionerWhen::Destroy => format!("destroy-time provisioner \"{}\"", it.type_name),
-        });
-        let rules = [
-            ("replace_triggered_by", lifecycle.replace_triggered_by.len()),
-            ("precondition", lifecycle.preconditions.len()),
-            ("postcondition", lifecycle.postconditions.len()),
-        ];
-        let rules = rules.iter().filter(|(_, count)| *count > 0);
-        Self {
-            arguments,
-            protect: lifecycle.prevent_destroy,
-            ignored,
-            unconverted: provisioners.chain(rules.map(|it| it.0.into())).collect(),
-        }
-    }
-
-    pub(crate) fn ignores(&self, name: &str) -> bool {
-        self.ignored.contains(name) || self.ignored.contains("all")
-    }
 }

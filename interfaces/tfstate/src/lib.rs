@@ -5,6 +5,7 @@
 //! cluster.
 
 mod addresses;
+mod block;
 mod configuration;
 mod configured;
 mod conversion;

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::configuration::Configuration;
-use crate::object::ImportedObject;
-use crate::selection::Source;
+use crate::object::{ImportedObject, Source};
 
 /// Returns the notes that do not depend on the text of the template.
 pub(crate) fn all(objects: &[ImportedObject], configuration: &Configuration) -> Vec<String> {

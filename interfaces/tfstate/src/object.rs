@@ -11,11 +11,11 @@ use anneal_terraform::schema::{Attribute, Block, Schema};
 use anneal_terraform::state_file::{Instance, Provider, Resource, StateFile, address};
 use serde_json::{Map, Value as Json, json};
 
-use crate::configuration::ResourceBlock;
+use crate::block::ResourceBlock;
 use crate::error::Error;
 use crate::names::{ObjectAddress, names};
 use crate::providers::ProviderPlugins;
-use crate::selection::Source;
+use crate::recorded::Extent;
 
 /// An object to import as a resource.
 #[derive(Debug)]
@@ -48,6 +48,15 @@ pub(crate) struct ImportedObject {
     pub(crate) included: BTreeMap<String, Source>,
     /// The included properties whose values may be provider defaults.
     pub(crate) possible_defaults: BTreeSet<String>,
+}
+
+/// The source of a property's value, in the order in which the sources are tried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    Configuration,
+    State(Extent),
+    /// The configuration, after the state has also failed to describe the object.
+    PendingChange,
 }
 
 /// Loads all importable objects of a state, and adds a note for everything else.

@@ -9,17 +9,8 @@ use anneal_terraform::schema::Schema;
 use serde_json::Value as Json;
 
 use crate::configured::to_json;
-use crate::object::ImportedObject;
+use crate::object::{ImportedObject, Source};
 use crate::recorded::{Extent, is_zero_value};
-
-/// The source of a property's value, in the order in which the sources are tried.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
-    Configuration,
-    State(Extent),
-    /// The configuration, after the state has also failed to describe the object.
-    PendingChange,
-}
 
 impl ImportedObject {
     /// Selects the properties for the first preview: the arguments of the object's block, and the

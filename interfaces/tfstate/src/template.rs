@@ -13,9 +13,8 @@ use crate::configured::{Shape, Targets, Writer};
 use crate::dependencies::{self, Uses};
 use crate::error::Error;
 use crate::generated::{GeneratedTemplate, Secrets};
-use crate::object::ImportedObject;
+use crate::object::{ImportedObject, Source};
 use crate::provider_config::{provider_entry, provider_names};
-use crate::selection::Source;
 use crate::{ADDRESS_KEY, notes, recorded};
 
 /// Marker key that is replaced with a YAML comment after the template has been rendered.

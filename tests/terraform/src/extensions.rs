@@ -13,7 +13,7 @@ use anneal_terraform::wire::{
 use crate::fault::mode;
 use crate::login;
 use crate::objects::{set, text};
-use crate::schemas::{meta_schema, token_schema};
+use crate::schemas::{LOGIN, meta_schema, token_schema};
 
 /// Largest `count` that the function `repeat` accepts.
 const REPEAT_MAX: usize = 100;
@@ -79,7 +79,7 @@ pub(crate) fn default_comment(meta: Option<&DynamicValue>) -> Option<Value> {
 
 /// Opens a `rehearsal_login`, or a `rehearsal_token`, whose value is derived from its name.
 pub(crate) fn open_token(request: &OpenEphemeralResourceRequest) -> OpenEphemeralResourceResponse {
-    if request.type_name == login::LOGIN {
+    if request.type_name == LOGIN {
         return OpenEphemeralResourceResponse {
             result: login::log_in(request.config.as_ref()),
             ..OpenEphemeralResourceResponse::default()

@@ -10,18 +10,11 @@ use anneal_terraform::wire::{ConfigureRequest, DynamicValue};
 use crate::objects::{set, text};
 use crate::schemas::login_schema;
 
-pub(crate) const LOGIN: &str = "rehearsal_login";
-
 /// The start of a token, which continues with `FILE:CONTENTS`.
 const PREFIX: &str = "login:";
 
 /// The provider's `token` argument.
 static TOKEN: Mutex<String> = Mutex::new(String::new());
-
-/// Returns whether the provider offers [`LOGIN`].
-pub(crate) fn is_enabled() -> bool {
-    std::env::var_os("REHEARSAL_LOGIN").is_some()
-}
 
 fn current_token(file: &str) -> String {
     let contents = std::fs::read_to_string(file).unwrap_or_default();

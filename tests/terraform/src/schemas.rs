@@ -8,10 +8,10 @@ use anneal_terraform::schema::{
 use anneal_terraform::value::{Type, TypeExt as _};
 use anneal_terraform::wire::{IdentityAttribute, IdentitySchema, IdentitySchemasResponse};
 
-use crate::login;
-
 /// Resource type with every kind of attribute and every block nesting mode.
 pub(crate) const THING: &str = "rehearsal_thing";
+/// Data source and ephemeral resource type that issues tokens that expire.
+pub(crate) const LOGIN: &str = "rehearsal_login";
 /// Resource type that imitates the legacy SDK, which treats null and the empty string as equal.
 pub(crate) const LEGACY_TYPE: &str = "rehearsal_old";
 
@@ -208,7 +208,7 @@ pub(crate) fn login_schema() -> Schema {
 
 pub(crate) fn ephemerals() -> BTreeMap<String, Schema> {
     let mut schemas = named([("rehearsal_token", token_schema())]);
-    schemas.extend(login::is_enabled().then(|| (login::LOGIN.to_owned(), login_schema())));
+    schemas.extend(offers_login().then(|| (LOGIN.to_owned(), login_schema())));
     schemas
 }
 
@@ -263,8 +263,8 @@ pub(crate) fn schemas(protocol: u32, extra_types: usize) -> ProviderSchema {
         )]),
         plans_deletions: false,
     };
-    if login::is_enabled() {
-        (schemas.data_sources).insert(login::LOGIN.to_owned(), login_schema());
+    if offers_login() {
+        (schemas.data_sources).insert(LOGIN.to_owned(), login_schema());
     }
     schemas
 }
@@ -294,4 +294,9 @@ pub(crate) fn listings() -> BTreeMap<String, Schema> {
         .then(|| (THING.to_owned(), Schema::default()))
         .into_iter()
         .collect()
+}
+
+/// Returns whether the provider offers [`LOGIN`].
+fn offers_login() -> bool {
+    std::env::var_os("REHEARSAL_LOGIN").is_some()
 }

@@ -27,7 +27,7 @@ use crate::extensions::{call_function, open_token};
 use crate::identity;
 use crate::lifecycle::Provider;
 use crate::login;
-use crate::schemas::{identity_schemas, schemas};
+use crate::schemas::{LOGIN, identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
 
 /// Time allowed for the response to `Shutdown` to be sent before the process exits.
@@ -139,7 +139,7 @@ async fn handle(
             })
         }
         "ReadDataSource" => call!(request, async |message: ReadDataSourceRequest| {
-            match message.type_name == login::LOGIN {
+            match message.type_name == LOGIN {
                 true => ReadDataSourceResponse {
                     state: login::log_in(message.config.as_ref()),
                     ..ReadDataSourceResponse::default()

@@ -1,0 +1,56 @@
+//! The arguments and lifecycle rules that a configuration gives an imported object.
+
+use std::collections::BTreeSet;
+
+use anneal_hcl_compile::trace::TracedArguments;
+use anneal_hcl_config::{IgnoreChanges, ProvisionerWhen, Resource};
+use anneal_hcl_syntax::StepKind;
+
+/// A `resource` block, evaluated for one of its instances.
+#[derive(Debug)]
+pub(crate) struct ResourceBlock {
+    pub(crate) arguments: TracedArguments,
+    /// Value of `prevent_destroy`.
+    pub(crate) protect: bool,
+    /// The arguments that `ignore_changes` lists in whole or in part, or `all`.
+    ignored: BTreeSet<String>,
+    /// The provisioners and lifecycle rules that a template cannot express.
+    pub(crate) unconverted: Vec<String>,
+}
+
+impl ResourceBlock {
+    pub(crate) fn new(block: &Resource, arguments: TracedArguments) -> Self {
+        let lifecycle = &block.lifecycle;
+        let ignored = match &lifecycle.ignore_changes {
+            IgnoreChanges::All => ["all".to_owned()].into(),
+            IgnoreChanges::Paths(paths) => {
+                let first = paths.iter().filter_map(|(steps, _)| steps.first());
+                let name = |step: &StepKind| {
+                    let (StepKind::Attr(name) | StepKind::Key(name) | StepKind::Index(name)) = step;
+                    name.to_string()
+                };
+                first.map(name).collect()
+            }
+        };
+        let provisioners = block.provisioners.iter().map(|it| match it.when {
+            ProvisionerWhen::Create => format!("provisioner \"{}\"", it.type_name),
+            ProvisionerWhen::Destroy => format!("destroy-time provisioner \"{}\"", it.type_name),
+        });
+        let rules = [
+            ("replace_triggered_by", lifecycle.replace_triggered_by.len()),
+            ("precondition", lifecycle.preconditions.len()),
+            ("postcondition", lifecycle.postconditions.len()),
+        ];
+        let rules = rules.iter().filter(|(_, count)| *count > 0);
+        Self {
+            arguments,
+            protect: lifecycle.prevent_destroy,
+            ignored,
+            unconverted: provisioners.chain(rules.map(|it| it.0.into())).collect(),
+        }
+    }
+
+    pub(crate) fn ignores(&self, name: &str) -> bool {
+        self.ignored.contains(name) || self.ignored.contains("all")
+    }
+}
