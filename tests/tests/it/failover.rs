@@ -122,10 +122,10 @@ fn converges_after_all_members_are_killed() {
 /// Number of resources in the large stack, chosen so that its change is staged in twenty parts.
 const LARGE_STACK_SIZE: usize = 10_000;
 
-/// Returns the last log index of whichever member responds.
-fn last_log_index(cluster: &Cluster) -> Result<u64, String> {
+/// Returns the index of the last applied entry of whichever member responds.
+fn applied_index(cluster: &Cluster) -> Result<u64, String> {
     let status = cluster.anneal().json(&["cluster", "status"])?;
-    let end = status["last_log_index"].as_u64();
+    let end = status["applied_index"].as_u64();
     end.ok_or_else(|| status.to_string())
 }
 
@@ -139,17 +139,23 @@ fn staged_change_survives_leader_kill() {
     let template = json!({"heat_template_version": "2021-04-16", "resources": resources});
     fs::write(cluster.dir().join("large.json"), template.to_string()).expect("a template");
     let anneal = cluster.anneal();
+    // The entries that register the engines must not be mistaken for parts of the change.
+    eventually("all engines are registered", TEST_TIMEOUT, || {
+        let engines = anneal.json(&["engine", "list"])?;
+        let is_complete = engines.as_array().is_some_and(|it| it.len() == 3);
+        is_complete.then_some(()).ok_or_else(|| engines.to_string())
+    });
     let leader = cluster.leader();
-    let before = last_log_index(&cluster).expect("the members answer");
+    let before = applied_index(&cluster).expect("the members answer");
     let mut create = anneal.command(&["stack", "create", "large", "-f", "large.json"]);
     let mut create = create
         .stdout(Stdio::null())
         .spawn()
         .expect("the binary starts");
     eventually(
-        "some parts are in the log",
+        "some parts are committed",
         TEST_TIMEOUT,
-        || match last_log_index(&cluster)? {
+        || match applied_index(&cluster)? {
             end if end > before + 2 => Ok(()),
             end => Err(format!("at {end} after {before}")),
         },
