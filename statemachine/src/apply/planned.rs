@@ -60,7 +60,7 @@ impl ApplyContext<'_> {
             }
         }
         for id in self.present_instances(stack, &actions.replace) {
-            if self.state.wanted(id) {
+            if self.state.wanted_unless_cascaded(id) {
                 self.schedule_replacement(id);
             }
         }
@@ -120,11 +120,16 @@ impl ApplyContext<'_> {
     }
 
     /// Turns the replacements that an earlier plan derived from its values back into updates.
+    ///
+    /// An instance that the earlier plan deletes first has the cascade flag while it waits for its
+    /// step, so that flag must not exclude the instance.
     fn cancel_planned_replacements(&mut self, stack: StackId) {
         let drifted = self.state.stack(stack).drifted.iter().copied();
         let is_waiting = |id: &InstanceId| {
             let row = &self.state.instance(*id).row;
-            row.has_planned_replacement() && row.is_present() && self.state.wanted(*id)
+            row.has_planned_replacement()
+                && row.is_present()
+                && self.state.wanted_unless_cascaded(*id)
         };
         for id in drifted.filter(is_waiting).collect::<Vec<_>>() {
             self.edit(id, |row| {

@@ -99,6 +99,28 @@ fn reverting_the_files_keeps_the_objects_that_wait_for_a_failed_deletion() {
 }
 
 #[test]
+fn applying_again_continues_the_replacements_that_wait_for_a_failed_deletion() {
+    let project = applied(&[]);
+    let dependent = format!(
+        "place = rehearsal_thing.a.id\n{}",
+        fault(&project, "delete")
+    );
+    apply_initial(
+        &project,
+        &[thing("a", "place = \"x\""), thing("b", &dependent)],
+    );
+    project.edit("\"x\"", "\"y\"");
+    project.fails(&["apply", "--yes"]);
+    project.fails(&["apply", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+    clear_fault(&project);
+    project.apply();
+    let changes = ["delete b", "delete a", "create a", "create b"];
+    assert_eq!(project.cloud.take_changes(), changes);
+    project.assert_no_changes();
+}
+
+#[test]
 fn restoring_a_block_ends_its_failed_deletion() {
     let project = applied(&[]);
     let body = fault(&project, "delete");
