@@ -5,7 +5,12 @@ use std::{fs, path::Path};
 
 use crate::cluster::{config, propose, register, registered, start, until_leading, until_voters};
 use anneal_node::{Config, Member, member::MemberError};
-use anneal_proto::peer::v1::{AdmitRequest, admission_client::AdmissionClient};
+use anneal_proto::{
+    log::v1::{LogId, Vote},
+    peer::v1::{
+        AdmitRequest, AppendRequest, admission_client::AdmissionClient, peer_client::PeerClient,
+    },
+};
 use anneal_provider::Registry;
 use anneal_statemachine::{command::CommandKind, level::NEWEST};
 use anneal_test_support::{TEST_TIMEOUT, eventually_async, free_address};
@@ -66,18 +71,12 @@ impl StaleCopyFixture {
             fixture.members.push(start(config).await);
             until_voters(fixture.members[0].replica(), member + 1).await;
         }
-        fixture.copy_second_member().await;
-        fixture
-    }
-
-    /// Stops the second member, copies its directory to `old`, and restarts the member.
-    async fn copy_second_member(&mut self) {
-        self.members.remove(1).shutdown().await.unwrap();
-        fs::remove_dir_all(self.old.path()).unwrap();
-        copy(self.directories[1].path(), self.old.path());
-        let second = start(self.config(1)).await;
+        fixture.members.remove(1).shutdown().await.unwrap();
+        copy(fixture.directories[1].path(), fixture.old.path());
+        let second = start(fixture.config(1)).await;
         until_caught_up(&second).await;
-        self.members.insert(1, second);
+        fixture.members.insert(1, second);
+        fixture
     }
 
     fn config(&self, member: usize) -> Config {
@@ -90,9 +89,7 @@ impl StaleCopyFixture {
     /// Commits an entry while the third member is down, then stops the second member and restores
     /// its stale directory. Returns the first member, which is still running.
     async fn roll_back(&mut self) -> Member {
-        if let Some(third) = self.members.drain(2..).next() {
-            third.shutdown().await.unwrap();
-        }
+        self.members.pop().unwrap().shutdown().await.unwrap();
         let (first, second) = (&self.members[0], &self.members[1]);
         propose(&[first, second], register(7, "acknowledged")).await;
         self.members.pop().unwrap().shutdown().await.unwrap();
@@ -173,24 +170,36 @@ async fn restored_member_loses_no_data_when_it_starts_with_a_current_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn member_keeps_committed_entry_that_a_quorum_has_lost() {
-    let mut fixture = StaleCopyFixture::new().await;
-    // The third member stops before the copy is taken, so it cannot tell that the copy is outdated.
-    fixture.members.pop().unwrap().shutdown().await.unwrap();
-    fixture.copy_second_member().await;
-    let first = fixture.roll_back().await;
-    first.shutdown().await.unwrap();
-    // Neither of these members knows of the acknowledged entry, so they reuse its index.
-    let (second, third) = tokio::join!(start(fixture.config(1)), start(fixture.config(2)));
-    propose(&[&second, &third], register(8, "conflicting")).await;
-    let first = start(fixture.config(0)).await;
-    let failed = tokio::time::timeout(TEST_TIMEOUT, first.failed());
+async fn member_stops_if_leader_contradicts_committed_entry() {
+    let directory = tempfile::tempdir().unwrap();
+    let member = start(config(directory.path(), &[])).await;
+    until_leading(member.replica()).await;
+    propose(&[&member], register(7, "acknowledged")).await;
+    // A quorum that has lost the first entries elects a leader, which reuses their indexes.
+    let (term, leader_id) = (member.replica().cluster().term + 10, 9);
+    let request = AppendRequest {
+        vote: Some(Vote {
+            term,
+            member_id: leader_id,
+            committed: true,
+        }),
+        previous: Some(LogId {
+            term,
+            leader_id,
+            index: 1,
+        }),
+        ..AppendRequest::default()
+    };
+    let requests = futures_util::stream::iter([request]);
+    let requests = member.replica().addressee().address(requests);
+    let endpoint = format!("http://{}", member.address());
+    let mut client = PeerClient::connect(endpoint).await.unwrap();
+    let _responses = client.append(requests).await;
+    let failed = tokio::time::timeout(TEST_TIMEOUT, member.failed());
     let reason = failed.await.expect("the member stops");
     assert!(reason.contains("the leader's log conflicts"), "{reason}");
-    assert!(registered(first.replica(), 7) && !registered(first.replica(), 8));
-    for member in [first, second, third] {
-        member.shutdown().await.unwrap();
-    }
+    assert!(registered(member.replica(), 7));
+    member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
