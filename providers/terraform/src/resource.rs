@@ -471,22 +471,29 @@ impl Resource<'_> {
         Ok(Applied::Deleted)
     }
 
-    /// Returns a definite failure if the provider rejected a configuration's deletion, unless the
-    /// object is gone. The attempt then counts towards the limit, and a plan can end the deletion.
+    /// Returns a definite failure if the provider rejected a deletion and the object still exists.
+    /// The attempt then counts towards the limit and the backoff. An unknown outcome would not,
+    /// because the probe that follows resets the retry state.
     ///
-    /// An object that cannot be read, as during an outage, counts as existing. This is safe because
+    /// A template's object must also be unchanged, so that a probe records a partial deletion. For a
+    /// configuration, even an object that cannot be read counts as existing. This is safe because
     /// the call has returned, and both a retry and a plan's refresh handle a missing object.
     async fn check_refused(
         &self,
         object: &ExistingObject,
         response: &ApplyResourceChangeResponse,
     ) -> Result<(), Failure> {
-        let Some(error) = error_summary(&response.diagnostics).filter(|_| self.is_hcl) else {
+        let Some(error) = error_summary(&response.diagnostics) else {
             return Ok(());
         };
-        match self.refresh(object).await {
-            Ok(Some(_)) | Err(_) => Err(provider_failure(self.provider(), &error)),
-            Ok(None) => Ok(()),
+        let is_refused = match self.refresh(object).await {
+            Ok(Some(found)) => self.is_hcl || found.state == object.state,
+            Ok(None) => false,
+            Err(_) => self.is_hcl,
+        };
+        match is_refused {
+            true => Err(provider_failure(self.provider(), &error)),
+            false => Ok(()),
         }
     }
 

@@ -260,6 +260,26 @@ fn delete_that_returns_a_state_does_not_forget_the_object() {
 }
 
 #[test]
+fn rejected_delete_fails_the_stack_and_can_be_retried() {
+    let fixture = MultiHostFixture::new(1, &[]);
+    fixture.enable_fault();
+    fixture.declare_faulty("fail_before@delete", "value: 1");
+    let anneal = fixture.anneal();
+    anneal.ok(UP);
+    let delete = anneal.run(&["stack", "delete", "stack", "--wait=90s"]);
+    assert_eq!(delete.code, 3, "{delete:?}");
+    assert!(delete.err.contains("nothing was done"), "{delete:?}");
+    assert_eq!(fixture.created_and_deleted(), (1, 0));
+
+    fixture.disable_fault();
+    anneal.ok(&["resource", "retry", "stack", "it"]);
+    eventually("the object is deleted", TEST_TIMEOUT, || {
+        let deleted = fixture.deleted().pop();
+        deleted.ok_or_else(|| "no delete".to_owned())
+    });
+}
+
+#[test]
 fn object_is_not_deleted_for_a_successor_that_cannot_be_planned() {
     let fixture = MultiHostFixture::new(1, &[]);
     fixture.declare_faulty("none", "place: here");
