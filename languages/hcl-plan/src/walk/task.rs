@@ -165,7 +165,10 @@ impl<'a> Walk<'a> {
                     let declared = task
                         .resource_type
                         .mark(&task.config, &task.resource_type.null);
-                    Value::tuple([declared, task.prior_value().clone()])
+                    // An error may also quote the provider's credentials.
+                    let provider = self.plan.provider_configs.get(&task.provider).cloned();
+                    let own = [declared, task.prior_value().clone()];
+                    Value::tuple(own.into_iter().chain(provider))
                 };
                 let diagnostics = translate(value.is_none(), diagnostics, template, secrets);
                 self.report_for(task, diagnostics);

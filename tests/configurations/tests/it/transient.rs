@@ -330,6 +330,36 @@ fn token_that_expires_during_an_apply_is_renewed_once_for_all_resources() {
 }
 
 #[test]
+fn failed_read_for_a_write_only_value_masks_the_token_of_the_provider() {
+    let project = Project::new(
+        r#"
+        variable "token" { ephemeral = true }
+        provider "rehearsal" {
+          endpoint = "@ENDPOINT@"
+          token    = var.token
+        }
+        data "rehearsal_thing" "seed" { name = "seed" }
+        resource "terraform_data" "expiry" {
+          provisioner "local-exec" { command = "printf second > ../login" }
+        }
+        resource "rehearsal_thing" "a" {
+          name     = terraform_data.expiry.id
+          password = data.rehearsal_thing.seed.id
+        }"#,
+    );
+    project.install_provider("1.0.0", "REHEARSAL_LOGIN=1");
+    project.cloud.insert("seed", 1);
+    expire_token(&project, "first-secret");
+    let file = project.path("../login");
+    let token = format!("token=login:{}:first-secret", file.display());
+    let text = project.fails(&["apply", "--yes", "-var", &token]);
+    assert!(text.contains("cannot evaluate"), "{text}");
+    assert!(text.contains("has expired"), "{text}");
+    assert!(!text.contains("first-secret"), "{text}");
+    assert_not_stored(&project, "first-secret");
+}
+
+#[test]
 fn provider_takes_an_ephemeral_variable_and_an_impure_function() {
     let project = Project::new(
         r#"
