@@ -33,12 +33,14 @@ impl ApplyContext<'_> {
             self.move_to_host(stack, host);
         }
         self.wake_cascades(stack);
+        // The definitions of restored instances are applied later, so these are not wanted yet.
+        let mut restored = Vec::new();
         if self.state.has(Feature::Configurations) {
             self.set_plan(stack, &actions.order, &actions.skip);
-            for id in self.present_instances(stack, &actions.restore) {
-                self.cancel_deletion(id);
-            }
+            restored = self.present_instances(stack, &actions.restore);
+            restored.retain(|id| self.cancel_deletion(*id));
         }
+        let is_restored = |id| restored.binary_search(&id).is_ok();
         self.cancel_planned_replacements(stack);
         for id in self.present_instances(stack, &actions.forget) {
             self.track_drift(id, false);
@@ -48,7 +50,7 @@ impl ApplyContext<'_> {
             self.repair_drift(id, ReportedDrift::Vanished);
         }
         for id in self.present_instances(stack, &actions.update) {
-            if self.state.wanted(id) {
+            if self.state.wanted(id) || is_restored(id) {
                 self.release_hold(id);
                 self.edit(id, |row| row.fingerprint = None);
             }
@@ -60,12 +62,12 @@ impl ApplyContext<'_> {
             }
         }
         for id in self.present_instances(stack, &actions.replace) {
-            if self.state.wanted_unless_cascaded(id) {
+            if self.state.wanted_unless_cascaded(id) || is_restored(id) {
                 self.schedule_replacement(id);
             }
         }
         for id in self.present_instances(stack, &actions.taint) {
-            if self.state.wanted_unless_cascaded(id) {
+            if self.state.wanted_unless_cascaded(id) || is_restored(id) {
                 self.edit_metadata(id, |row| row.consent.approved_at = 0);
                 self.schedule_replacement(id);
             } else {
@@ -74,11 +76,12 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Puts an instance back into use, unless its resource has a newer object.
-    fn cancel_deletion(&mut self, id: InstanceId) {
+    /// Puts an instance back into use, unless its resource has a newer object. Returns whether the
+    /// instance was restored.
+    fn cancel_deletion(&mut self, id: InstanceId) -> bool {
         let row = &self.state.instance(id).row;
         if !row.is_restorable_by_plan() || self.has_successor(id) {
-            return;
+            return false;
         }
         if !row.is_current() {
             self.restore_instance(id);
@@ -92,6 +95,7 @@ impl ApplyContext<'_> {
             row.observed = ObservedState::Present { healthy: true };
         });
         self.track_drift(id, false);
+        true
     }
 
     fn has_successor(&self, id: InstanceId) -> bool {

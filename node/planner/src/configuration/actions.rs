@@ -40,6 +40,7 @@ pub(super) fn planned_actions(
     let mut actions = PlannedActions::default();
     let mut forgotten = HashSet::new();
     let mut created_first = HashSet::new();
+    let mut redefined = HashSet::new();
     for planned in &plan.instances {
         let Some(id) = planned.instance.map(InstanceId) else {
             continue;
@@ -62,7 +63,8 @@ pub(super) fn planned_actions(
                 actions.update.push(id);
             }
             InstanceAction::Replace { .. } => actions.replace.push(id),
-            InstanceAction::Update if !is_redefined => actions.update.push(id),
+            InstanceAction::Update if is_redefined => drop(redefined.insert(id)),
+            InstanceAction::Update => actions.update.push(id),
             // The update writes nothing, but stores the refreshed attributes for the dependents.
             InstanceAction::Unchanged if planned.drift.is_some() => actions.update.push(id),
             _ => {}
@@ -77,6 +79,9 @@ pub(super) fn planned_actions(
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
     };
     actions.restore = restored(replica, stack, plan, is_declared);
+    // A restored block may have the definition that its object already matches.
+    let restored_updates = actions.restore.iter().filter(|id| redefined.contains(id));
+    actions.update.extend(restored_updates);
     actions.skip = skipped(replica, stack, plan);
     if !plan.blocks.by_name.is_empty() {
         let blocks = blocks::collect(replica, stack, plan, &removed, &created_first);

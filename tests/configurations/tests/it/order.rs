@@ -137,6 +137,28 @@ fn restoring_a_block_ends_its_failed_deletion() {
 }
 
 #[test]
+fn restored_block_gets_the_update_or_replacement_that_its_plan_shows() {
+    for (flags, changes) in [
+        (&[][..], &["update a"][..]),
+        (&["-replace=rehearsal_thing.a"], &["delete a", "create a"]),
+    ] {
+        let project = applied(&[]);
+        let block = thing("a", &format!("value = 1\n{}", fault(&project, "delete")));
+        apply_initial(&project, &[block.clone(), thing("kept", "")]);
+        project.write("main.tf", &thing("kept", ""));
+        project.fails(&["apply", "--yes"]);
+        project.cloud.set_value("a", 9);
+        project.cloud.take_changes();
+        project.write("a.tf", &block);
+        if !flags.is_empty() {
+            clear_fault(&project);
+        }
+        assert_applies(&project, flags, changes);
+        assert_eq!(project.cloud.object("a")["value"], 1);
+    }
+}
+
+#[test]
 fn restoring_a_block_ends_a_deletion_that_failed_while_reads_failed_too() {
     let project = applied(&[]);
     let block = thing("a", &fault(&project, "delete"));
