@@ -25,6 +25,9 @@ const CREDENTIAL_WORDS: [&str; 13] = [
 /// The credentials that select an account, and therefore keep their reviewed values.
 const ACCOUNT_WORDS: [&str; 2] = ["assume_role", "profile"];
 
+/// Endings of the names of arguments that hold metadata for objects, under keys that users choose.
+const METADATA_SUFFIXES: [&str; 2] = ["labels", "tags"];
+
 pub(super) fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
     value.contains_marks()
         || schema
@@ -76,6 +79,7 @@ impl LateParts<'_> {
             .last()
             .map_or_else(String::new, |it| it.to_lowercase());
         let is_credential = match value.children().next() {
+            _ if self.is_metadata() => false,
             Some(_) if !is_set => is_sensitive,
             _ if ACCOUNT_WORDS.iter().any(|word| name.contains(word)) => false,
             _ => (is_sensitive && !value.is_null()) || holds_credentials(&name, value),
@@ -92,5 +96,35 @@ impl LateParts<'_> {
             self.path.pop();
             stored
         })
+    }
+
+    fn is_metadata(&self) -> bool {
+        let mut steps = self.path.iter();
+        steps.any(|step| METADATA_SUFFIXES.iter().any(|it| step.ends_with(it)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn renewable(argument: &str, value: &Value) -> Vec<String> {
+        let mut found = LateProvider::default();
+        let mut parts = LateParts {
+            found: &mut found,
+            path: vec![argument.to_owned()],
+            reads_data: true,
+        };
+        assert_eq!(parts.remove(value, false), *value);
+        found.renewable.iter().map(|path| path.join(".")).collect()
+    }
+
+    #[test]
+    fn tag_with_the_name_of_a_credential_keeps_its_reviewed_value() {
+        let entries = Value::map(Type::String, [("api_key", Value::string("a"))]);
+        assert_eq!(renewable("headers", &entries), ["headers.api_key"]);
+        assert_eq!(renewable("default_labels", &entries), [""; 0]);
+        let block = Value::object([("tags", entries)]);
+        assert_eq!(renewable("default_tags", &block), [""; 0]);
     }
 }
