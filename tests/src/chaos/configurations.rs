@@ -23,7 +23,9 @@ use super::{
 };
 use crate::{
     SeededRng,
-    checker::{StackObjects, diff_against_declared, duplicate_creates, group_inventory},
+    checker::{
+        RecoveryPoint, StackObjects, diff_against_declared, duplicate_creates, group_inventory,
+    },
     cloud::{Behaviour, CloudProcess, now_us},
 };
 
@@ -223,13 +225,16 @@ impl Run {
         let left = self.configurations.cloud.inventory().await?;
         let left = left.iter().map(|object| format!("{object:?}")).collect();
         self.report_violations("object of a deleted configuration still exists", left);
-        self.check_configuration_duplicates()
+        self.check_configuration_duplicates(&[])
     }
 
-    fn check_configuration_duplicates(&mut self) -> Result<(), String> {
+    fn check_configuration_duplicates(
+        &mut self,
+        recoveries: &[RecoveryPoint],
+    ) -> Result<(), String> {
         let mut journal = self.configurations.cloud.journal()?;
         journal.retain(|record| record.at_us >= self.configurations.since_us);
-        self.report_violations("configuration", duplicate_creates(&journal, &[]));
+        self.report_violations("configuration", duplicate_creates(&journal, recoveries));
         Ok(())
     }
 
@@ -261,8 +266,11 @@ impl Run {
 
     /// Deletes the stacks after a disaster, and removes the objects that the new cluster does not
     /// know about.
-    pub(super) async fn purge_configurations(&mut self) -> Result<(), String> {
-        self.check_configuration_duplicates()?;
+    pub(super) async fn purge_configurations(
+        &mut self,
+        recovery: RecoveryPoint,
+    ) -> Result<(), String> {
+        self.check_configuration_duplicates(&[recovery])?;
         self.delete_configurations(Situation::AfterDisaster).await;
         let cloud = &self.configurations.cloud;
         for object in cloud.inventory().await? {

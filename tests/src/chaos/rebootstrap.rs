@@ -88,7 +88,8 @@ impl Run {
         self.log("the new cluster is healthy");
 
         self.purge_openstack().await?;
-        self.purge_configurations().await?;
+        self.purge_configurations(rebootstrap.recovery_point())
+            .await?;
         let late = Duration::from_millis(Behaviour::reliable().late_ms);
         let since = Duration::from_micros(now_us().saturating_sub(rebootstrap.at_us));
         sleep(late.saturating_sub(since)).await;
