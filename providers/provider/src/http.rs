@@ -2,6 +2,7 @@
 
 mod accept;
 mod actions;
+mod body;
 mod clients;
 mod exchange;
 mod fields;
@@ -64,15 +65,19 @@ impl HttpSpec {
         from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
     }
 
-    /// Builds a spec from partial properties if only `body` is missing. Such a spec can find and
+    /// Builds a spec from partial properties if only `body` is unknown. Such a spec can find and
     /// delete the object, but cannot create it or check for drift.
     fn from_partial(certain: PartialProperties<'_>) -> Option<Self> {
         if certain.left_out.iter().any(|name| name != "body") {
             return None;
         }
-        let spec = Self::parse(certain.properties).ok()?;
+        let mut properties = certain.properties.clone();
+        let is_body_partial = !certain.left_out.is_empty();
+        let partial_body = is_body_partial.then(|| properties.remove("body"));
+        let spec = Self::parse(&properties).ok()?;
         Some(Self {
             made_of: None,
+            partial_body: partial_body.flatten(),
             ..spec
         })
     }
@@ -235,6 +240,10 @@ impl Provider for HttpProvider {
             }
         }
         diagnostics
+    }
+
+    fn probes_with_partial_values(&self) -> bool {
+        true
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {

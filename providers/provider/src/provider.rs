@@ -82,6 +82,12 @@ pub trait Provider: Send + Sync {
         true
     }
 
+    /// Returns `true` if [`PartialProperties`](crate::PartialProperties) should include the
+    /// properties that contain references, with null in place of each unknown value.
+    fn probes_with_partial_values(&self) -> bool {
+        false
+    }
+
     /// Returns the action that `apply` would take, without side effects. Used for previews.
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure>;
 

@@ -286,9 +286,10 @@ impl<'a> Aim<'a> {
 /// They may be enough to find the object, but never to create it.
 #[derive(Clone, Copy, Debug)]
 pub struct PartialProperties<'a> {
-    /// The top-level properties that contain no references.
+    /// The top-level properties that contain no references. To receive the other properties too,
+    /// see [`Provider::probes_with_partial_values`](crate::Provider::probes_with_partial_values).
     pub properties: &'a Values,
-    /// The names of the properties that were omitted from `properties`.
+    /// The names of the properties that are omitted from `properties`, or incomplete.
     pub left_out: &'a [String],
 }
 

@@ -304,7 +304,9 @@ impl ProviderRequest {
         left_out.sort();
         left_out.dedup();
         let mut properties = evaluated.properties;
-        properties.retain(|name, _| left_out.binary_search(name).is_err());
+        if !self.provider.probes_with_partial_values() {
+            properties.retain(|name, _| left_out.binary_search(name).is_err());
+        }
         Some((properties, left_out))
     }
 

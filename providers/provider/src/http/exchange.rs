@@ -6,6 +6,7 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use reqwest::{Client, Method, StatusCode};
 use serde_json::Value;
 
+use super::body::ExpiringBody;
 use super::clients::untrusted_certificate_hint;
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
 use crate::failure::{Failure, FailureClass};
@@ -115,9 +116,10 @@ pub(super) async fn exchange(
         request = request.header(header, &ctx.idempotency_key);
     }
     if let Some(body) = body {
+        let body = ExpiringBody::new(placeholders.expand_body(body).to_string(), ctx);
         request = request
             .header(CONTENT_TYPE, "application/json")
-            .body(placeholders.expand_body(body).to_string());
+            .body(reqwest::Body::wrap(body));
     }
     let request = request
         .build()

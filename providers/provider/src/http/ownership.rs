@@ -96,7 +96,7 @@ impl HttpSpec {
     pub(super) fn candidate(&self, ctx: &CallContext, id: String, object: &Value) -> Candidate {
         let own = self.create.as_ref().and_then(|create| create.body.as_ref());
         let placeholders = Placeholders { ctx, id: None };
-        let body = own.or(self.body.as_ref());
+        let body = own.or(self.body.as_ref()).or(self.partial_body.as_ref());
         let is_ours =
             |placeholder: &str, actual: &str| actual == placeholders.expand_text(placeholder);
         let of_this_cluster = |_: &str, actual: &str| ctx.is_of_this_cluster(actual);

@@ -46,6 +46,10 @@ pub(super) struct HttpSpec {
     /// The declared body fields that the server returned after the last write. If such a field
     /// disappears, the object has drifted.
     pub(super) seen_fields: Vec<String>,
+    /// The body of a lost create, with null in place of the values that are no longer known. Only
+    /// used to locate the ownership tag, and never sent.
+    #[serde(skip)]
+    pub(super) partial_body: Option<Value>,
 }
 
 pub(super) const INVALID_POINTER: &str = "a JSON pointer must start with `/`";
@@ -94,6 +98,7 @@ impl HttpSpec {
             ca_file: optional_text(properties, "ca_file")?,
             made_of: Some(PropertyDigests::of(properties)),
             seen_fields: Vec::new(),
+            partial_body: None,
         };
         if spec.create.is_none() && spec.read.is_none() {
             return Err(Failure::refused(

@@ -9,7 +9,7 @@ use crate::support::{
     probe, read, update, values,
 };
 use anneal_provider::{
-    ActionKind, Aim, Applied, FailureClass, FailureEffect, HttpProvider, Observed,
+    ActionKind, Aim, Applied, BootTime, FailureClass, FailureEffect, HttpProvider, Observed,
     PartialProperties, PlanRequest, PlannedAction, Provider, Values,
 };
 use axum::body::Bytes;
@@ -348,6 +348,36 @@ async fn lost_create_with_unknown_body_is_found_without_resending() {
     delete(&provider, &host.call("1", 6), HTTP, &observed.made)
         .await
         .unwrap();
+    assert!(api.lock().unwrap().objects.is_empty());
+}
+
+#[tokio::test]
+async fn unreported_create_is_recognized_by_the_tag_in_its_partial_body() {
+    let (host, provider, (url, _api)) = (Host::new(), HttpProvider::default(), serve().await);
+    let mut wanted = object_properties(&url);
+    wanted["find"]["path"] = "/things?tag=web".into();
+    wanted["body"] = json!({"tag": "web", "owner": "{instance}", "peer": 1});
+    // A successful create leaves no record on the host.
+    let created = create(&provider, &host.call("1", 1), HTTP, &wanted).await;
+    created.unwrap();
+
+    wanted["body"]["peer"] = Value::Null;
+    let body = ["body".to_owned()];
+    let aim = partially_known(&wanted, &body);
+    let found = expect_present(probe(&provider, &host.call("1", 2), HTTP, aim).await);
+    assert_eq!(found.made.physical_id, "1");
+    let of_other_instance = probe(&provider, &host.call("2", 3), HTTP, aim).await;
+    assert_eq!(of_other_instance, Observed::absent());
+}
+
+#[tokio::test]
+async fn create_is_not_sent_if_the_lease_expires_while_connecting() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    let (wanted, call) = (object_properties(&url), host.call("1", 1));
+    let expire = async { call.lease.send_replace(BootTime::now()) };
+    let (result, _) = tokio::join!(biased; create(&provider, &call, HTTP, &wanted), expire);
+    let failure = result.unwrap_err();
+    assert!(failure.message.contains("before it was sent"), "{failure}");
     assert!(api.lock().unwrap().objects.is_empty());
 }
 

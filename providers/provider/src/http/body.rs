@@ -1,0 +1,51 @@
+//! A request body that is not sent once its call has expired.
+//!
+//! Connecting takes time, and the member can be suspended meanwhile. Another engine may then repeat
+//! the create, so the original request would produce a duplicate. Checking the lease just before the
+//! write makes that window as small as possible without fencing tokens.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+
+use crate::call::CallContext;
+
+pub(super) struct ExpiringBody {
+    unsent: Option<Bytes>,
+    call: CallContext,
+}
+
+impl ExpiringBody {
+    pub(super) fn new(content: String, call: &CallContext) -> Self {
+        Self {
+            unsent: Some(content.into()),
+            call: call.clone(),
+        }
+    }
+}
+
+impl Body for ExpiringBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        Poll::Ready(self.unsent.take().map(|content| match self.call.may_act() {
+            true => Ok(Frame::data(content)),
+            false => Err(io::Error::other("the call expired before it was sent")),
+        }))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.unsent.is_none()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.unsent.as_ref().map_or(0, Bytes::len) as u64)
+    }
+}
