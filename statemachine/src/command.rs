@@ -32,6 +32,7 @@ pub use scope::{IdScope, ReportedScope};
 
 use crate::access::{Revocation, Token};
 use crate::id::{EngineRef, InstanceId, RequestId, Revision, StackId, Text};
+use crate::record::{RecordAudit, RecordWrite};
 use bytes::Bytes;
 
 /// The leader's time when it proposed a command. This is the state machine's only source of time.
@@ -162,6 +163,13 @@ pub enum CommandKind {
     },
     /// Revokes an access token.
     RevokeToken { request: RequestId, id: Text },
+    /// Writes namespace records atomically.
+    WriteRecords {
+        /// Absent for the leader's own writes, which rely on record versions instead.
+        request: Option<RequestId>,
+        writes: Vec<RecordWrite>,
+        audit: Option<RecordAudit>,
+    },
     /// Revokes a certificate.
     RevokeCertificate {
         request: RequestId,
@@ -257,6 +265,7 @@ impl CommandKind {
             | Self::CreateToken { request, .. }
             | Self::RevokeToken { request, .. }
             | Self::RevokeCertificate { request, .. } => *request,
+            Self::WriteRecords { request, .. } => return *request,
             _ => return None,
         })
     }
@@ -295,6 +304,7 @@ impl CommandKind {
             Self::Rebootstrap => "begin_anew",
             Self::DrainMember { .. } => "drain_member",
             Self::AuditNote { .. } => "take_note",
+            Self::WriteRecords { .. } => "write_records",
             Self::DeclareTypes { .. } => "declare_types",
             Self::Audited { kind, .. } => kind.name(),
         }

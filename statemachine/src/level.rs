@@ -141,6 +141,9 @@ pub enum Feature {
     /// Stacks can read the outputs of other stacks. Older members would forward such a submission
     /// without the caller's roles.
     StackOutputs,
+    /// Namespaces can have a policy, secrets, webhooks and plans under review, and credentials can
+    /// grant the planner role.
+    Namespaces,
 }
 
 impl Feature {
@@ -192,6 +195,7 @@ impl Feature {
             | Self::EarlierTypeDeletedFirst
             | Self::Configurations
             | Self::StackOutputs
+            | Self::Namespaces
             | Self::NamedGroupMembers => 2,
         }
     }
@@ -243,6 +247,7 @@ impl CommandKind {
             Self::ClearHook { .. } => Feature::Hooks.since(),
             Self::PauseCluster { .. } | Self::Rebootstrap => Feature::ClusterPause.since(),
             Self::DrainMember { .. } | Self::Audited { .. } => Feature::AuditLog.since(),
+            Self::WriteRecords { .. } => Feature::Namespaces.since(),
             Self::DeclareTypes { .. } => Feature::WorkerTypes.since(),
             Self::Approve { .. } => Feature::ConsentRequired.since(),
             Self::AuditNote { .. } => Feature::MembershipAudit.since(),

@@ -42,6 +42,7 @@ pub mod level;
 mod load;
 pub mod message;
 pub mod outcome;
+pub mod record;
 pub mod row;
 mod rules;
 mod state;

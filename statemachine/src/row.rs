@@ -33,6 +33,7 @@ use crate::digest::Digest;
 use crate::id::{
     EngineRef, InstanceId, RequestId, ResourceId, RetrySubject, Revision, StackId, Text, Token,
 };
+use crate::record::{Record, RecordKey};
 use crate::row::outcome::Outcome;
 use bytes::Bytes;
 
@@ -93,6 +94,7 @@ pub enum RowKey {
     Audit(u64),
     /// The schema of a worker-defined resource type, keyed by type name.
     Type(Text),
+    Record(Box<RecordKey>),
 }
 
 /// The value of a persisted row. Each variant corresponds to the [`RowKey`] variant of the same
@@ -122,6 +124,7 @@ pub enum RowValue {
     Audit(Box<AuditRow>),
     DeletedStack(Box<DeletedStackRow>),
     Type(Bytes),
+    Record(Box<Record>),
 }
 
 /// The stored desired state of a resource.

@@ -249,6 +249,7 @@ fn unknown_fields_are_rejected_at_any_depth() {
             RowValue::Stage(_) => "StageRow",
             RowValue::Staged(_) => "StagedRow",
             RowValue::Tombstone(_) => "TombstoneRow",
+            RowValue::Record(_) => "NamespaceRecord",
             RowValue::Token(_) => "AccessToken",
             RowValue::RevokedCertificate(_) => "RevokedCertificate",
             RowValue::Signal(_) => "SignalRow",

@@ -127,6 +127,16 @@ impl ApplyContext<'_> {
             CommandKind::AuditNote { action, target, .. } => {
                 (action, cluster_target(target.clone()))
             }
+            CommandKind::WriteRecords { audit, .. } => {
+                let audit = audit.as_ref()?;
+                let target = AuditRow {
+                    namespace: audit.namespace.clone(),
+                    stack: audit.stack.clone(),
+                    target: audit.target.clone(),
+                    ..AuditRow::default()
+                };
+                (&audit.action, target)
+            }
             CommandKind::ClusterSettings { .. } => ("settings", cluster_target(empty)),
             CommandKind::CreateToken { token, .. } => {
                 ("create_token", cluster_target(token.name.clone()))

@@ -19,6 +19,7 @@ mod observe;
 mod operator;
 mod pause;
 mod planned;
+mod records;
 mod report;
 mod request;
 mod signal;
@@ -151,6 +152,12 @@ impl ApplyContext<'_> {
             CommandKind::AuditNote { request, .. } => {
                 self.execute_once(request, |_| Outcome::Accepted)
             }
+            CommandKind::WriteRecords {
+                request, writes, ..
+            } => match request {
+                Some(id) => self.execute_once(id, |context| context.write_records(writes)),
+                None => self.write_records(writes),
+            },
             CommandKind::DeclareTypes { types } => self.declare_types(types),
             CommandKind::Audited {
                 caller: by,

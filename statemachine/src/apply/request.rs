@@ -23,7 +23,11 @@ impl ApplyContext<'_> {
         let outcome = execute(self);
         let is_retryable = matches!(
             outcome,
-            Outcome::Rejected(Rejection::BaseMoved { .. } | Rejection::StageIncomplete { .. })
+            Outcome::Rejected(
+                Rejection::BaseMoved { .. }
+                    | Rejection::StageIncomplete { .. }
+                    | Rejection::RecordChanged
+            )
         );
         if !is_retryable {
             self.state.requests.insert(request, outcome.clone());

@@ -124,6 +124,7 @@ fn insert_row(
         (RowKey::Audit(index), RowValue::Audit(row)) => {
             state.audit.insert(index, &row.action);
         }
+        (RowKey::Record(key), RowValue::Record(record)) => state.records.insert(*key, *record),
         (RowKey::Type(name), RowValue::Type(schema)) => {
             Arc::make_mut(&mut state.types).insert(name, schema);
         }

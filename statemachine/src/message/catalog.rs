@@ -316,6 +316,16 @@ messages! {
         /// No eligible engine has a label that the placement requires.
         LabelMissing { label: Text, value: Text } = "label_missing"
             => ("no eligible engine has the label {label}={value}, which the placement requires");
+        /// No eligible engine belongs to the pool that the namespace's policy requires.
+        PoolUnavailable { pool: Text } = "pool_unavailable" => (
+            "no eligible engine has the label pool={pool}, which the namespace's policy requires \
+             (rule `pool`): start a member or worker with that label"
+        );
+        /// The namespace has reached its policy's limit on concurrent actions.
+        NamespaceActionLimit { limit: u64 } = "namespace_action_limit" => (
+            "ready, waiting for a free slot: the namespace's limit is {limit} (rule \
+             `max-concurrent-actions`)"
+        );
         /// Every eligible engine is drained.
         EnginesDrained = "engines_drained" => (
             "every eligible engine is drained: run `anneal cluster undrain` to return one to \

@@ -233,6 +233,9 @@ pub enum Rejection {
     /// The limit on access tokens has been reached.
     #[error("the limit of {limit} tokens is reached: revoke unused tokens")]
     TooManyTokens { limit: u64 },
+    /// A namespace record does not have the version that the write expects.
+    #[error("another request changed the same object at the same time: try again")]
+    RecordChanged,
     /// The instance has reached its limit on the number or total size of signals.
     #[error("resource {name} has reached its limit of 10,000 signals or 16 MiB of signal data")]
     TooManySignals { name: Text },
@@ -287,6 +290,7 @@ impl Rejection {
                 argument("physical_id", physical_id),
             ],
             Self::TokenExists { id } | Self::TokenNotFound { id } => vec![argument("token_id", id)],
+            Self::RecordChanged => Vec::new(),
             Self::TooManyTokens { limit } => vec![argument("limit", limit)],
             Self::NotAtHook { name, hook } => {
                 vec![argument("resource", name), argument("hook", hook)]

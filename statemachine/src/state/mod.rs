@@ -11,6 +11,7 @@ pub(crate) mod order;
 pub(crate) mod phase;
 pub(crate) mod physical_ids;
 pub(crate) mod queue;
+mod records;
 pub(crate) mod resource;
 mod signals;
 pub(crate) mod stack;
@@ -70,6 +71,7 @@ pub(crate) struct State {
     pub(crate) tombstones: BTreeMap<InstanceId, TombstoneRow>,
     /// Access tokens by id.
     pub(crate) tokens: BTreeMap<Text, access::Token>,
+    pub(crate) records: records::RecordTable,
     /// Certificate revocations by fingerprint.
     pub(crate) revoked: BTreeMap<Digest, access::Revocation>,
     /// Metadata of the signals that each instance has received.

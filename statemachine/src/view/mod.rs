@@ -12,6 +12,7 @@ mod graph;
 mod holders;
 mod queued;
 mod ready;
+mod records;
 mod running;
 mod stack;
 mod status;

@@ -4,6 +4,7 @@ mod lease_model;
 mod many_dependents;
 mod member;
 mod pending_changes;
+mod records;
 mod simulation;
 mod stories;
 mod tokens;

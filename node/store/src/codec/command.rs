@@ -8,7 +8,9 @@ use anneal_statemachine::{
 use bytes::Bytes;
 use prost::Message;
 
-use super::{DecodeError, access, change, consent, decode_strict, parts, report, required, signal};
+use super::{
+    DecodeError, access, change, consent, decode_strict, parts, record, report, required, signal,
+};
 use crate::types::{Entry, EntryPayload};
 
 /// Encodes a command as a log entry payload.
@@ -233,6 +235,11 @@ fn kind(kind: &CommandKind) -> Kind {
             action: parts::text(action),
             about: parts::text(about),
         }),
+        CommandKind::WriteRecords {
+            request,
+            writes,
+            audit,
+        } => Kind::WriteRecords(record::command(request.as_ref(), writes, audit.as_ref())),
         CommandKind::DeclareTypes { types } => Kind::DeclareTypes(proto::DeclareTypes {
             types: types.iter().map(declared_type).collect(),
         }),
@@ -371,6 +378,7 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
             action: note.action.into(),
             target: note.about.into(),
         },
+        Kind::WriteRecords(write) => record::read_command(write)?,
         Kind::DeclareTypes(declare) => {
             let types = declare.types.into_iter();
             CommandKind::DeclareTypes {

@@ -7,10 +7,11 @@
 use anneal_statemachine::{
     digest::Digest,
     id::{InstanceId, RequestId, ResourceId, RetrySubject, Revision, StackId, Text},
+    record::RecordKey,
     row::RowKey,
 };
 
-use super::DecodeError;
+use super::{DecodeError, record};
 
 /// Column family of the rows that are loaded in full at startup to rebuild the in-memory state.
 pub const STATE: &str = "state";
@@ -53,6 +54,7 @@ const SIGNAL: u8 = 80;
 const DELETED_STACK: u8 = 60;
 const AUDIT: u8 = 110;
 const TYPE: u8 = 111;
+const RECORD: u8 = 120;
 
 /// Returns the column family that stores the row `key`.
 pub fn family(key: &RowKey) -> &'static str {
@@ -71,6 +73,7 @@ pub fn family(key: &RowKey) -> &'static str {
         | RowKey::Signal(..)
         | RowKey::DeletedStack(_)
         | RowKey::Audit(_)
+        | RowKey::Record(_)
         | RowKey::Type(_) => STATE,
         RowKey::Definition(_) | RowKey::Blob(_) => CONTENT,
         RowKey::Attribute(..) | RowKey::Private(_) | RowKey::Properties(_) => VALUES,
@@ -109,6 +112,11 @@ pub fn encode(key: &RowKey) -> Vec<u8> {
         RowKey::Signal(instance, id) => build(SIGNAL, &[instance.0], id.as_bytes()),
         RowKey::DeletedStack(stack) => build(DELETED_STACK, &[stack.0], b""),
         RowKey::Audit(index) => build(AUDIT, &[*index], b""),
+        RowKey::Record(key) => {
+            let numbers = [record::kind(key.kind), key.namespace.len() as u64];
+            let names = [key.namespace.as_bytes(), key.name.as_bytes()].concat();
+            build(RECORD, &numbers, &names)
+        }
         RowKey::Type(name) => build(TYPE, &[], name.as_bytes()),
     }
 }
@@ -147,6 +155,7 @@ pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
         SIGNAL => RowKey::Signal(InstanceId(parts.number()?), parts.text()?),
         DELETED_STACK => RowKey::DeletedStack(StackId(parts.number()?)),
         AUDIT => RowKey::Audit(parts.number()?),
+        RECORD => RowKey::Record(parts.record_key()?.into()),
         TYPE => RowKey::Type(parts.text()?),
         other => {
             return Err(DecodeError::Unknown {
@@ -239,6 +248,20 @@ fn build(kind: u8, numbers: &[u64], rest: &[u8]) -> Vec<u8> {
 struct KeyReader<'a>(&'a [u8]);
 
 impl KeyReader<'_> {
+    fn record_key(&mut self) -> Result<RecordKey, DecodeError> {
+        let kind = record::read_kind(self.number()?)?;
+        let namespace_len = usize::try_from(self.number()?).unwrap_or(usize::MAX);
+        let names = self.text()?;
+        let (namespace, name) = names
+            .split_at_checked(namespace_len)
+            .ok_or_else(|| DecodeError::Malformed("a record key is truncated".into()))?;
+        Ok(RecordKey {
+            kind,
+            namespace: namespace.into(),
+            name: name.into(),
+        })
+    }
+
     fn take<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let (part, rest) = self
             .0

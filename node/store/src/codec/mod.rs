@@ -14,6 +14,7 @@ mod operation;
 mod parts;
 pub mod peer;
 pub mod raft;
+mod record;
 mod report;
 mod request_outcome;
 mod row;

@@ -117,6 +117,7 @@ fn rejection(rejection: &Rejection) -> Why {
         Rejection::NothingToImport { name } => Why::NothingToImport(text(name)),
         Rejection::TokenExists { id } => Why::TokenExists(text(id)),
         Rejection::TokenNotFound { id } => Why::TokenNotFound(text(id)),
+        Rejection::RecordChanged => Why::RecordChanged(Default::default()),
         Rejection::TooManyTokens { limit } => Why::TooManyTokens(*limit),
         Rejection::TooManySignals { name } => Why::TooManySignals(text(name)),
         Rejection::NotAtHook { name, hook } => Why::NotAtHook(proto::NotAtHook {
@@ -180,6 +181,7 @@ fn read_rejection(reason: Why) -> Result<Rejection, DecodeError> {
         Why::NothingToImport(name) => Rejection::NothingToImport { name: name.into() },
         Why::TokenExists(id) => Rejection::TokenExists { id: id.into() },
         Why::TokenNotFound(id) => Rejection::TokenNotFound { id: id.into() },
+        Why::RecordChanged(_) => Rejection::RecordChanged,
         Why::TooManyTokens(limit) => Rejection::TooManyTokens { limit },
         Why::TooManySignals(name) => Rejection::TooManySignals { name: name.into() },
         Why::NotAtHook(proto::NotAtHook { resource, hook }) => Rejection::NotAtHook {

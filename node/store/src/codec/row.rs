@@ -17,8 +17,8 @@ use prost::Message;
 
 use super::stack::{read_stack, stack};
 use super::{
-    DecodeError, access, consent, decode_strict, instance, operation, parts, request_outcome,
-    required, signal,
+    DecodeError, access, consent, decode_strict, instance, operation, parts, record,
+    request_outcome, required, signal,
 };
 
 /// Encodes a row value for storage.
@@ -47,6 +47,7 @@ pub fn encode_row(value: &RowValue) -> Bytes {
         RowValue::Stage(row) => stage(row).encode_to_vec(),
         RowValue::Staged(items) => staged(items).encode_to_vec(),
         RowValue::Tombstone(row) => tombstone(row).encode_to_vec(),
+        RowValue::Record(row) => record::record(row).encode_to_vec(),
         RowValue::Token(token) => access::token(token).encode_to_vec(),
         RowValue::RevokedCertificate(certificate) => access::revoked(certificate).encode_to_vec(),
         RowValue::Signal(row) => signal::signal(row).encode_to_vec(),
@@ -91,6 +92,7 @@ pub fn decode_row(key: &RowKey, bytes: Bytes) -> Result<RowValue, DecodeError> {
         RowKey::DeletedStack(_) => {
             RowValue::DeletedStack(operation::read_deleted_stack(decode_strict(bytes)?).into())
         }
+        RowKey::Record(_) => RowValue::Record(record::read_record(decode_strict(bytes)?).into()),
         RowKey::Type(_) => RowValue::Type(bytes),
         RowKey::Audit(_) => {
             RowValue::Audit(operation::read_audit_record(decode_strict(bytes)?).into())

@@ -21,6 +21,7 @@ pub(crate) fn all() -> Vec<Sample<Command>> {
         .into_iter()
         .chain(changes())
         .chain(access::commands())
+        .chain(super::records::commands())
         .chain(consent::commands())
         .map(|(name, kind)| {
             let stamp = Stamp {

@@ -6,6 +6,7 @@ pub(crate) mod commands;
 mod consent;
 pub(crate) mod entries;
 pub(crate) mod events;
+mod records;
 pub(crate) mod rows;
 
 use anneal_statemachine::{

@@ -59,6 +59,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
     all.extend(stacks());
     all.extend(outcomes());
     all.extend(consent::rows());
+    all.extend(super::records::rows().into_iter().map(named));
     // This exhaustive match fails to compile when a row kind is added, as a reminder to add a
     // sample.
     for Sample {
@@ -88,6 +89,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
             | RowKey::Signal(..)
             | RowKey::DeletedStack(_)
             | RowKey::Audit(_)
+            | RowKey::Record(_)
             | RowKey::Type(_) => {}
         }
     }

@@ -1,0 +1,71 @@
+//! Sample commands and rows for namespace records.
+
+use anneal_statemachine::{
+    command::CommandKind,
+    outcome::{Outcome, Rejection},
+    record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
+    row::{RowKey, RowValue},
+};
+
+use super::request;
+
+fn key(kind: RecordKind) -> RecordKey {
+    RecordKey {
+        kind,
+        namespace: "web".into(),
+        name: "name".into(),
+    }
+}
+
+pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
+    let write = |kind, value: Option<&'static str>, expected_version| RecordWrite {
+        key: key(kind),
+        value: value.map(Into::into),
+        expected_version,
+    };
+    let requested = CommandKind::WriteRecords {
+        request: Some(request()),
+        writes: vec![
+            write(RecordKind::Policy, Some(""), Some(0)),
+            write(RecordKind::Secret, Some("value"), None),
+            write(RecordKind::Plan, None, Some(7)),
+            write(RecordKind::Webhook, None, None),
+        ],
+        audit: Some(RecordAudit {
+            action: "set_secret".into(),
+            namespace: "web".into(),
+            stack: "shop".into(),
+            target: "name".into(),
+        }),
+    };
+    let automatic = CommandKind::WriteRecords {
+        request: None,
+        writes: vec![write(RecordKind::Delivery, Some("value"), Some(7))],
+        audit: None,
+    };
+    vec![
+        ("write_records", requested),
+        ("write_records_by_leader", automatic),
+    ]
+}
+
+pub(crate) fn rows() -> Vec<(&'static str, RowKey, RowValue)> {
+    let record = Record {
+        value: "value".into(),
+        version: 7,
+        updated_ms: 1_700_000_000_000,
+    };
+    let rejected = Outcome::Rejected(Rejection::RecordChanged);
+    vec![
+        (
+            "record",
+            RowKey::Record(key(RecordKind::Secret).into()),
+            RowValue::Record(record.into()),
+        ),
+        (
+            "rejected_record_changed",
+            RowKey::Request(request()),
+            RowValue::Request(rejected.into()),
+        ),
+    ]
+}

@@ -1,0 +1,36 @@
+//! Writes namespace records.
+
+use crate::context::ApplyContext;
+use crate::outcome::{Outcome, Rejection};
+use crate::record::{Record, RecordWrite};
+use crate::row::{RowKey, RowValue};
+
+impl ApplyContext<'_> {
+    /// Applies all of `writes`, or none if a record does not have the expected version.
+    pub(crate) fn write_records(&mut self, writes: Vec<RecordWrite>) -> Outcome {
+        let is_stale = |write: &RecordWrite| {
+            let key = &write.key;
+            let stored = self.state.records.get(key.kind, &key.namespace, &key.name);
+            let version = stored.map_or(0, |record| record.version);
+            write.expected_version.unwrap_or(version) != version
+        };
+        if writes.iter().any(is_stale) {
+            return Outcome::Rejected(Rejection::RecordChanged);
+        }
+        for RecordWrite { key, value, .. } in writes {
+            let Some(value) = value else {
+                self.state.records.remove(&key);
+                self.remove(RowKey::Record(key.into()));
+                continue;
+            };
+            let record = Record {
+                value,
+                version: self.index,
+                updated_ms: self.stamp.wall_ms,
+            };
+            self.state.records.insert(key.clone(), record.clone());
+            self.put(RowKey::Record(key.into()), RowValue::Record(record.into()));
+        }
+        Outcome::Accepted
+    }
+}

@@ -1,0 +1,54 @@
+//! Versioned records that belong to a namespace, such as its policy and its secrets.
+//!
+//! The state machine stores the values without interpreting them. The proposer of a write validates
+//! the value, and limits the number and size of the records.
+
+use bytes::Bytes;
+
+use crate::id::Text;
+
+/// The type of a record's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum RecordKind {
+    Policy,
+    Secret,
+    /// A saved plan that was submitted for review.
+    Plan,
+    Webhook,
+    /// The progress of a webhook's deliveries.
+    Delivery,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RecordKey {
+    pub kind: RecordKind,
+    pub namespace: Text,
+    pub name: Text,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    pub value: Bytes,
+    /// Index of the log entry that last wrote the record.
+    pub version: u64,
+    /// Time of the last write, in milliseconds since the Unix epoch.
+    pub updated_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordWrite {
+    pub key: RecordKey,
+    /// The new value, or `None` to delete the record.
+    pub value: Option<Bytes>,
+    /// The version that the record must have before the write. An absent record has version 0.
+    pub expected_version: Option<u64>,
+}
+
+/// The description of a write in the audit log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecordAudit {
+    pub action: Text,
+    pub namespace: Text,
+    pub stack: Text,
+    pub target: Text,
+}

@@ -1,0 +1,66 @@
+//! Tests for namespace records.
+
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::{Command, CommandKind, Stamp};
+use anneal_statemachine::outcome::{Outcome, Rejection};
+use anneal_statemachine::record::{RecordKey, RecordKind, RecordWrite};
+
+fn write(namespace: &str, value: Option<&'static str>, version: Option<u64>) -> RecordWrite {
+    RecordWrite {
+        key: RecordKey {
+            kind: RecordKind::Secret,
+            namespace: namespace.into(),
+            name: "TOKEN".into(),
+        },
+        value: value.map(Into::into),
+        expected_version: version,
+    }
+}
+
+fn apply(machine: &mut StateMachine, index: u64, writes: Vec<RecordWrite>) -> Outcome {
+    let stamp = Stamp {
+        state_ms: 0,
+        wall_ms: 0,
+    };
+    let kind = CommandKind::WriteRecords {
+        request: None,
+        writes,
+        audit: None,
+    };
+    machine.apply(index, Command { stamp, kind }).outcome
+}
+
+fn values<'a>(machine: &'a StateMachine, namespace: Option<&str>) -> Vec<&'a [u8]> {
+    let records = machine.records(RecordKind::Secret, namespace);
+    records.map(|(_, record)| &*record.value).collect()
+}
+
+#[test]
+fn records_are_separated_by_kind_and_namespace() {
+    let mut machine = StateMachine::new();
+    let writes = vec![
+        write("web", Some("a"), None),
+        write("web2", Some("b"), None),
+    ];
+    apply(&mut machine, 1, writes);
+    assert_eq!(values(&machine, Some("web")), [b"a"]);
+    assert_eq!(values(&machine, None), [b"a", b"b"]);
+    assert_eq!(machine.record(RecordKind::Webhook, "web", "TOKEN"), None);
+}
+
+#[test]
+fn stale_version_rejects_all_writes_of_the_entry() {
+    let mut machine = StateMachine::new();
+    apply(&mut machine, 1, vec![write("web", Some("a"), Some(0))]);
+    let writes = |version| {
+        vec![
+            write("shop", Some("b"), None),
+            write("web", None, Some(version)),
+        ]
+    };
+    let rejected = Outcome::Rejected(Rejection::RecordChanged);
+    assert_eq!(apply(&mut machine, 2, writes(0)), rejected);
+    assert_eq!(values(&machine, None), [b"a"]);
+    assert_eq!(apply(&mut machine, 3, writes(1)), Outcome::Accepted);
+    assert_eq!(values(&machine, None), [b"b"]);
+}
