@@ -5,12 +5,15 @@
 //! submissions, assignments or leases, and never changes an object.
 
 pub mod along;
+pub mod compliance;
 pub mod computed;
 pub mod config;
+pub mod credentials;
 pub mod ignore;
 pub mod mask;
 pub mod parameters;
 pub mod refer;
+pub mod sandbox;
 pub mod secrets;
 pub mod tokens;
 pub mod values;

@@ -85,6 +85,14 @@ impl Service<Request<Body>> for PortService {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> ResponseFuture {
+        // A member sent this request for a namespace, from a socket of the member's own user.
+        if request
+            .headers()
+            .contains_key(anneal_provider::SANDBOX_HEADER)
+            && let Some(connection) = request.extensions_mut().get_mut::<ConnectionInfo>()
+        {
+            connection.local_user = None;
+        }
         self.browsers.apply_session(&mut request);
         let Some(external_user) = self.auth.authenticate_external(&mut request) else {
             return self.route(request);

@@ -22,8 +22,8 @@ pub(crate) mod waiting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use anneal_provider::Failure;
-use serde_json::Value;
+use anneal_provider::{Failure, Sandbox};
+use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::cloud::config::CloudEntry;
@@ -112,9 +112,10 @@ const MAX_SESSIONS: usize = 4096;
 impl Clouds {
     /// Returns the cloud that `config` selects, reusing a cached session if possible.
     pub(crate) async fn cloud(&self, config: &Value) -> Result<Arc<Cloud>, Failure> {
+        let sandbox = Sandbox::current();
+        let key = session_key(config, &sandbox);
         let cell = {
             let mut sessions = self.sessions.lock().expect("lock poisoned");
-            let key = config.to_string();
             if sessions.len() >= MAX_SESSIONS && !sessions.contains_key(&key) {
                 sessions.clear();
             }
@@ -129,6 +130,7 @@ impl Clouds {
         let connect = async || {
             let credentials = Credentials {
                 config: config.clone(),
+                sandbox: sandbox.clone(),
                 trustee: self.trustee.clone(),
                 logins: Arc::clone(&self.logins),
             };
@@ -136,6 +138,21 @@ impl Clouds {
         };
         cell.get_or_try_init(connect).await.map(Arc::clone)
     }
+}
+
+/// Returns the cache key of a session. A namespace with a policy or secrets has its own sessions,
+/// which are not reused after a secret is rotated or host access is withdrawn.
+fn session_key(config: &Value, sandbox: &Sandbox) -> String {
+    let Some(namespace) = sandbox.namespace() else {
+        return config.to_string();
+    };
+    let rules = (
+        sandbox.has_policy(),
+        sandbox.has_user(),
+        sandbox.allows_host_access(),
+    );
+    // The prefix is not JSON, so no configuration can produce the same key.
+    format!("#{}", json!([namespace, rules, sandbox.secrets(), config]))
 }
 
 /// Formats names as a sorted, comma-separated list.

@@ -35,6 +35,7 @@ use crate::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
     ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
+use crate::sandbox::Sandbox;
 use crate::schema::{OnChange, TypeSchema};
 
 /// Stores the `CommandSpec` of each create on the host, so that the object can be read and deleted
@@ -118,8 +119,8 @@ impl Provider for CommandProvider {
             ApplyRequest::Update {
                 prior, properties, ..
             } => {
-                self.update(ctx, prior, &CommandSpec::parse(properties)?)
-                    .await
+                let spec = CommandSpec::parse(properties)?.succeeding(prior);
+                self.update(ctx, prior, &spec).await
             }
             ApplyRequest::Delete {
                 prior,
@@ -146,7 +147,7 @@ impl Provider for CommandProvider {
             .transpose()?;
         let spec = match intended {
             None => CommandSpec::from_prior_or_host(ctx, prior)?,
-            intended => intended,
+            Some(intended) => Some(intended.succeeding(prior)),
         };
         let lost_create = request
             .aim
@@ -188,6 +189,7 @@ impl Provider for CommandProvider {
         let spec = CommandSpec {
             made_of: spec.made_of.filter(|_| as_aimed),
             ours: spec.ours.or(lost_create.then_some(true)),
+            identity: Sandbox::current().identity(),
             ..spec
         };
         let physical_id = physical_id.unwrap_or_else(|| ctx.idempotency_key.clone());

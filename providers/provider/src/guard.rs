@@ -20,6 +20,7 @@ use anneal_seal::WriteKey;
 use serde::{Deserialize, Serialize};
 
 use crate::call::BootTime;
+use crate::sandbox::ProcessSandbox;
 
 pub(crate) use engine_side::{CommandExit, GuardedCommand, run};
 pub(crate) use start::{start_arguments, start_main};
@@ -54,6 +55,8 @@ struct GuardRequest {
     /// The key that encrypts the log.
     #[serde(default)]
     log_key: Option<WriteKey>,
+    #[serde(default)]
+    sandbox: ProcessSandbox,
 }
 
 /// A background process that outlived the command and was killed by the guard.
@@ -123,6 +126,7 @@ mod tests {
             working_directory: None,
             log: Some("/run/log".into()),
             log_key: None,
+            sandbox: ProcessSandbox::default(),
         }
     }
 

@@ -11,6 +11,8 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use tempfile::NamedTempFile;
 
+use crate::sandbox::as_member;
+
 /// A record file in the host directory.
 #[derive(Debug)]
 pub(crate) struct HostRecord {
@@ -32,7 +34,7 @@ impl HostRecord {
 
     /// Returns the stored bytes without decrypting them, or `None` if the file does not exist.
     pub(crate) fn read_raw(&self) -> io::Result<Option<Vec<u8>>> {
-        match fs::read(&self.path) {
+        match as_member(|| fs::read(&self.path)) {
             Ok(stored) => Ok(Some(stored)),
             Err(error) if is_not_found(&error) => Ok(None),
             Err(error) => Err(self.with_path(&error)),
@@ -64,12 +66,12 @@ impl HostRecord {
 
     /// Replaces the record atomically, syncing the content to disk.
     pub(crate) fn write(&self, seals: &Seals, plain: &[u8]) -> io::Result<()> {
-        self.put(seals, plain, true)
+        as_member(|| self.put(seals, plain, true))
     }
 
     /// Replaces the record without syncing, for data that is only relevant until the next reboot.
     pub(crate) fn write_until_reboot(&self, seals: &Seals, plain: &[u8]) -> io::Result<()> {
-        self.put(seals, plain, false)
+        as_member(|| self.put(seals, plain, false))
     }
 
     fn put(&self, seals: &Seals, plain: &[u8], durably: bool) -> io::Result<()> {
@@ -109,7 +111,7 @@ impl HostRecord {
     /// Removes the record. Errors are ignored, because only the deleted instance would read a
     /// leftover record.
     pub(crate) fn remove(&self) {
-        let _ = fs::remove_file(&self.path);
+        let _ = as_member(|| fs::remove_file(&self.path));
     }
 
     /// Writes `bytes` to a temporary file in the record's directory. The file is deleted on drop

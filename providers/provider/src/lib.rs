@@ -37,6 +37,8 @@ mod provider;
 mod read_values;
 mod registry;
 mod request;
+mod sandbox;
+mod sandboxed;
 mod schema;
 mod script;
 mod shell;
@@ -84,6 +86,7 @@ pub use request::{
     PlanRequest, PlannedAction, Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal,
     Values,
 };
+pub use sandbox::{ProcessSandbox, SANDBOX_HEADER, Sandbox, SandboxSettings, UnixUser};
 pub use schema::{
     AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,
     PropertySchema, ReadOnly, Reference, SUSPENDED, Scope, TERRAFORM_PROPERTY, TypeSchema, When,

@@ -4,6 +4,7 @@
 mod health;
 mod health_history;
 mod listener;
+mod origin;
 mod orphans;
 mod output;
 mod record;
@@ -39,6 +40,7 @@ use crate::request::{
     Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, Prior, PropertyDifference, ReadRequest, Values,
 };
+use crate::sandbox::Sandbox;
 use crate::schema::{
     AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, Scope, TypeSchema, When,
 };
@@ -272,6 +274,8 @@ impl ProcessProvider {
         record: &ProcessRecord,
         spec: &ProcessSpec,
     ) -> Result<SupervisorState, Failure> {
+        // Do not stop a process that could not be started again.
+        Sandbox::current().user()?;
         if has_supervisor(record)? {
             if matches_spec(record, spec)? {
                 record
@@ -480,6 +484,7 @@ impl Provider for ProcessProvider {
         let state = match self.check_health(ctx, &record, &spec).await {
             Ok(state) => state,
             Err(problem) => {
+                health::confirm_unhealthy(&record, &spec, &problem)?;
                 differ("health", "healthy".into(), problem.into());
                 record.state()
             }
@@ -527,6 +532,7 @@ impl Provider for ProcessProvider {
         request: ImportRequest<'_>,
     ) -> Result<ObjectState, Failure> {
         let spec = ProcessSpec::parse(ctx, request.properties)?;
+        Sandbox::current().user()?;
         let orphan = orphans::find_by_id(ctx, request.physical_id)?;
         run::stop(
             &orphan.context(ctx),

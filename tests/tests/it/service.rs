@@ -40,7 +40,7 @@ fn unit_does_not_kill_managed_processes() {
         ("OOMPolicy", "continue"),
         ("Restart", "always"),
         ("StateDirectory", "anneal"),
-        ("StateDirectoryMode", "0700"),
+        ("StateDirectoryMode", "0711"),
         ("WantedBy", "multi-user.target"),
     ] {
         assert_eq!(

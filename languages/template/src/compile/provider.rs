@@ -292,6 +292,17 @@ impl ProviderReader<'_> {
             }
         };
         let mut config = config?;
+        // These keys would select a plugin other than the plugin that `source` names.
+        let selects_plugin = |key: &str| key == PLUGIN_KEY || key == COMPUTED_KEY;
+        // This key would make the member log in through another user's trust.
+        let selects_trust =
+            |key: &str| key == delegated::KEY && plugin.is_none() && self.delegated.is_none();
+        if let Value::Map(entries) = config.unmarked().0
+            && let Some(key) = (entries.keys()).find(|it| selects_plugin(it) || selects_trust(it))
+        {
+            let message = format!("`{key}` is reserved: remove the key from `config`");
+            return Err(folder.error(entry.key, message));
+        }
         let expressions = match &mut config {
             Value::Map(entries) => Expressions::take_from(entries, self.scope.neighbours),
             _ => Expressions::default(),

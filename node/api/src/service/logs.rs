@@ -214,6 +214,7 @@ async fn read_local_logs(
         whole_lines: message.whole_lines,
     };
     let ctx = log_source.object.call_context(api, "logs", READ_TIMEOUT);
+    let provider = log_source.object.sandbox.wrap(provider);
     let logs = provider.logs(&ctx, request).await;
     let Some(logs) = logs.map_err(|failure| storage_error_status(failure.message))? else {
         return Ok(None);

@@ -28,6 +28,7 @@ pub(super) struct ResourceObject {
     /// The object's host, if the object is host-bound.
     pub(super) host: Option<Text>,
     host_bound: bool,
+    pub(super) sandbox: anneal_provider::Sandbox,
 }
 
 /// A member that may be able to reach an object.
@@ -57,6 +58,7 @@ impl ResourceObject {
             definition: current.row.definition,
             host: host.filter(|_| current.row.traits.host_bound),
             host_bound: current.row.traits.host_bound,
+            sandbox: anneal_resource::sandbox::of_stack(state, stack)?,
         }))
     }
 

@@ -34,6 +34,8 @@ pub(super) async fn restart(
     let was_forwarded = is_forwarded(&api.replica, request.metadata())?;
     let message = authorize(request)?;
     let stack = api.find_stack(message.stack.as_ref()).await?;
+    let compliance = api.submitter.check_not_frozen(stack).await;
+    compliance.map_err(crate::status::to_status)?;
     let found = api
         .replica
         .read(|state| ResourceObject::find(state, stack, &message.name));
@@ -89,7 +91,7 @@ async fn restart_locally(
         physical_id: None,
         private: &private,
     };
-    match provider.restart(&ctx, prior).await {
+    match object.sandbox.wrap(provider).restart(&ctx, prior).await {
         Ok(true) => Ok(Response::new(v1::RestartReply {})),
         Ok(false) => {
             let reason = format!(

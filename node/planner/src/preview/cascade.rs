@@ -32,6 +32,21 @@ pub fn plan_cascade(
     stack: StackId,
     resource: &Text,
 ) -> Result<ReplacementCascade, String> {
+    match replica.read(|state| anneal_resource::sandbox::of_stack(state, stack)) {
+        Some(sandbox) => {
+            sandbox.sync_scope(|| plan_dependents(evaluator, registry, replica, stack, resource))
+        }
+        None => Ok(ReplacementCascade::default()),
+    }
+}
+
+fn plan_dependents(
+    evaluator: &dyn Evaluator,
+    registry: &Registry,
+    replica: &Replica,
+    stack: StackId,
+    resource: &Text,
+) -> Result<ReplacementCascade, String> {
     let names = replica.read(|state| {
         let row = state.stack(stack)?.row;
         Some((row.namespace.clone(), row.name.clone()))

@@ -72,7 +72,9 @@ pub async fn preview_import(
     let definition = replica
         .desired(stack, resource)
         .and_then(|it| it.definition);
-    let definition = definition.ok_or_else(|| Rejection::ResourceNotFound {
+    let sandbox = replica.read(|state| anneal_resource::sandbox::of_stack(state, stack));
+    let found = definition.zip(sandbox);
+    let (definition, sandbox) = found.ok_or_else(|| Rejection::ResourceNotFound {
         name: resource.into(),
     })?;
     let definition = replica.definition(definition)?;
@@ -82,6 +84,7 @@ pub async fn preview_import(
         let message = format!("this member has no provider for type {type_name}");
         return Err(SubmitError::Argument(message));
     };
+    let provider = sandbox.wrap(provider);
     let values = StackValues {
         replica,
         registry,
@@ -109,7 +112,8 @@ pub async fn preview_import(
         Ok(None) => Ok(ResolvedConfig::default()),
         Ok(Some(prepared)) => {
             let tokens = TokenCache::default();
-            resolve_prepared(prepared, (evaluator, registry), replica, &tokens).await
+            let resolving = resolve_prepared(prepared, (evaluator, registry), replica, &tokens);
+            sandbox.scope(resolving).await
         }
         Err(error) => Err(error.into()),
     };

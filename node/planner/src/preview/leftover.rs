@@ -316,7 +316,8 @@ impl SearchTarget {
         Ok(Some(Self {
             name: name.to_owned(),
             type_name: type_name.to_owned(),
-            provider: Arc::clone(provider),
+            // The search runs after the job, outside of its sandbox scope.
+            provider: anneal_provider::Sandbox::current().wrap(provider),
             host_bound: schema.is_host_bound(&known.properties),
             secrets: Secrets::at(&known.properties, &known.sensitive).texts,
             properties: known.properties,

@@ -237,7 +237,12 @@ impl Planner<'_> {
         if state.declared_types().contains_key(type_name) {
             return false;
         }
-        match state.engine(self.replica().member_id()) {
+        let policy = anneal_policy::Policy::of_stack(state, self.stack().unwrap_or_default());
+        let engine = state.engine(self.replica().member_id());
+        if !policy.allows_engine(engine.as_ref().map_or(&[], |it| &it.row.labels)) {
+            return false;
+        }
+        match engine {
             _ if is_hosted(type_name) => true,
             Some(engine) => engine.row.offers(type_name),
             None => state.engines().all(|engine| !engine.row.offers(type_name)),
@@ -325,7 +330,7 @@ impl Planner<'_> {
             let ctx = self.instance_context(target, ctx);
             let ignored = ignored_paths(Some(&self.policy(&target.name)));
             if external_id.is_none() {
-                return read_drift(&**provider, &ctx, request, &ignored).await;
+                return read_drift(&*provider, &ctx, request, &ignored).await;
             }
             let mut observed = provider.read_external(&ctx, request).await?;
             remove_ignored(&ignored, None, &mut observed);

@@ -216,8 +216,9 @@ impl<'a> Planner<'a> {
         self.registry
     }
 
-    pub(super) fn provider(&self, type_name: &str) -> Option<&Arc<dyn Provider>> {
-        self.registry.provider(type_name)
+    pub(super) fn provider(&self, type_name: &str) -> Option<Arc<dyn Provider>> {
+        let provider = self.registry.provider(type_name)?;
+        Some(anneal_provider::Sandbox::current().wrap(provider))
     }
 
     /// Plans `seeds`, and every dependent that their changes affect.

@@ -36,7 +36,7 @@ impl Planner<'_> {
         let provider =
             provider.ok_or(format!("this member has no provider for type {type_name}"))?;
         let configured = self.desired_config(definition).await?;
-        let call = async |ctx: CallContext| call(&**provider, &ctx).await;
+        let call = async |ctx: CallContext| call(&*provider, &ctx).await;
         match call_with_timeout(self.replica(), resource, &configured, call).await {
             Some(result) => result.map_err(|failure| masked(failure.message, &configured.secrets)),
             None => Err(format!(

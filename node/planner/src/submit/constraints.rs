@@ -65,6 +65,11 @@ impl ConstraintCheckers {
         }
         Self(checkers)
     }
+
+    /// Removes the constraints of the providers that `is_allowed` rejects.
+    pub(super) fn retain(&mut self, is_allowed: impl Fn(&dyn Provider) -> bool) {
+        self.0.retain(|_, provider| is_allowed(&**provider));
+    }
 }
 
 /// The custom constraint checks that a submission needs.
@@ -276,7 +281,8 @@ impl ConstraintChecks {
             return;
         }
         self.checks.push(PendingCheck {
-            provider: Arc::clone(provider),
+            // The check runs after the job, outside of its sandbox scope.
+            provider: anneal_provider::Sandbox::current().wrap(provider),
             configured: Arc::clone(&self.configured[config_index]),
             constraint: constraint.to_owned(),
             value: value.clone(),

@@ -65,7 +65,9 @@ impl Submitter {
         };
         let (revision, is_stopped) = (current.revision, current.stop.is_some());
         let news = self
-            .run_job(move |compiler, replica| next_expansion(compiler, replica, &current, &header))
+            .run_job(&namespace, move |compiler, replica| {
+                next_expansion(compiler, replica, &current, &header)
+            })
             .await?;
         let Some((difference, cause)) = news else {
             return Ok(!is_stopped);
@@ -164,7 +166,9 @@ fn next_expansion(
     let prepared = recompile(compiler, replica, current.clone(), accepted.scaled, header);
     match prepared.and_then(|prepared| check_unprotected(replica, current, prepared)) {
         // Still record the signals as processed, because a retry would be rejected in the same way.
-        Err(error @ (SubmitError::Invalid(_) | SubmitError::Argument(_))) => {
+        Err(
+            error @ (SubmitError::Invalid(_) | SubmitError::Argument(_) | SubmitError::Policy(_)),
+        ) => {
             let difference = Difference {
                 parameters: Some(blobs::encode_parameters(&accepted.processed)),
                 ..Difference::default()
@@ -272,6 +276,7 @@ fn compile_with_known(
         Err(
             error @ (SubmitError::Invalid(_)
             | SubmitError::Argument(_)
+            | SubmitError::Policy(_)
             | SubmitError::RemovesStateful { .. }),
         ) => error,
         prepared => return prepared,
@@ -300,7 +305,10 @@ pub(super) fn recompile(
         },
         files: &Files::new(),
     };
-    compiler.on_separate_budget(|| {
+    let compiler = compiler.clone().under_policy(replica, &header.namespace);
+    let prepared = compiler.on_separate_budget(|| {
         compiler.recompile_with_patch(replica, current, before, &environment, &patch)
-    })
+    })?;
+    compiler.admit(header, &prepared.difference)?;
+    Ok(prepared)
 }

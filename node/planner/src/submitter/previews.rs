@@ -78,8 +78,14 @@ pub async fn find_leftovers(
     stack: StackId,
     name: &str,
 ) -> Result<LeftoverResults, SubmitError> {
+    submitter.check_not_frozen(stack).await?;
+    let namespace =
+        (submitter.replica).read(|state| Some(state.stack(stack)?.row.namespace.clone()));
+    let Some(namespace) = namespace else {
+        return Ok(LeftoverResults::default());
+    };
     let search = submitter
-        .run_job(move |compiler, replica| {
+        .run_job(&namespace, move |compiler, replica| {
             LeftoverSearch::for_stack(&*compiler.frontend, &compiler.registry, replica, stack)
         })
         .await?;

@@ -132,7 +132,7 @@ impl Submitter {
             Ok(difference)
         };
         let difference = match has_failed {
-            true => self.run_job(job).await?,
+            true => self.run_job(&context.namespace, job).await?,
             false => self.run_job_in_namespace(&context.namespace, job).await?,
         };
         self.propose(context, change_kind, difference).await

@@ -1,7 +1,9 @@
 //! Runs compilations and other long jobs on blocking threads. Each job waits for a free slot, runs
-//! within a budget, and is cancelled if its caller stops waiting.
+//! within a budget, and is cancelled if its caller stops waiting. The provider calls of a job run in
+//! the sandbox of the job's namespace.
 
 use anneal_definition::Budget;
+use anneal_resource::sandbox;
 use anneal_store::replica::Replica;
 
 use super::{Submitter, lanes::Lane};
@@ -14,9 +16,11 @@ impl Submitter {
     /// Runs a job that the cluster initiates, such as an automatic rollback, with a fresh budget.
     pub(crate) async fn run_job<T: Send + 'static>(
         &self,
+        namespace: &str,
         job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        self.run(Lane::Cluster, self.memory.claim(), job).await
+        self.run(Lane::Cluster, namespace, self.memory.claim(), job)
+            .await
     }
 
     /// Runs a job for a request in `namespace`, with a fresh budget.
@@ -28,7 +32,7 @@ impl Submitter {
         let claim = self.memory.claim();
         claim.set_namespace(namespace);
         let lane = Lane::Namespace(namespace.to_owned());
-        self.run(lane, claim, job).await
+        self.run(lane, namespace, claim, job).await
     }
 
     /// Runs a job for a submission. All jobs of one submission share its budget and its memory.
@@ -37,26 +41,35 @@ impl Submitter {
         received: &ReceivedSubmission,
         job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let lane = Lane::Namespace(received.header.namespace.clone());
-        self.run(lane, received.memory.clone(), job).await
+        let namespace = &received.header.namespace;
+        let lane = Lane::Namespace(namespace.clone());
+        self.run(lane, namespace, received.memory.clone(), job)
+            .await
     }
 
     async fn run<T: Send + 'static>(
         &self,
         lane: Lane,
+        namespace: &str,
         claim: Claim,
         job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let turn = self.lanes.turn(lane).await;
+        let turn = self.lanes.turn(lane.clone()).await;
         let turn = turn.map_err(|_| SubmitError::Internal("this member is stopping".to_owned()))?;
         claim.reserve().await?;
         let (compiler, replica) = (self.compiler().with_claim(&claim), self.replica.clone());
+        let compiler = match &lane {
+            Lane::Namespace(namespace) => compiler.under_policy(&replica, namespace),
+            Lane::Cluster | Lane::Proposals(_) => compiler,
+        };
+        let sandbox = replica.read(|state| sandbox::of_namespace(state, namespace));
         let budget = claim.budget(&compiler.limits);
         let mut cancel = CancelOnDrop(Some(budget.clone()));
         let task = tokio::task::spawn_blocking(move || {
             // Hold the slot and the memory until the job actually ends, even if it is cancelled.
             let _turn = turn;
-            let result = within_budget(&budget, || job(&compiler, &replica));
+            let result = within_budget(&budget, || sandbox.sync_scope(|| job(&compiler, &replica)));
+            compiler.check_requested_plugins()?;
             // Prefer the memory claim's error, which says whether to retry. The compiler's error
             // only says where memory ran out.
             claim.check().and(result)

@@ -126,6 +126,7 @@ impl DataSourceRead {
         let key = (stack, value_digest(&canonical(&request)));
         let read = async {
             let provider = registry.provider(type_name);
+            let provider = provider.map(|it| anneal_provider::Sandbox::current().wrap(it));
             let missing = || Failure::refused(format!("no provider supports type {type_name}"));
             let ctx = CallContext {
                 config,

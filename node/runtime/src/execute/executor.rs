@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use anneal_failpoint::{self as failpoint, Failpoint};
 use anneal_provider::{BootTime, Progress};
+use anneal_resource::compliance::{ComplianceCache, ComplianceError, PendingCall};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ActionResult, ReportItem, ReportedObject, ReportedScope};
 use anneal_statemachine::id::{InstanceId, Text, Token};
@@ -40,6 +41,7 @@ pub(super) struct Executor {
     pub(super) engine: Arc<Engine>,
     pub(super) env: ProviderEnv,
     definitions: Mutex<DefinitionCache>,
+    compliance: ComplianceCache,
     running: Mutex<BTreeMap<InstanceId, RunningCall>>,
 }
 
@@ -68,6 +70,7 @@ impl Executor {
             engine,
             env,
             definitions: Mutex::default(),
+            compliance: ComplianceCache::default(),
             running: Mutex::default(),
         }
     }
@@ -136,8 +139,10 @@ impl Executor {
                     // the call and its report.
                     let guard = CallGuard::begin(&self, &request);
                     let mut scopes = Scopes::before_call(&self.replica, &request);
-                    let result = self
-                        .call_provider(*request, &guard, &mut scopes, &mut chunk)
+                    // The action may also call other providers, such as data sources.
+                    let sandbox = request.snapshot.sandbox.clone();
+                    let result = sandbox
+                        .scope(self.call_provider(*request, &guard, &mut scopes, &mut chunk))
                         .await;
                     let scope = scopes.for_report(&result);
                     self.report(&action, result, scope);
@@ -334,6 +339,22 @@ impl Executor {
             preflight::check_and_snapshot(machine, action, references, chunk)
         };
         let env = &self.env;
+        let assignment = &action.assignment;
+        let call = PendingCall {
+            stack: assignment.stack,
+            type_name: &definition.type_name,
+            body: &definition.body,
+            is_delete: assignment.lost_action.unwrap_or(assignment.action) == Action::Delete,
+        };
+        match (self.compliance).check_call(&self.replica, &env.registry, call) {
+            Ok(()) => {}
+            Err(ComplianceError::Storage(error)) => return Err(error),
+            Err(ComplianceError::Forbidden(violation)) => {
+                let failure = outcome::permanent_failure(violation.to_string());
+                let snapshot = self.replica.read(gather);
+                return Ok(snapshot.map(|_| PreparedAction::Finished(failure)));
+            }
+        }
         let finish = |facts: Result<ActionSnapshot, DeclineReason>, rows: &Rows<'_>| match facts {
             Ok(facts) => {
                 let definition = Arc::clone(&definition);

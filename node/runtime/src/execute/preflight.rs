@@ -37,6 +37,8 @@ pub(crate) enum DeclineReason {
     /// The lease expired, the deadline passed, or the call was cancelled.
     #[error("the action expired before it could start")]
     Expired,
+    #[error("the engine is not in the namespace's pool")]
+    OutsidePool,
     #[error("the engine is draining")]
     Draining,
     #[error("the resource definition is missing from this replica")]
@@ -50,6 +52,7 @@ pub(crate) enum DeclineReason {
 pub(crate) struct ActionSnapshot {
     pub(crate) assignment: AssignmentView,
     pub(crate) namespace: Text,
+    pub(crate) sandbox: anneal_provider::Sandbox,
     pub(crate) stack_name: Text,
     /// Trace context of the stack's most recent change.
     pub(crate) trace: Option<Text>,
@@ -156,6 +159,13 @@ pub(crate) fn check_and_snapshot(
     let resource = machine
         .resource(row.resource)
         .ok_or(DeclineReason::AssignmentEnded)?;
+    let policy = anneal_policy::Policy::of(machine, &stack.row.namespace);
+    if policy.pool.is_some()
+        && let Some(engine) = machine.engine(assignment.engine.member)
+        && !policy.allows_engine(&engine.row.labels)
+    {
+        return Err(DeclineReason::OutsidePool);
+    }
     let current = resource.current.filter(|current| current.id == instance);
     let source = |reference: &Reference| {
         // During an update, the instance depends on both the old and the new instance of a
@@ -169,6 +179,7 @@ pub(crate) fn check_and_snapshot(
     };
     Ok(ActionSnapshot {
         namespace: stack.row.namespace.clone(),
+        sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
         stack_name: stack.row.name.clone(),
         trace: machine.trace(assignment.stack).cloned(),
         parameters: stack.row.parameters,

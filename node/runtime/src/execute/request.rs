@@ -129,7 +129,7 @@ impl ProviderRequest {
         let signals = signals::read(rows, &snapshot)?;
         let nested_id = nested::id(&env.cluster_id, rows, &definition, &snapshot)?;
         let mut request = Self {
-            provider: Arc::clone(provider),
+            provider: snapshot.sandbox.wrap(provider),
             registry: Arc::clone(&env.registry),
             evaluator: Arc::clone(&env.evaluator),
             properties: Properties::new(),

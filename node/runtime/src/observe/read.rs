@@ -15,6 +15,7 @@ use anneal_provider::{
     Registry, Values as Properties,
 };
 use anneal_resource::{
+    compliance::{ComplianceCache, PendingCall},
     computed::{ConfigError, ConfigSources},
     config::{ResolvedConfig, declared_config},
     ignore::{ignored_paths, read_drift, remove_ignored},
@@ -60,6 +61,7 @@ pub(super) struct DriftReader {
     pub(super) env: ProviderEnv,
     pub(super) responses: mpsc::Sender<proto::ObservationAnswer>,
     pub(super) limits: ReadLimits,
+    pub(super) compliance: ComplianceCache,
 }
 
 /// Snapshot of a settled instance, taken before it is read.
@@ -68,6 +70,7 @@ pub(super) struct SettledInstance {
     origin: InstanceId,
     pub(super) last_change: u64,
     stack_id: StackId,
+    sandbox: anneal_provider::Sandbox,
     stack: Text,
     resource: Text,
     physical_id: Option<Text>,
@@ -238,6 +241,7 @@ impl DriftReader {
                 origin: row.origin,
                 last_change: row.last_change,
                 stack_id: resource.stack,
+                sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
                 stack: stack.row.name.clone(),
                 resource: resource.name.clone(),
                 physical_id: row.physical_id.clone(),
@@ -254,11 +258,21 @@ impl DriftReader {
 
     pub(super) async fn read(&self, settled: &SettledInstance) -> std::io::Result<RefreshOutcome> {
         let type_name = &settled.definition.type_name;
+        let call = PendingCall {
+            stack: settled.stack_id,
+            type_name,
+            body: &settled.definition.body,
+            is_delete: false,
+        };
+        if let Err(error) = (self.compliance).check_call(&self.replica, &self.env.registry, call) {
+            return Ok(RefreshOutcome::Failed(error.to_string()));
+        }
         let Some(provider) = self.env.registry.provider(type_name) else {
             return Ok(RefreshOutcome::Failed(format!(
                 "no provider supports type {type_name}"
             )));
         };
+        let provider = &settled.sandbox.wrap(provider);
         let configured = match self.provider_config(settled).await? {
             Ok(configured) => configured,
             Err(outcome) => return Ok(outcome),
@@ -365,6 +379,7 @@ impl DriftReader {
         };
         let ctx = self.context(settled, Arc::default());
         let resolving = prepared.resolve((&*env.evaluator, &env.registry), &env.tokens, &ctx);
+        let resolving = settled.sandbox.scope(resolving);
         Ok(match tokio::time::timeout(READ_TIMEOUT, resolving).await {
             Ok(resolved) => resolved.map_err(|failure| RefreshOutcome::Failed(failure.message)),
             Err(_) => Err(RefreshOutcome::Failed(format!(

@@ -111,6 +111,7 @@ impl CloudEntry {
         // `auth_url` may contain `{region_name}`, and the Keystone user chose the region.
         settings.set("auth_url", default.get("auth_url"));
         settings.set("trust_id", Some(trust));
+        settings.is_trustee = true;
         settings.label =
             Some("the cloud (using the trust of the user who submitted the stack)".to_owned());
         Ok(settings)
@@ -182,7 +183,9 @@ pub(crate) fn resolve(
     } else {
         CloudEntry::load(named, environment).and_then(|entry| entry.resolve(&template))
     };
-    resolved.map_err(Failure::refused)
+    let mut settings = resolved.map_err(Failure::refused)?;
+    settings.sandbox = environment.sandbox.clone();
+    Ok(settings)
 }
 
 /// Resolves a configuration that has its own credentials, without any setting of the engine.

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider::{Failure, FailureClass, Sandbox};
 use serde_json::Value;
 
 use crate::cloud::Service;
@@ -26,6 +26,8 @@ const MIN_AGE_TO_RETIRE: Duration = Duration::from_secs(10);
 pub(crate) struct Credentials {
     /// The stack's provider configuration.
     pub(crate) config: Value,
+    /// Stored, because a background task may renew the token.
+    pub(crate) sandbox: Sandbox,
     pub(crate) trustee: Option<CloudEntry>,
     pub(crate) logins: Arc<Logins>,
 }
@@ -33,7 +35,7 @@ pub(crate) struct Credentials {
 impl Credentials {
     async fn log_in(&self) -> Result<(Connection, Catalog, Settings), Failure> {
         let trustee = self.trustee.as_ref();
-        let settings = config::resolve(&self.config, trustee, &Environment::current())?;
+        let settings = config::resolve(&self.config, trustee, &Environment::of(&self.sandbox))?;
         let connection = self.logins.log_in(&settings).await?;
         let catalog = Catalog::from_token(&connection.description, &settings);
         Ok((connection, catalog, settings))

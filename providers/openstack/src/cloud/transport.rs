@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{env, fs};
+use std::{env, fs, io};
 
 use http::StatusCode;
-use http::header::{AUTHORIZATION, LOCATION};
+use http::header::{AUTHORIZATION, HeaderMap, LOCATION};
 use reqwest::redirect::Policy;
 use reqwest::{Certificate, Client, Identity, Request, RequestBuilder, Response};
 
@@ -37,7 +37,10 @@ pub(crate) fn local_file_setting(settings: &Settings) -> Option<&'static str> {
 /// presents the client certificate in `cert` and `key`. Send its requests with [`send`].
 pub(crate) fn client(settings: &Settings) -> Result<Client, String> {
     anneal_provider::choose_tls();
+    let mut headers = HeaderMap::new();
+    settings.sandbox.mark_request(&mut headers);
     let mut builder = Client::builder()
+        .default_headers(headers)
         .user_agent(concat!("anneal/", env!("CARGO_PKG_VERSION")))
         .redirect(Policy::none())
         .timeout(REQUEST_TIMEOUT)
@@ -114,10 +117,18 @@ fn read_pem(settings: &Settings, key: &str) -> Result<Option<Vec<u8>>, String> {
     match settings.get(key) {
         None => Ok(None),
         Some(pem) if is_pem(pem) => Ok(Some(pem.into())),
-        Some(path) => fs::read(expand_home(path))
+        Some(path) => read_file(settings, path)
             .map(Some)
             .map_err(|error| format!("cannot read the `{key}` file {path}: {error}")),
     }
+}
+
+fn read_file(settings: &Settings, path: &str) -> io::Result<Vec<u8>> {
+    if settings.is_trustee || settings.sandbox.allows_host_access() {
+        return fs::read(expand_home(path));
+    }
+    let path = path.strip_prefix("~/").unwrap_or(path);
+    settings.sandbox.read_file(path.as_ref())
 }
 
 /// Replaces a leading `~/` with the user's home directory.

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::output::CommandLog;
 use super::ownership::{
-    CreateCheck, ReadOutcome, lock_for_create, record_owner, release_ownership,
+    CreateCheck, ReadOutcome, confirm_absence, lock_for_create, record_owner, release_ownership,
 };
 use super::schema::{ENDED_ATTRIBUTE, on_change};
 use super::spec::CommandSpec;
@@ -16,6 +16,7 @@ use crate::failure::{Failure, FailureClass, FailureEffect};
 use crate::guard::{self, BackgroundProcess, CommandExit, GuardedCommand, Termination};
 use crate::path::PropertyPath;
 use crate::request::{Applied, ObjectState, Prior, Values};
+use crate::sandbox::Sandbox;
 use crate::schema::OnChange;
 use crate::value::as_text;
 
@@ -270,6 +271,10 @@ impl CommandProvider {
         let mut attributes = if printed.is_empty() { before } else { printed };
         attributes.remove(ENDED_ATTRIBUTE);
         let attributes = with_background_warning(attributes, "update", &ended);
+        let spec = CommandSpec {
+            identity: Sandbox::current().identity(),
+            ..spec.clone()
+        };
         Ok(Applied::Done(spec.to_object(physical_id, attributes)))
     }
 
@@ -357,7 +362,7 @@ impl CommandProvider {
         let ended = self.run(ctx, run).await?;
         Ok(match ended.termination {
             Termination::Exited(0) => ReadOutcome::Exists(attributes_of(&ended)),
-            Termination::Exited(ABSENT_CODE) => ReadOutcome::Absent,
+            Termination::Exited(ABSENT_CODE) => confirm_absence(ctx, prior, &ended)?,
             _ => ReadOutcome::Inconclusive(command_failure("read", spec, &ended, None)),
         })
     }

@@ -14,9 +14,11 @@ use super::spec::CommandSpec;
 use super::{CommandProvider, RECORDS};
 use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
+use crate::guard::CommandExit;
 use crate::host_lock::HostLock;
 use crate::read_values::{digest, to_private};
 use crate::request::{Applied, Prior, Values};
+use crate::sandbox::{RunIdentity, Sandbox};
 use crate::wait::ensure_active;
 
 /// Polling interval while a concurrent create holds the lock.
@@ -103,6 +105,31 @@ impl CommandProvider {
     }
 }
 
+/// Interprets a `read` that exited with 1. Programs such as `test` and `cat` use the same code when
+/// they lack permissions or credentials, and a false absence would recreate or forget the object.
+pub(super) fn confirm_absence(
+    ctx: &CallContext,
+    prior: Prior<'_>,
+    ended: &CommandExit,
+) -> Result<ReadOutcome, Failure> {
+    let sandbox = Sandbox::current();
+    let errors = ended.error_tail.trim_end();
+    if sandbox.has_user() && errors.to_ascii_lowercase().contains("permission denied") {
+        let message = format!("`read` lacks a permission as the namespace's user: {errors}");
+        let failure = Failure::nothing_done(FailureClass::Transient, message);
+        return Ok(ReadOutcome::Inconclusive(failure));
+    }
+    let stored = CommandSpec::from_prior_or_host(ctx, prior)?;
+    if stored.is_some_and(|stored| stored.identity != sandbox.identity()) {
+        return Ok(ReadOutcome::Inconclusive(Failure::cannot_tell(
+            "`read` found no object, but the namespace's Unix user or environment has changed \
+             since the object was created. Give the namespace access to the object, or run \
+             `anneal resource mark` to replace an object that is gone",
+        )));
+    }
+    Ok(ReadOutcome::Absent)
+}
+
 /// Takes a host-wide lock that serializes creates with the same `read` command. Without the lock,
 /// two creates could both find the object absent, and the create that fails would claim the other's
 /// object.
@@ -172,7 +199,12 @@ struct LastObject {
 fn last_object_key(ctx: &CallContext, spec: &CommandSpec) -> String {
     let cluster = ctx.instance_id.rsplit_once('-').map(|(cluster, _)| cluster);
     let identity = (cluster, &*ctx.stack, &*ctx.resource, &spec.read);
-    format!("last {}", digest(&to_private(&identity)))
+    let key = format!("last {}", digest(&to_private(&identity)));
+    match Sandbox::current().identity() {
+        // Another team may use the same names and the same command for its own object.
+        Some(RunIdentity::User { uid, .. }) => format!("{key} {uid}"),
+        _ => key,
+    }
 }
 
 fn last_object(ctx: &CallContext, spec: &CommandSpec) -> Result<Option<LastObject>, Failure> {

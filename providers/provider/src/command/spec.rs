@@ -1,9 +1,11 @@
 //! The parsed properties of an `Anneal::Command`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::RECORDS;
 use crate::call::CallContext;
@@ -13,6 +15,7 @@ use crate::read_values::{
     boolean, from_private, optional_seconds, optional_text, program, text_map, to_private,
 };
 use crate::request::{ObjectState, Prior, Values};
+use crate::sandbox::{RunIdentity, Sandbox};
 
 /// The command timeout if `timeout_seconds` is not set.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -37,6 +40,13 @@ pub(super) struct CommandSpec {
     /// `None` in data written by the first release, which did not check.
     #[serde(default)]
     pub(super) ours: Option<bool>,
+    /// The identity of the last command that created, changed or found the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) identity: Option<RunIdentity>,
+    /// The attributes that have contained a secret of the namespace, which may since have been
+    /// rotated.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) secret_attributes: BTreeSet<String>,
 }
 
 impl CommandSpec {
@@ -54,7 +64,18 @@ impl CommandSpec {
             adopt: boolean(properties, "adopt", false)?,
             made_of: Some(PropertyDigests::of(properties)),
             ours: None,
+            identity: Sandbox::current().identity(),
+            secret_attributes: BTreeSet::new(),
         })
+    }
+
+    /// Carries over the fields of the instance's stored spec that no property determines.
+    pub(super) fn succeeding(mut self, prior: Prior<'_>) -> Self {
+        if let Some(previous) = from_private::<Self>(prior.private) {
+            self.identity = previous.identity;
+            self.secret_attributes = previous.secret_attributes;
+        }
+        self
     }
 
     /// Returns the `read` command, unless the command is a no-op such as `true`. A no-op always
@@ -90,11 +111,27 @@ impl CommandSpec {
     }
 
     pub(super) fn to_object(&self, physical_id: String, attributes: Values) -> ObjectState {
+        let (sandbox, mut spec) = (Sandbox::current(), self.clone());
+        if !sandbox.secrets().is_empty() {
+            let secret = attributes.iter().filter(|it| has_secret(&sandbox, it.1));
+            spec.secret_attributes
+                .extend(secret.map(|(name, _)| name.clone()));
+        }
         ObjectState {
             physical_id,
             attributes,
-            private: to_private(self),
+            private: to_private(&spec),
+            secret_attributes: spec.secret_attributes.into_iter().collect(),
             ..ObjectState::default()
         }
+    }
+}
+
+fn has_secret(sandbox: &Sandbox, value: &Value) -> bool {
+    match value {
+        Value::String(text) => sandbox.mask(text) != *text,
+        Value::Array(items) => items.iter().any(|item| has_secret(sandbox, item)),
+        Value::Object(entries) => entries.values().any(|item| has_secret(sandbox, item)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }

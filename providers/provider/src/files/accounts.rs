@@ -13,12 +13,15 @@ use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::read_values::optional_text;
 use crate::request::{PropertyDifference, Values};
+use crate::sandbox::is_switched;
 use crate::schema::{Kind, OnChange, PropertySchema};
 
 const PASSWD_FILE: &str = "/etc/passwd";
 const GROUP_FILE: &str = "/etc/group";
 /// The error message for a `chown` that fails with a permission error.
 const NOT_ROOT: &str = "changing the owner or group requires an engine that runs as root";
+/// Replaces [`NOT_ROOT`] in a namespace with a Unix user.
+const NOT_OWN: &str = "`owner` and `group` must be the namespace's own Unix user and group";
 
 /// The declared owner and group of an object. An undeclared owner or group is left unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -80,6 +83,9 @@ impl Accounts {
         match (owner.transpose()?, group.transpose()?) {
             (None, None) => Ok(()),
             (owner, group) => fchown(object, owner, group).map_err(|error| match error.kind() {
+                io::ErrorKind::PermissionDenied if is_switched() => {
+                    io::Error::new(error.kind(), NOT_OWN)
+                }
                 io::ErrorKind::PermissionDenied => io::Error::new(error.kind(), NOT_ROOT),
                 _ => error,
             }),

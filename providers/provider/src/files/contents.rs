@@ -5,12 +5,15 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::fs_util::{error_before_effect, expired_error, is_not_found, mount_point_error};
+use super::fs_util::{
+    error_before_effect, expired_error, is_not_found, mount_point_error, symlink_metadata,
+};
 use super::install::recorded_path_of;
 use super::mount::is_mount_point;
 use super::tag::{OwnershipTags, TagOwner};
 use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
+use crate::sandbox::PinnedPath;
 
 /// Fails if the tree under `root` contains a mount point, a directory of another instance, or a
 /// file of another instance that the stack would not recreate.
@@ -19,7 +22,7 @@ use crate::failure::{Failure, FailureClass};
 pub(super) fn check_deletable(ctx: &CallContext, root: &Path) -> Result<(), Failure> {
     let mut pending = vec![root.to_owned()];
     while let Some(dir) = pending.pop() {
-        let entries = match fs::read_dir(&dir) {
+        let entries = match PinnedPath::directory(&dir).and_then(fs::read_dir) {
             Err(error) if is_unreachable(&error) => continue,
             entries => entries.map_err(|error| error_before_effect("list", &dir, &error))?,
         };
@@ -28,8 +31,9 @@ pub(super) fn check_deletable(ctx: &CallContext, root: &Path) -> Result<(), Fail
                 return Err(expired_error());
             }
             let entry = entry.map_err(|error| error_before_effect("list", &dir, &error))?;
-            if check_entry(ctx, root, &entry)? {
-                pending.push(entry.path());
+            let path = dir.join(entry.file_name());
+            if check_entry(ctx, root, &path, &entry)? {
+                pending.push(path);
             }
         }
     }
@@ -37,27 +41,31 @@ pub(super) fn check_deletable(ctx: &CallContext, root: &Path) -> Result<(), Fail
 }
 
 /// Checks a single entry of the tree, and returns whether the entry is a directory.
-fn check_entry(ctx: &CallContext, root: &Path, entry: &DirEntry) -> Result<bool, Failure> {
-    let path = entry.path();
+fn check_entry(
+    ctx: &CallContext,
+    root: &Path,
+    path: &Path,
+    entry: &DirEntry,
+) -> Result<bool, Failure> {
     let kind = match entry.file_type() {
         Err(error) if is_unreachable(&error) => return Ok(false),
-        kind => kind.map_err(|error| error_before_effect("inspect", &path, &error))?,
+        kind => kind.map_err(|error| error_before_effect("inspect", path, &error))?,
     };
     if !kind.is_dir() && !kind.is_file() {
         return Ok(false);
     }
-    if kind.is_dir() && is_mount_point(&path) {
-        return Err(mount_point_error(&path));
+    if kind.is_dir() && is_mount_point(path) {
+        return Err(mount_point_error(path));
     }
-    let owner = match OwnershipTags::new(ctx).owner(&path, &ctx.instance_id) {
-        Ok(TagOwner::Other(owner)) if !is_copy(ctx, &path, &owner) => owner,
+    let owner = match OwnershipTags::new(ctx).owner(path, &ctx.instance_id) {
+        Ok(TagOwner::Other(owner)) if !is_copy(ctx, path, &owner) => owner,
         Ok(_) => return Ok(kind.is_dir()),
         Err(error) if is_unreachable(&error) => return Ok(false),
         // Reading a tag requires read permission, which other users' files may not grant.
         Err(error) if kind.is_file() && error.kind() == io::ErrorKind::PermissionDenied => {
             return Ok(false);
         }
-        Err(error) => return Err(error_before_effect("inspect", &path, &error)),
+        Err(error) => return Err(error_before_effect("inspect", path, &error)),
     };
     if kind.is_file() && ctx.is_disposable(&owner) {
         return Ok(false);
@@ -81,7 +89,7 @@ fn is_unreachable(error: &io::Error) -> bool {
 /// Returns whether the tag at `path` was copied, as by `cp -a`, from an object that `owner` still
 /// has elsewhere.
 fn is_copy(ctx: &CallContext, path: &Path, owner: &str) -> bool {
-    let inode = |path: &Path| fs::symlink_metadata(path).map(|it| (it.dev(), it.ino()));
+    let inode = |path: &Path| symlink_metadata(path).map(|it| (it.dev(), it.ino()));
     let original = recorded_path_of(ctx, owner).and_then(|original| inode(&original).ok());
     original.is_some_and(|original| inode(path).is_ok_and(|found| found != original))
 }

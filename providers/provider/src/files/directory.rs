@@ -27,6 +27,7 @@ use crate::compare::Comparison;
 use crate::failure::{Failure, FailureClass};
 use crate::read_values::boolean;
 use crate::request::{ObjectState, PropertyDifference, Values};
+use crate::sandbox::PinnedPath;
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 
 const OPEN_DIR: OFlags = OFlags::DIRECTORY
@@ -110,7 +111,7 @@ impl FsObject for Directory {
 
     fn create_at(&self, at: &Path) -> io::Result<fs::File> {
         DirBuilder::new().mode(0o700).create(at)?;
-        fs::File::open(at)
+        Ok(openat(CWD, at, OPEN_DIR, Mode::empty())?.into())
     }
 
     fn diff_content(
@@ -122,7 +123,7 @@ impl FsObject for Directory {
     }
 
     fn remove(ctx: &CallContext, path: &Path, known: Option<&Self>) -> Result<bool, Failure> {
-        match fs::remove_dir(path) {
+        match PinnedPath::new(path).and_then(fs::remove_dir) {
             Ok(()) => Ok(true),
             Err(error) if is_not_found(&error) => Ok(false),
             Err(error) if error.kind() != io::ErrorKind::DirectoryNotEmpty => {
@@ -130,10 +131,12 @@ impl FsObject for Directory {
             }
             Err(_) if known.is_some_and(|known| known.force) => {
                 check_deletable(ctx, path)?;
-                let dir = openat(CWD, path, OPEN_DIR, Mode::empty())
-                    .map_err(|error| error_before_effect("open", path, &error.into()))?;
+                let dir = PinnedPath::new(path)
+                    .and_then(|path| Ok(openat(CWD, &*path, OPEN_DIR, Mode::empty())?))
+                    .map_err(|error| error_before_effect("open", path, &error))?;
                 remove_all_in(ctx, &dir, path)?;
-                fs::remove_dir(path)
+                PinnedPath::new(path)
+                    .and_then(fs::remove_dir)
                     .map(|()| true)
                     .map_err(|error| error_with_unknown_outcome("delete", path, &error))
             }
@@ -183,7 +186,8 @@ fn remove_all_in(ctx: &CallContext, dir: &impl AsFd, path: &Path) -> Result<(), 
 }
 
 fn not_empty_error(path: &Path) -> Failure {
-    let first = fs::read_dir(path)
+    let first = PinnedPath::directory(path)
+        .and_then(fs::read_dir)
         .ok()
         .and_then(|mut entries| entries.next()?.ok());
     let example = first.map(|entry| format!(" (contains {})", entry.file_name().to_string_lossy()));

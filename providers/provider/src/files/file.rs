@@ -23,6 +23,7 @@ use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::read_values::{boolean, digest, given, optional_text, text};
 use crate::request::{ObjectState, PropertyDifference, Values};
+use crate::sandbox::PinnedPath;
 use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
 
 /// The desired state of a file.
@@ -179,7 +180,7 @@ impl FsObject for File {
     }
 
     fn remove(_ctx: &CallContext, path: &Path, _known: Option<&Self>) -> Result<bool, Failure> {
-        match fs::remove_file(path) {
+        match PinnedPath::new(path).and_then(fs::remove_file) {
             Ok(()) => Ok(true),
             Err(error) if is_not_found(&error) => Ok(false),
             Err(error) => Err(error_before_effect("delete", path, &error)),

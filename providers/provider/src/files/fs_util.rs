@@ -1,7 +1,7 @@
 //! File system helpers shared by files and directories: path resolution, exclusive creation and
 //! error conversion.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
@@ -14,22 +14,34 @@ use crate::failure::{Failure, FailureClass};
 use crate::instance_record::InstanceRecords;
 use crate::read_values::digest;
 use crate::request::Applied;
+use crate::sandbox::{PinnedPath, Sandbox};
 
 /// Runs file system work on a blocking thread. The work continues if the caller is dropped, so
 /// `work` must check `may_act` before any side effect.
+///
+/// The thread has the permissions of the namespace's user, so `work` must access a stack's paths
+/// through [`PinnedPath`].
 pub(super) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> T {
-    match tokio::task::spawn_blocking(work).await {
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
+    let sandbox = Sandbox::current();
+    match tokio::task::spawn_blocking(move || sandbox.as_user(work)?).await {
         Ok(value) => value,
         Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }
 
 /// Returns the absolute path with `.` and `..` resolved lexically, without following symbolic
-/// links.
+/// links. For a namespace with a Unix user, a relative path starts in the user's home directory.
 pub(super) fn absolute(path: &str) -> Result<PathBuf, Failure> {
-    normalize(path, Path::new(path))
+    let given = Path::new(path);
+    if !path.is_empty()
+        && given.is_relative()
+        && let Some(user) = Sandbox::current().user()?
+    {
+        return normalize(path, &user.home.join(given));
+    }
+    normalize(path, given)
 }
 
 /// Records each cluster's base directory for relative paths. The base is the engine's working
@@ -42,7 +54,7 @@ const BASE_DIRECTORIES: InstanceRecords = InstanceRecords {
 /// Using the current working directory would create a duplicate object after the engine restarts
 /// elsewhere.
 pub(super) fn absolute_for(ctx: &CallContext, path: &str) -> Result<PathBuf, Failure> {
-    if path.is_empty() || Path::new(path).is_absolute() {
+    if path.is_empty() || Path::new(path).is_absolute() || Sandbox::current().has_user() {
         return absolute(path);
     }
     let cluster = ctx
@@ -131,9 +143,14 @@ pub(super) fn rename_noreplace(staged: &Path, path: &Path) -> io::Result<bool> {
     }
 }
 
+/// Returns the metadata of `path`, without following a symbolic link.
+pub(super) fn symlink_metadata(path: &Path) -> io::Result<fs::Metadata> {
+    fs::symlink_metadata(PinnedPath::new(path)?)
+}
+
 /// Syncs the parent directory of `path`, so that a rename or deletion is durable.
 pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(parent(path))?.sync_all()
+    PinnedPath::open_directory(parent(path))?.sync_all()
 }
 
 /// Returns the failure for a call that was cancelled, or whose lease or deadline has expired.

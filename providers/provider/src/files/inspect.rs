@@ -11,6 +11,8 @@ use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::sandbox::PinnedPath;
+
 /// Size of the read buffer.
 const READ_BYTES: usize = 64 * 1024;
 /// Maximum number of bytes retained around the first difference, for the excerpt.
@@ -74,6 +76,7 @@ pub(super) struct ContentSummary {
 
 /// Opens `path` without following a symbolic link and without blocking on a FIFO.
 pub(super) fn inspect_path(path: &Path) -> io::Result<PathEntry> {
+    let path = &PinnedPath::new(path)?;
     let kind = fs::symlink_metadata(path)?.file_type();
     if kind.is_symlink() {
         return Ok(PathEntry::Other("a symbolic link"));

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fs_util::{
     error_before_effect, error_with_unknown_outcome, expired_error, rename_noreplace, staging_path,
-    sync_parent,
+    symlink_metadata, sync_parent,
 };
 use super::inspect::InodeIdentity;
 use super::object::{FsObject, Placement};
@@ -18,6 +18,7 @@ use super::tag::OwnershipTags;
 use crate::call::CallContext;
 use crate::failure::Failure;
 use crate::instance_record::InstanceRecords;
+use crate::sandbox::PinnedPath;
 
 const RECORDS: InstanceRecords = InstanceRecords { kind: "files" };
 
@@ -79,11 +80,7 @@ pub(super) fn install_object<T: FsObject>(
         if !ctx.may_act() {
             return Err(expired_error());
         }
-        let installed = if exclusive {
-            rename_noreplace(&staged, path)
-        } else {
-            fs::rename(&staged, path).map(|()| true)
-        };
+        let installed = rename(&staged, path, exclusive);
         let installed = installed.map_err(|error| error_before_effect("install", path, &error))?;
         Ok(installed.then_some(object))
     });
@@ -96,9 +93,17 @@ pub(super) fn install_object<T: FsObject>(
     Ok(true)
 }
 
+fn rename(staged: &Path, path: &Path, exclusive: bool) -> io::Result<bool> {
+    let (staged, path) = (PinnedPath::new(staged)?, PinnedPath::new(path)?);
+    match exclusive {
+        true => rename_noreplace(&staged, &path),
+        false => fs::rename(staged, path).map(|()| true),
+    }
+}
+
 fn stage<T: FsObject>(ctx: &CallContext, desired: &T, staged: &Path) -> io::Result<InodeIdentity> {
     let placement = desired.placement();
-    let object = desired.create_at(staged)?;
+    let object = desired.create_at(&PinnedPath::new(staged)?)?;
     OwnershipTags::new(ctx).set(&object, &placement.path, &ctx.instance_id)?;
     if let Some((owner, group)) = current_owner_ids(placement) {
         // Only root may change the owner, so ignore errors. The file then belongs to the engine's
@@ -119,7 +124,7 @@ fn stage<T: FsObject>(ctx: &CallContext, desired: &T, staged: &Path) -> io::Resu
 /// Checks the inode identity instead of the ownership tag. Any user with write access to the
 /// directory could copy the tag and would then own the new content.
 fn current_owner_ids(placement: &Placement) -> Option<(u32, u32)> {
-    let metadata = fs::symlink_metadata(&placement.path).ok()?;
+    let metadata = symlink_metadata(&placement.path).ok()?;
     let is_own = placement.object == Some(InodeIdentity::of(&metadata));
     is_own.then(|| (metadata.uid(), metadata.gid()))
 }
@@ -138,7 +143,9 @@ fn remove_stale_staged(ctx: &CallContext) -> Result<(), Failure> {
 
 /// Removes a staged object. Errors are ignored, because the next action retries the cleanup.
 fn remove_staged(staged: &Path) {
-    let _ = fs::remove_file(staged).or_else(|_| fs::remove_dir(staged));
+    if let Ok(staged) = &PinnedPath::new(staged) {
+        let _ = fs::remove_file(staged).or_else(|_| fs::remove_dir(staged));
+    }
 }
 
 #[cfg(test)]

@@ -2,12 +2,13 @@
 //! file system.
 
 use std::ffi::CStr;
-use std::fs::File;
 use std::os::fd::AsFd;
 use std::path::Path;
 
 use rustix::fs::{AtFlags, StatxAttributes, StatxFlags, statx};
 use rustix::path::Arg;
+
+use crate::sandbox::PinnedPath;
 
 /// Returns `true` if `entry` in the directory `dir` is a mount point.
 pub(super) fn is_mounted(dir: impl AsFd, entry: impl Arg) -> bool {
@@ -30,7 +31,7 @@ pub(super) fn is_mounted(dir: impl AsFd, entry: impl Arg) -> bool {
 
 /// Returns `true` if `path` is a mount point.
 pub(super) fn is_mount_point(path: &Path) -> bool {
-    let parent = path.parent().map(File::open);
+    let parent = path.parent().map(PinnedPath::open_directory);
     let entry = path.file_name();
     let found = parent.and_then(Result::ok).zip(entry);
     found.is_some_and(|(parent, entry)| is_mounted(&parent, entry))

@@ -36,6 +36,7 @@ use crate::request::{
     Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
     Prior, ReadRequest, Values,
 };
+use crate::sandbox::Sandbox;
 use crate::schema::{Capabilities, Kind, OnChange, PropertySchema, Scope, TypeSchema, When};
 
 /// The provider for files or directories, depending on `T`.
@@ -343,7 +344,8 @@ pub(super) fn is_at(place: &Placement, path: &Path) -> bool {
             path.file_name()?.to_owned(),
         ))
     };
-    place.path == path || canonical(path).is_some_and(|found| canonical(&place.path) == Some(found))
+    let is_alias = || canonical(path).is_some_and(|found| canonical(&place.path) == Some(found));
+    place.path == path || Sandbox::current().as_user(is_alias) == Ok(true)
 }
 
 fn path_of<T: FsObject>(

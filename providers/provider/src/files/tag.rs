@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::call::CallContext;
 use crate::host_record::HostRecord;
 use crate::read_values::digest;
+use crate::sandbox::{PinnedPath, is_switched};
 
 /// The extended attribute that holds the ownership tag.
 const TAG_ATTRIBUTE: &str = "user.anneal.instance";
@@ -77,7 +78,7 @@ impl<'a> OwnershipTags<'a> {
     /// Returns the owner of the object at `path`. Fails if the object does not exist.
     pub(super) fn owner(&self, path: &Path, instance_id: &str) -> io::Result<TagOwner> {
         let mut buffer = vec![0; TAG_MAX_BYTES];
-        let found = match lgetxattr(path, TAG_ATTRIBUTE, &mut buffer[..]) {
+        let found = match lgetxattr(&*PinnedPath::new(path)?, TAG_ATTRIBUTE, &mut buffer[..]) {
             Ok(length) => Some(String::from_utf8_lossy(&buffer[..length]).into_owned()),
             Err(Errno::RANGE) => Some("an unknown owner".to_owned()),
             Err(Errno::NODATA | Errno::NOTSUP | Errno::PERM) => self.read_record(path)?,
@@ -102,6 +103,10 @@ impl<'a> OwnershipTags<'a> {
 
     fn write_record(&self, object: &File, path: &Path, instance_id: &str) -> io::Result<()> {
         let metadata = object.metadata()?;
+        // The member writes the record, so the kernel does not stop a claim on a foreign object.
+        if is_switched() && metadata.uid() != rustix::process::geteuid().as_raw() {
+            return Err(Errno::PERM.into());
+        }
         let record = TagRecord {
             path: path.to_owned(),
             instance_id: instance_id.to_owned(),
@@ -117,7 +122,7 @@ impl<'a> OwnershipTags<'a> {
         let Some(bytes) = self.record(path).read(&Seals::default())? else {
             return Ok(None);
         };
-        let metadata = fs::symlink_metadata(path)?;
+        let metadata = fs::symlink_metadata(PinnedPath::new(path)?)?;
         let record = serde_json::from_slice::<TagRecord>(&bytes).ok();
         let record = record.filter(|record| {
             let born = record.born.or(metadata.created().ok());

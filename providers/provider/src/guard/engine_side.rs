@@ -19,6 +19,7 @@ use crate::companion::{Companion, without_credentials};
 use crate::failure::{Failure, FailureClass};
 use crate::process_id::started_by;
 use crate::read_values::digest;
+use crate::sandbox::Sandbox;
 use crate::script::process_label;
 use crate::wait::ensure_active;
 
@@ -89,13 +90,17 @@ pub(crate) async fn run(
         working_directory: command.working_directory,
         log: command.log,
         log_key: command.log_key,
+        sandbox: Sandbox::current().process()?,
     };
     let mut guard = Command::new(&companion.program);
+    // For a namespace's user, the guard starts a session, which a group leader cannot do.
+    if request.sandbox.user.is_none() {
+        guard.process_group(0);
+    }
     let mut guard = without_credentials(&mut guard)
         .arg0("anneal-guard")
         .arg(GUARD_SUBCOMMAND)
         .arg(process_label(&request.environment))
-        .process_group(0)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()

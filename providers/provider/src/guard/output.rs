@@ -5,6 +5,7 @@ use std::io::Read;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::log_file::{LogWriter, for_each_chunk};
+use crate::sandbox::SecretMask;
 
 /// A shared buffer with the last bytes of a stream.
 #[derive(Clone, Default)]
@@ -19,11 +20,19 @@ struct TailBuffer {
 
 impl Tail {
     /// Reads `stream` to the end, retaining the last `max` bytes and copying all output to `log`.
-    pub(super) fn follow(&self, stream: impl Read, max: usize, log: &LogWriter) {
+    /// Only the log is masked, because the retained output may contain the id of an object.
+    pub(super) fn follow(
+        &self,
+        stream: impl Read,
+        max: usize,
+        log: &LogWriter,
+        mut mask: SecretMask,
+    ) {
         for_each_chunk(stream, |bytes| {
             self.push(bytes, max);
-            log.append(bytes);
+            log.append(&mask.push(bytes));
         });
+        log.append(&mask.finish());
         self.lock().ended = true;
     }
 
@@ -48,6 +57,12 @@ impl Tail {
         let from = buffer.bytes.len().saturating_sub(max);
         let bytes: Vec<u8> = buffer.bytes.iter().skip(from).copied().collect();
         String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    /// Like [`Self::text`], but masks secrets first, so that the cut cannot split a secret.
+    pub(super) fn masked_text(&self, max: usize, mask: &SecretMask) -> String {
+        let mut text = mask.text(&self.text(usize::MAX));
+        text.split_off(text.ceil_char_boundary(text.len().saturating_sub(max)))
     }
 
     /// Returns the last non-blank line. Returns `None` if the output is blank or the start of that
@@ -83,7 +98,7 @@ mod tests {
         ) {
             let tail = Tail::default();
             for piece in printed.chunks(piece) {
-                tail.follow(piece, max, &LogWriter::default());
+                tail.follow(piece, max, &LogWriter::default(), SecretMask::default());
             }
             let end = &printed[printed.len().saturating_sub(max)..];
             prop_assert_eq!(tail.text(usize::MAX), String::from_utf8_lossy(end).into_owned());
@@ -98,11 +113,21 @@ mod tests {
     #[test]
     fn truncated_last_line_is_not_returned() {
         let tail = Tail::default();
-        tail.follow(&b"first\nsecond\n\n"[..], 12, &LogWriter::default());
+        tail.follow(
+            &b"first\nsecond\n\n"[..],
+            12,
+            &LogWriter::default(),
+            SecretMask::default(),
+        );
         assert_eq!(tail.last_line().as_deref(), Some("second"));
         assert_eq!(tail.text(3), "d\n\n");
         let tail = Tail::default();
-        tail.follow(&b"{\"a\": 1, \"b\": 2}"[..], 10, &LogWriter::default());
+        tail.follow(
+            &b"{\"a\": 1, \"b\": 2}"[..],
+            10,
+            &LogWriter::default(),
+            SecretMask::default(),
+        );
         assert_eq!(tail.last_line(), None);
         assert!(tail.has_ended());
     }

@@ -1,11 +1,11 @@
 //! The guard process. Uses plain threads instead of an async runtime to stay small and reliable.
 
 use std::fs;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, PipeReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -24,6 +24,7 @@ use super::{
 use crate::call::BootTime;
 use crate::host_lock::HostLock;
 use crate::log_file::LogWriter;
+use crate::sandbox::{ProcessSandbox, SecretMask};
 use crate::script::hide_script;
 
 /// Interval between lease checks. A command must not outlive its lease by more than a second.
@@ -113,6 +114,9 @@ fn run_guarded(
             message,
         })
     };
+    if let Err(error) = request.sandbox.restrict_children() {
+        return not_started(format!("cannot restrict the command's privileges: {error}"));
+    }
     let mut lease_end = request.lease_end;
     let _lock = match request
         .lock
@@ -148,47 +152,26 @@ fn run_guarded(
         std::process::id(),
         BootTime::now().boot_ms
     );
-    let program = hide_script(&request.program, &request.environment);
-    let command = Command::new("/proc/self/exe")
-        .arg0("anneal-guard-start")
-        .args(start_arguments(
-            lease_end.min(request.not_after),
-            &marker,
-            &program.arguments,
-        ))
-        .envs(
-            request
-                .environment
-                .iter()
-                .map(|(name, value)| (name, value)),
-        )
-        .envs(program.variables)
-        .current_dir(
-            request
-                .working_directory
-                .as_deref()
-                .unwrap_or(Path::new(".")),
-        )
-        .process_group(0)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn();
-    let mut command = match command {
-        Ok(command) => command,
-        Err(error) => return not_started(format!("cannot run {}: {error}", request.program[0])),
+    let (mut command, streams) = match spawn_command(request, lease_end, &marker) {
+        Ok(spawned) => spawned,
+        Err(error) => {
+            let directory = request.working_directory.as_ref();
+            let place = directory.map(|directory| format!(" in {}", directory.display()));
+            let (program, place) = (&request.program[0], place.unwrap_or_default());
+            return not_started(format!("cannot run {program}{place}: {error}"));
+        }
     };
     let group = Pid::from_child(&command);
     let (output, errors) = (Tail::default(), Tail::default());
-    let streams = (command.stdout.take(), command.stderr.take());
+    let mask = SecretMask::new(&request.sandbox.secrets);
     let log_writer = request
         .log
         .as_deref()
         .map_or_else(LogWriter::default, |log| {
             LogWriter::open(log, request.log_key.as_ref(), LOG_MAX_BYTES)
         });
-    spawn_output_reader(&output, streams.0, &log_writer);
-    spawn_output_reader(&errors, streams.1, &log_writer);
+    spawn_output_reader(&output, streams.0, &log_writer, mask.clone());
+    spawn_output_reader(&errors, streams.1, &log_writer, mask.clone());
     spawn_exit_watcher(group, events.clone());
 
     let end = wait_for_stop(request, inbox, lease_end);
@@ -235,9 +218,38 @@ fn run_guarded(
     Some(GuardReport::Ended {
         how,
         last_line: output.last_line(),
-        error_tail,
+        error_tail: errors.masked_text(ERROR_TAIL_BYTES, &mask),
         left: background,
     })
+}
+
+/// Starts the command through the shim, and returns its standard output and standard error.
+fn spawn_command(
+    request: &GuardRequest,
+    lease_end: BootTime,
+    marker: &str,
+) -> io::Result<(Child, (PipeReader, PipeReader))> {
+    let sandbox = &request.sandbox;
+    let program = hide_script(&request.program, &request.environment);
+    let (stdout, stderr) = (sandbox.output_pipe()?, sandbox.output_pipe()?);
+    let mut command = Command::new("/proc/self/exe");
+    sandbox.configure(&mut command);
+    if let Some(directory) = &request.working_directory {
+        let base = command.get_current_dir().unwrap_or(Path::new("."));
+        command.current_dir(base.join(directory));
+    }
+    let deadline = lease_end.min(request.not_after);
+    let child = command
+        .arg0("anneal-guard-start")
+        .args(start_arguments(deadline, marker, &program.arguments))
+        .envs(request.environment.iter().cloned())
+        .envs(program.variables)
+        .process_group(0)
+        .stdin(Stdio::null())
+        .stdout(stdout.1)
+        .stderr(stderr.1)
+        .spawn()?;
+    Ok((child, (stdout.0, stderr.0)))
 }
 
 /// Takes the instance lock, retrying for up to `LOCK_TIMEOUT` because the guard of a dead engine
@@ -266,6 +278,11 @@ fn take_lock(
 /// Checks that the program and the working directory exist, so that these errors are reported
 /// before any side effect.
 fn check_runnable(request: &GuardRequest) -> Result<(), String> {
+    let program = request.program.first().ok_or("no program specified")?;
+    if request.sandbox != ProcessSandbox::default() {
+        // The guard's permissions and `PATH` are not the command's. The shim reports these errors.
+        return Ok(());
+    }
     if let Some(directory) = &request.working_directory
         && !directory.is_dir()
     {
@@ -274,7 +291,6 @@ fn check_runnable(request: &GuardRequest) -> Result<(), String> {
             directory.display()
         ));
     }
-    let program = request.program.first().ok_or("no program specified")?;
     let executable = |path: &Path| {
         fs::metadata(path)
             .is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o111 != 0)
@@ -305,14 +321,9 @@ fn check_runnable(request: &GuardRequest) -> Result<(), String> {
     }
 }
 
-fn spawn_output_reader(
-    tail: &Tail,
-    stream: Option<impl io::Read + Send + 'static>,
-    log_writer: &LogWriter,
-) {
+fn spawn_output_reader(tail: &Tail, stream: PipeReader, log_writer: &LogWriter, mask: SecretMask) {
     let (tail, log_writer) = (tail.clone(), log_writer.clone());
-    let stream = stream.expect("the stream is piped");
-    thread::spawn(move || tail.follow(stream, OUTPUT_MAX_BYTES, &log_writer));
+    thread::spawn(move || tail.follow(stream, OUTPUT_MAX_BYTES, &log_writer, mask));
 }
 
 /// Sends an event when the command exits. Does not reap the process, so that the process group id

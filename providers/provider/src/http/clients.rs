@@ -1,7 +1,6 @@
 //! HTTP client setup: trusted certificates and proxy selection.
 
 use std::env;
-use std::fs;
 use std::sync::{Arc, LazyLock};
 
 use reqwest::{Client, ClientBuilder};
@@ -10,6 +9,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore, crypto::ring};
 
 use crate::failure::{Failure, FailureClass};
+use crate::sandbox::Sandbox;
 
 /// Environment variables that replace the system's trust store, as in OpenSSL.
 const TRUST_STORE_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
@@ -86,7 +86,8 @@ impl HttpClients {
             ca_file.as_bytes().to_vec()
         } else {
             // The failure is transient, because the file may be created later.
-            fs::read(ca_file).map_err(|error| {
+            let read = Sandbox::current().read_file(ca_file.as_ref());
+            read.map_err(|error| {
                 let message = format!("cannot read the `ca_file` {ca_file}: {error}");
                 Failure::nothing_done(FailureClass::Transient, message)
             })?
@@ -183,6 +184,8 @@ fn is_loopback_url(url: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -10,6 +10,7 @@ use super::body::ExpiringBody;
 use super::clients::untrusted_certificate_hint;
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
 use crate::failure::{Failure, FailureClass};
+use crate::sandbox::Sandbox;
 use crate::wait::ensure_active;
 
 /// Maximum size of a response body. A larger response fails the request.
@@ -121,9 +122,10 @@ pub(super) async fn exchange(
             .header(CONTENT_TYPE, "application/json")
             .body(reqwest::Body::wrap(body));
     }
-    let request = request
+    let mut request = request
         .build()
         .map_err(|error| refused(&error_chain(&error)))?;
+    Sandbox::current().mark_request(request.headers_mut());
     tokio::select! {
         response = execute_request(client, request) => response,
         () = ctx.cancel.cancelled() => Err(Failure::unknown_outcome(FailureClass::Aborted, "cancelled")),

@@ -44,6 +44,9 @@ impl LogWriter {
     }
 
     pub(crate) fn append(&self, bytes: &[u8]) {
+        if bytes.is_empty() {
+            return;
+        }
         let Some(log) = &self.0 else { return };
         let sealed = log
             .writer

@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use reqwest::Url;
+use reqwest::header::HeaderMap;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 
 use super::ProcessSpec;
+use super::record::ProcessRecord;
 use crate::call::CallContext;
 use crate::companion::Companion;
 use crate::failure::Failure;
@@ -16,6 +18,7 @@ use crate::http::{HEALTH_CHECK_CLIENT, error_chain};
 use crate::path::PropertyPath;
 use crate::read_values::{given, optional_seconds, optional_text, program};
 use crate::request::{Diagnostic, Values};
+use crate::sandbox::Sandbox;
 use crate::schema::{Kind, Nested, PropertySchema};
 
 /// How long a process has to become healthy if `timeout_seconds` is not set.
@@ -151,6 +154,25 @@ pub(super) fn validate_health(properties: &Values, unknown: &[PropertyPath]) -> 
     Some(Diagnostic { path, message })
 }
 
+/// Fails if a health command may have failed only because the policy changed after the process
+/// started. Reporting drift would restart a healthy process.
+pub(super) fn confirm_unhealthy(
+    record: &ProcessRecord,
+    spec: &ProcessSpec,
+    problem: &str,
+) -> Result<(), Failure> {
+    let probe = spec.health.as_ref().map(|health| &health.probe);
+    if !matches!(probe, Some(HealthProbe::Command(_)))
+        || record.origin().identity == Sandbox::current().identity()
+    {
+        return Ok(());
+    }
+    Err(Failure::cannot_tell(format!(
+        "{problem}; the namespace's Unix user or environment has changed since the process \
+         started, so run `anneal resource restart`"
+    )))
+}
+
 fn address(text: &str) -> String {
     if text.contains(':') {
         text.to_owned()
@@ -186,10 +208,13 @@ impl HealthProbe {
                 Err(error) => Err(format!("cannot connect to {address}: {error}").into()),
             },
             Self::Http(url) => {
-                let response =
-                    HEALTH_CHECK_CLIENT.get(url).send().await.map_err(|error| {
-                        format!("{}: {}", redacted_url(url), error_chain(&error))
-                    })?;
+                let mut headers = HeaderMap::new();
+                Sandbox::current().mark_request(&mut headers);
+                let request = HEALTH_CHECK_CLIENT.get(url).headers(headers);
+                let response = request
+                    .send()
+                    .await
+                    .map_err(|error| format!("{}: {}", redacted_url(url), error_chain(&error)))?;
                 let status = response.status();
                 if status.is_success() {
                     Ok(response.remote_addr())

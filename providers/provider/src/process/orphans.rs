@@ -45,7 +45,8 @@ fn find_all(ctx: &CallContext) -> Vec<OrphanProcess> {
         let record = ProcessRecord::at(entry.path());
         let terms = record.settings()?;
         let is_orphan = ctx.is_of_another_cluster(&terms.instance_id)
-            && ResourceKey::of(&record)?.is_same_resource(ctx);
+            && ResourceKey::of(&record)?.is_same_resource(ctx)
+            && record.origin().may_be_imported();
         let orphan = OrphanProcess { record, terms };
         (is_orphan && orphan.is_running()).then_some(orphan)
     };

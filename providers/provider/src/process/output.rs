@@ -9,6 +9,7 @@ use crate::call::CallContext;
 use crate::log_file::{LogChunk, LogCursor, Logs, LogsRequest};
 use crate::process_id::ProcessId;
 use crate::read_values::digest;
+use crate::sandbox::Sandbox;
 
 /// Length of the digest that a log cursor uses to remember the last status line returned.
 const STATUS_DIGEST_CHARS: usize = 12;
@@ -123,6 +124,7 @@ fn read_with_status(
 fn previous_record(ctx: &CallContext, own: &ProcessRecord) -> Option<ProcessRecord> {
     let key = ResourceKey {
         cluster: cluster_of(&ctx.instance_id).to_owned(),
+        namespace: Sandbox::current().namespace().map(str::to_owned),
         stack: Some(ctx.stack.to_string()),
         resource: Some(ctx.resource.to_string()),
     };
@@ -145,6 +147,7 @@ fn previous_record(ctx: &CallContext, own: &ProcessRecord) -> Option<ProcessReco
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ResourceKey {
     cluster: String,
+    namespace: Option<String>,
     stack: Option<String>,
     resource: Option<String>,
 }
@@ -160,6 +163,7 @@ impl ResourceKey {
         let terms = record.settings()?;
         Some(Self {
             cluster: cluster_of(&terms.instance_id).to_owned(),
+            namespace: record.origin().namespace,
             stack: terms.stack,
             resource: terms.resource,
         })

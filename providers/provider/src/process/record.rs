@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | `order.json`, `health.json` | engines, encrypted if they have a key | engines |
 //! | `terms.json` | engines, if `order.json` is encrypted | engines and the supervisor |
+//! | `origin.json` | engines, for a namespace with a policy or secrets | engines and the supervisor |
 //! | `state.json` | the supervisor | engines |
 //!
 //! Supervisors from earlier releases reread `order.json` on every restart, so that file stays
@@ -24,15 +25,18 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::health_history::HealthHistory;
+use super::origin::ProcessOrigin;
 use crate::call::CallContext;
 use crate::host_lock::HostLock;
 use crate::host_record::HostRecord;
 use crate::log_file::LogFile;
 use crate::process_id::ProcessId;
 use crate::read_values::digest;
+use crate::sandbox::ProcessSandbox;
 
 const CONFIG_FILE: &str = "order.json";
 const SETTINGS_FILE: &str = "terms.json";
+const ORIGIN_FILE: &str = "origin.json";
 const HEALTH_FILE: &str = "health.json";
 
 /// Determines whether the supervisor restarts a process that has exited.
@@ -63,6 +67,8 @@ pub(super) struct SupervisorInput {
     /// The key that encrypts the process's log.
     #[serde(default)]
     pub(super) log_key: Option<WriteKey>,
+    #[serde(default)]
+    pub(super) sandbox: ProcessSandbox,
 }
 
 impl ProcessConfig {
@@ -235,6 +241,17 @@ impl ProcessRecord {
             write(&self.dir, SETTINGS_FILE, &settings)?;
         }
         config_file.seal(&self.seals)
+    }
+
+    pub(super) fn origin(&self) -> ProcessOrigin {
+        read(&self.dir.join(ORIGIN_FILE)).unwrap_or_default()
+    }
+
+    pub(super) fn write_origin(&self, origin: &ProcessOrigin) -> io::Result<()> {
+        match self.origin() == *origin {
+            true => Ok(()),
+            false => write(&self.dir, ORIGIN_FILE, origin),
+        }
     }
 
     pub(super) fn state(&self) -> SupervisorState {

@@ -11,12 +11,14 @@ use tokio::process::Command;
 use super::health::HealthCheck;
 use super::health_history::HealthHistory;
 use super::listener::{PortOwner, find_port_owner};
+use super::origin::ProcessOrigin;
 use super::record::{ProcessConfig, ProcessRecord, SupervisorInput, SupervisorState};
 use super::{LAUNCH_SUBCOMMAND, PROCESS_LOG_TAIL_BYTES, ProcessSpec};
 use crate::call::CallContext;
 use crate::companion::{Companion, without_credentials};
 use crate::failure::{Failure, FailureClass};
 use crate::process_id::{ProcessId, tagged_processes};
+use crate::sandbox::{ProcessSandbox, Sandbox};
 use crate::script::process_label;
 use crate::wait::ensure_active;
 
@@ -41,6 +43,7 @@ pub(super) async fn start(
     record: &ProcessRecord,
     spec: &ProcessSpec,
 ) -> Result<SupervisorState, Failure> {
+    let sandbox = Sandbox::current().process()?;
     let write_failed = |error: std::io::Error| {
         let message = format!("cannot write to {}: {error}", record.dir.display());
         Failure::nothing_done(FailureClass::Transient, message)
@@ -51,13 +54,14 @@ pub(super) async fn start(
     };
     record
         .write_config(&spec.order)
+        .and_then(|()| record.write_origin(&ProcessOrigin::current()))
         .and_then(|()| record.clear_state())
         .and_then(|()| history.map_or(Ok(()), |history| record.write_health_history(&history)))
         .map_err(write_failed)?;
     // Encrypt any plaintext output of the previous process. On failure, the next start retries.
     let _ = record.log_file().seal_plaintext();
     ensure_active(ctx)?;
-    match launch(companion, ctx, record, &spec.order).await {
+    match launch(companion, ctx, record, &spec.order, sandbox).await {
         Ok(output) if output.status.success() => {}
         Ok(output) => {
             let message = format!(
@@ -93,6 +97,7 @@ async fn launch(
     ctx: &CallContext,
     record: &ProcessRecord,
     config: &ProcessConfig,
+    sandbox: ProcessSandbox,
 ) -> io::Result<Output> {
     let mut launched = Command::new(&companion.program);
     let mut launched = without_credentials(&mut launched)
@@ -110,6 +115,7 @@ async fn launch(
     let start = serde_json::to_vec(&SupervisorInput {
         order: config.clone(),
         log_key: record.log_file().key(),
+        sandbox,
     })?;
     let send_input = async move {
         // Ignore write errors: if the input is incomplete, the supervisor fails to start and
@@ -229,8 +235,14 @@ pub(super) async fn restart(
 ) -> Result<SupervisorState, Failure> {
     let before = record.state();
     let supervisor = before.supervisor.as_ref().filter(|_| !before.over);
-    if ctx.seals.is_on() && supervisor.is_some_and(ProcessId::is_alive) && !before.seals_output {
-        // Replace the supervisor, so that the configuration and the log can be encrypted.
+    let sandbox = Sandbox::current();
+    sandbox.user()?;
+    let is_outdated = (ctx.seals.is_on() && !before.seals_output)
+        || sandbox.namespace().is_some()
+        || record.origin().namespace.is_some();
+    if is_outdated && supervisor.is_some_and(ProcessId::is_alive) {
+        // Replace the supervisor, so that the process gets the namespace's current user and
+        // secrets, and the configuration and the log can be encrypted.
         stop(ctx, record, spec.order.stop_timeout).await?;
         return start(companion, ctx, record, spec).await;
     }

@@ -27,6 +27,7 @@ use crate::log_file::{LogWriter, for_each_chunk};
 use crate::process_id::{
     INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name, runs_in_group,
 };
+use crate::sandbox::{ProcessSandbox, SecretMask};
 use crate::script::hide_script;
 
 /// The hidden subcommand that spawns a detached supervisor and exits.
@@ -140,7 +141,8 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
 fn read_input(record: &ProcessRecord) -> io::Result<SupervisorInput> {
     let mut start = Vec::new();
     io::stdin().read_to_end(&mut start)?;
-    if start.is_empty() {
+    // The copy on disk has no sandbox, so a namespace's process would run as the member's user.
+    if start.is_empty() && record.origin().namespace.is_none() {
         let config = record.config()?;
         let config =
             config.ok_or_else(|| io::Error::other("no process configuration was provided"))?;
@@ -148,6 +150,7 @@ fn read_input(record: &ProcessRecord) -> io::Result<SupervisorInput> {
         return Ok(SupervisorInput {
             order: config,
             log_key,
+            sandbox: ProcessSandbox::default(),
         });
     }
     serde_json::from_slice(&start).map_err(|_| {
@@ -163,7 +166,9 @@ async fn supervise(
     let SupervisorInput {
         order: config,
         log_key,
+        sandbox,
     } = input;
+    sandbox.restrict_children()?;
     let log = LogWriter::open(&record.log_path(), log_key.as_ref(), LOG_MAX_BYTES);
     let mut requests = RequestSignals::listen()?;
     let own = i32::try_from(std::process::id())
@@ -183,7 +188,7 @@ async fn supervise(
     let settings = || record.settings().unwrap_or_else(|| config.settings());
     loop {
         let started = Instant::now();
-        let mut process = RunningProcess::start(record, config, &log, start_until)?;
+        let mut process = RunningProcess::start(record, config, sandbox, &log, start_until)?;
         start_until = BootTime::NEVER;
         let pid = process.process.id().and_then(|pid| i32::try_from(pid).ok());
         state.process = pid.and_then(ProcessId::of);
@@ -291,12 +296,14 @@ impl RunningProcess {
     fn start(
         record: &ProcessRecord,
         config: &ProcessConfig,
+        sandbox: &ProcessSandbox,
         log: &LogWriter,
         start_until: BootTime,
     ) -> io::Result<Self> {
-        let (output, printed) = io::pipe()?;
+        let (output, printed) = sandbox.output_pipe()?;
         let program = hide_script(&config.program, &config.environment);
         let mut command = tokio::process::Command::new("/proc/self/exe");
+        sandbox.configure(command.as_std_mut());
         command
             .arg0("anneal-start")
             .args(start_arguments(start_until, "", &program.arguments))
@@ -324,9 +331,10 @@ impl RunningProcess {
             )
         })?;
         let (sender, output_drained) = oneshot::channel();
-        let log = log.clone();
+        let (log, mut mask) = (log.clone(), SecretMask::new(&sandbox.secrets));
         thread::spawn(move || {
-            for_each_chunk(output, |bytes| log.append(bytes));
+            for_each_chunk(output, |bytes| log.append(&mask.push(bytes)));
+            log.append(&mask.finish());
             // Sending fails only if the receiver has stopped waiting.
             let _ = sender.send(());
         });

@@ -17,6 +17,7 @@ mod lost_cluster;
 mod process;
 mod process_health;
 mod process_watch;
+mod sandbox;
 mod simple;
 mod support;
 mod wait_condition;

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use anneal_provider::Sandbox;
 use serde_json::{Value, json};
 
 use super::settings::Settings;
@@ -26,6 +27,7 @@ pub(crate) struct Environment {
     pub(super) variables: BTreeMap<String, String>,
     /// In descending order of precedence.
     pub(super) directories: Vec<PathBuf>,
+    pub(super) sandbox: Sandbox,
 }
 
 impl Environment {
@@ -37,6 +39,7 @@ impl Environment {
         let mut environment = Self {
             variables: variables.collect(),
             directories: Vec::new(),
+            sandbox: Sandbox::default(),
         };
         let user = environment.variable("XDG_CONFIG_HOME").map(PathBuf::from);
         let site = environment.variable("XDG_CONFIG_DIRS");
@@ -48,6 +51,30 @@ impl Environment {
         let shared = bases.map(|base| base.join("openstack"));
         environment.directories = env::current_dir().into_iter().chain(shared).collect();
         environment
+    }
+
+    /// Returns the secrets of a namespace, on top of this process's environment if the namespace
+    /// inherits that environment.
+    pub(crate) fn of(sandbox: &Sandbox) -> Self {
+        let Self {
+            mut variables,
+            directories,
+            ..
+        } = Self::current();
+        if !sandbox.inherits_environment() {
+            variables.clear();
+        } else if sandbox.secrets().contains_key("OS_AUTH_URL") {
+            // The engine's password must not be sent to the namespace's Keystone.
+            variables.retain(|name, _| {
+                name.starts_with("OS_CLIENT_CONFIG_") || name == "OS_CLIENT_SECURE_FILE"
+            });
+        }
+        variables.extend(sandbox.secrets().clone());
+        Self {
+            variables,
+            directories,
+            sandbox: sandbox.clone(),
+        }
     }
 
     /// Returns a variable, unless the variable is unset or empty.
@@ -65,6 +92,14 @@ impl Environment {
 
     /// Merges the first readable file of each kind over the files in `OS_CLIENT_CONFIG_PATH`.
     pub(super) fn read_files(&self) -> Result<Value, String> {
+        if !self.sandbox.inherits_environment() {
+            let namespace = self.sandbox.namespace().unwrap_or_default();
+            return Err(format!(
+                "namespace {namespace} cannot use the member's clouds.yaml or cloud credentials; \
+                 set OS_AUTH_URL and the related variables with `anneal secret set --namespace \
+                 {namespace}`, and do not name a `cloud`"
+            ));
+        }
         let mut merged = json!({});
         let extra = self.variable("OS_CLIENT_CONFIG_PATH").into_iter();
         for path in extra.flat_map(|paths| paths.split(':')).map(expand_home) {

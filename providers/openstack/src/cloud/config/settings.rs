@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_provider::Sandbox;
 use serde_json::Value;
 
 use crate::cloud::service::Service;
@@ -80,6 +81,10 @@ const REFERENCES: [(&str, &str); 4] = [
 pub(crate) struct Settings {
     /// The cloud's name in messages.
     pub(crate) label: Option<String>,
+    /// The sandbox of the namespace that logs in.
+    pub(crate) sandbox: Sandbox,
+    /// Whether these are the trustee's settings, whose files only the engine's administrator names.
+    pub(crate) is_trustee: bool,
     values: BTreeMap<String, String>,
 }
 
@@ -108,8 +113,8 @@ impl Settings {
             }
         }
         Self {
-            label: None,
             values,
+            ..Self::default()
         }
     }
 

@@ -42,6 +42,7 @@ fn engine(variables: &[(&str, &str)]) -> (TempDir, Environment) {
     let environment = Environment {
         variables: variables.iter().map(variable).collect(),
         directories: vec![directory.path().to_owned()],
+        sandbox: anneal_provider::Sandbox::default(),
     };
     (directory, environment)
 }

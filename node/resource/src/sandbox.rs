@@ -1,0 +1,29 @@
+//! Builds the sandbox of a namespace from its policy and secrets.
+
+use anneal_policy::Policy;
+use anneal_provider::{Sandbox, SandboxSettings, default_host_dir};
+use anneal_statemachine::{StateMachine, id::StackId};
+
+use crate::credentials;
+
+/// Returns the sandbox for the provider calls of `namespace`. Performs no I/O.
+pub fn of_namespace(state: &StateMachine, namespace: &str) -> Sandbox {
+    let policy = Policy::of(state, namespace);
+    let secrets = credentials::of_namespace(state, namespace);
+    if !policy.is_set() && secrets.is_empty() {
+        return Sandbox::default();
+    }
+    let mut settings = SandboxSettings::default();
+    namespace.clone_into(&mut settings.namespace);
+    settings.has_policy = policy.is_set();
+    settings.deny_host_access = !policy.allows_host_access();
+    settings.user = policy.user;
+    settings.secrets = secrets;
+    settings.host_dir = default_host_dir();
+    Sandbox::new(settings)
+}
+
+/// Returns the sandbox for the provider calls of `stack`, or `None` if the stack no longer exists.
+pub fn of_stack(state: &StateMachine, stack: StackId) -> Option<Sandbox> {
+    Some(of_namespace(state, &state.stack(stack)?.row.namespace))
+}

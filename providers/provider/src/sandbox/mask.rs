@@ -1,0 +1,87 @@
+//! Masks the secrets of a namespace in messages and in the output of programs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+const MASK: &[u8] = b"******";
+/// Shorter secrets are not masked, because they would match unrelated text.
+const SECRET_MIN_BYTES: usize = 4;
+
+/// Masks secrets in a stream, including secrets that span several chunks.
+#[derive(Clone, Default)]
+pub(crate) struct SecretMask {
+    /// Longest first, because a secret may start with another secret.
+    secrets: Vec<Vec<u8>>,
+    /// The end of the stream so far, if it may be the start of a secret.
+    pending: Vec<u8>,
+}
+
+impl SecretMask {
+    pub(crate) fn new(secrets: &BTreeMap<String, String>) -> Self {
+        let values = secrets.values().map(|value| value.trim().into());
+        let mut secrets: Vec<Vec<u8>> = values.collect();
+        secrets.retain(|secret| secret.len() >= SECRET_MIN_BYTES);
+        secrets.sort_by_key(|secret| Reverse(secret.len()));
+        let pending = Vec::new();
+        Self { secrets, pending }
+    }
+
+    /// Masks a complete string.
+    pub(crate) fn text(&self, text: &str) -> String {
+        String::from_utf8_lossy(&self.scan(text.as_bytes(), true).0).into_owned()
+    }
+
+    /// Adds a chunk of the stream, and returns the output that is final.
+    pub(crate) fn push(&mut self, chunk: &[u8]) -> Vec<u8> {
+        self.pending.extend_from_slice(chunk);
+        if self.secrets.is_empty() {
+            return std::mem::take(&mut self.pending);
+        }
+        let (masked, consumed) = self.scan(&self.pending, false);
+        self.pending.drain(..consumed);
+        masked
+    }
+
+    /// Returns the remaining output at the end of the stream.
+    pub(crate) fn finish(self) -> Vec<u8> {
+        self.scan(&self.pending, true).0
+    }
+
+    /// Returns the masked output and the number of input bytes that the output covers.
+    fn scan(&self, input: &[u8], is_complete: bool) -> (Vec<u8>, usize) {
+        let (mut masked, mut rest) = (Vec::with_capacity(input.len()), input);
+        while let Some(&first) = rest.first() {
+            let found = self.secrets.iter().find(|secret| {
+                secret[0] == first
+                    && (rest.starts_with(secret) || (!is_complete && secret.starts_with(rest)))
+            });
+            match found {
+                Some(secret) if secret.len() > rest.len() => break,
+                Some(_) => masked.extend_from_slice(MASK),
+                None => masked.push(first),
+            }
+            rest = &rest[found.map_or(1, Vec::len)..];
+        }
+        (masked, input.len() - rest.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_masked_across_chunk_boundaries() {
+        let secrets = ["sword", "swordfish\n", "a"].map(|it| (it.to_owned(), it.to_owned()));
+        let mask = SecretMask::new(&secrets.into());
+        let (input, expected) = ("a swordfish sswords swo", "a ****** s******s swo");
+        assert_eq!(mask.text(input), expected);
+        for size in 1..input.len() {
+            let mut mask = mask.clone();
+            let chunks = input.as_bytes().chunks(size);
+            let mut output: Vec<u8> = chunks.flat_map(|chunk| mask.push(chunk)).collect();
+            output.extend(mask.finish());
+            assert_eq!(output, expected.as_bytes(), "chunks of {size} bytes");
+        }
+    }
+}

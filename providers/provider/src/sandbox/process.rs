@@ -1,0 +1,90 @@
+//! Starts programs as the user of a namespace.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::fchown;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::{env, fmt, io};
+
+use rustix::fs::Mode;
+use rustix::process::{setsid, umask};
+use rustix::thread::set_no_new_privs;
+use serde::{Deserialize, Serialize};
+
+use super::user::UnixUser;
+
+/// The search path in a clean environment.
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// The member's variables that a clean environment keeps. Proxy URLs may contain passwords, so
+/// they are not kept.
+const KEPT_VARIABLES: [&str; 3] = ["LANG", "LC_ALL", "TZ"];
+
+/// The part of a [`Sandbox`](super::Sandbox) that a guard or supervisor needs to start a program.
+/// Contains secrets, so it may be sent through a pipe but must not be stored.
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ProcessSandbox {
+    /// The user who runs the program. `None` for the member's own user.
+    pub user: Option<UnixUser>,
+    /// Whether the member's environment is withheld.
+    pub clears_environment: bool,
+    /// The namespace's secrets, by the name of their environment variable.
+    pub secrets: BTreeMap<String, String>,
+}
+
+impl ProcessSandbox {
+    /// Sets the user, the environment and the default working directory of `command`. Call this
+    /// method before adding other variables.
+    ///
+    /// The user is switched before `exec`, so variables such as `LD_PRELOAD` never affect a
+    /// privileged process.
+    pub fn configure(&self, command: &mut Command) {
+        if self.clears_environment {
+            let kept = KEPT_VARIABLES.map(|name| Some((name, env::var_os(name)?)));
+            command.env_clear().env("PATH", DEFAULT_PATH);
+            command.envs(kept.into_iter().flatten());
+            command.envs(env::var_os("HOME").map(|home| ("HOME", home)));
+        }
+        if let Some(user) = &self.user {
+            // `uid` also drops the supplementary groups.
+            command
+                .uid(user.uid)
+                .gid(user.gid)
+                .current_dir(&user.home)
+                .env("HOME", &user.home)
+                .env("TMPDIR", user.temp_dir())
+                .env("USER", &user.name)
+                .env("LOGNAME", &user.name);
+        }
+        command.envs(&self.secrets);
+    }
+
+    /// Creates a pipe for a program's output. The pipe belongs to the program's user, who could
+    /// otherwise not reopen it as `/dev/stdout`.
+    pub fn output_pipe(&self) -> io::Result<(io::PipeReader, io::PipeWriter)> {
+        let (reader, writer) = io::pipe()?;
+        if let Some(user) = &self.user {
+            fchown(&writer, Some(user.uid), Some(user.gid))?;
+        }
+        Ok((reader, writer))
+    }
+
+    /// Gives the programs that this thread starts `no_new_privs`, a private umask and no controlling
+    /// terminal. Irreversible, so only for guards and supervisors. Does nothing without a user.
+    pub fn restrict_children(&self) -> io::Result<()> {
+        if self.user.is_some() {
+            // Fails for a process group leader, such as a supervisor that has its own session.
+            let _ = setsid();
+            umask(Mode::RWXG | Mode::RWXO);
+            set_no_new_privs(true)?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for ProcessSandbox {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ProcessSandbox")
+            .field("user", &self.user)
+            .finish_non_exhaustive()
+    }
+}
