@@ -1,13 +1,15 @@
 //! Determines and formats the reasons why a resource is waiting. Deadlines are shown as remaining
 //! durations, because the state machine's clock means nothing to a user.
 
+use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, ResourceId},
     message::{Message, stored::decode_failure},
     outcome::WaitReason,
-    view::ResourceView,
+    row::LeaseState,
+    view::{ResourceView, Work},
 };
 
 use super::coded::coded;
@@ -62,8 +64,42 @@ pub(super) fn wait_message(
 ) -> Message {
     match (wait, state.stack(view.stack)) {
         (WaitReason::OutOfService, Some(stack)) => out_of_service(state, &stack.row.name),
+        (WaitReason::Ready, _) => {
+            let policy = Policy::of_stack(state, view.stack);
+            let reason =
+                missing_pool(state, &policy, view).or_else(|| action_limit(state, &policy));
+            reason.unwrap_or_else(|| wait.message(now_ms))
+        }
         _ => wait.message(now_ms),
     }
+}
+
+/// Returns a message if no engine of the namespace's pool can run a pending action of the resource.
+pub(super) fn missing_pool(
+    state: &StateMachine,
+    policy: &Policy,
+    view: &ResourceView<'_>,
+) -> Option<Message> {
+    let pool = policy.pool.as_deref()?;
+    let instances = view.current.into_iter().chain(state.deposed(view.id));
+    let works = instances.flat_map(|it| [Work::Probe(it.id), Work::Delete(it.id)]);
+    let work = (works.chain([Work::Apply(view.id)])).find_map(|work| state.work(work))?;
+    let has_engine = state.engines().map(|it| it.row).any(|engine| {
+        engine.lease == LeaseState::Live
+            && policy.allows_engine(&engine.labels)
+            && engine.offers(&work.type_name)
+            && work.host.as_ref().is_none_or(|host| *host == engine.host)
+            && work.labels.iter().all(|it| engine.labels.contains(it))
+    });
+    (!has_engine).then(|| Message::PoolUnavailable { pool: pool.into() })
+}
+
+/// Returns a message if the namespace has reached its limit on concurrent actions.
+pub(super) fn action_limit(state: &StateMachine, policy: &Policy) -> Option<Message> {
+    let limit = policy.max_concurrent_actions?;
+    let stacks = state.stacks_after(policy.namespace(), "");
+    let running: u64 = stacks.map(|stack| state.running_in(stack)).sum();
+    (running >= limit).then_some(Message::NamespaceActionLimit { limit })
 }
 
 /// Explains why no engine accepts work. Engines also refuse work while their member shuts down, and

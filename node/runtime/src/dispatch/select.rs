@@ -5,6 +5,7 @@
 //! is proportional to the work selected, not to the total amount of ready work.
 
 mod followers;
+mod policy;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
@@ -16,6 +17,7 @@ use anneal_statemachine::command::{AssignItem, AssignWork};
 use anneal_statemachine::id::{EngineRef, StackId, Text};
 use anneal_statemachine::view::{Work, WorkView};
 
+use self::policy::TurnPolicy;
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
 use super::load::{EngineLoads, LoadKind};
@@ -320,6 +322,8 @@ impl Selector {
             return false;
         }
         let allowance = self.allowance(ctx, stack, batch.share);
+        let policy = self.turn_policy(ctx.machine, stack, &mut batch.full_namespaces);
+        let allowance = allowance.min(policy.free_slots.unwrap_or(u64::MAX));
         let mut allowance = allowance.min(credit.unsigned_abs());
         let mut skipped = 0;
         let mut last_seen = None;
@@ -342,7 +346,7 @@ impl Selector {
                 continue;
             }
             last_seen = Some(work);
-            let taken = self.select_work(ctx, work, batch);
+            let taken = self.select_work(ctx, work, &policy, batch);
             if taken == 0 {
                 skipped += 1;
             } else {
@@ -403,10 +407,19 @@ impl Selector {
 
     /// Adds `work` to the batch, along with any dependent work that can run in the same chunk.
     /// Returns the number of items added.
-    fn select_work(&mut self, ctx: &SelectionContext<'_>, work: Work, batch: &mut Batch) -> u64 {
-        let Some(view) = ctx.machine.work(work) else {
+    fn select_work(
+        &mut self,
+        ctx: &SelectionContext<'_>,
+        work: Work,
+        policy: &TurnPolicy,
+        batch: &mut Batch,
+    ) -> u64 {
+        let Some(mut view) = ctx.machine.work(work) else {
             return 0;
         };
+        view.labels.extend(policy.pool_label.clone());
+        // Every step of a chunk counts as a running action.
+        view.chunkable &= policy.free_slots.is_none();
         if view.not_before_ms > ctx.now_ms {
             return 0;
         }
@@ -514,6 +527,8 @@ struct Batch {
     share: u64,
     /// The kinds of load for which no engine had capacity during the current stack's turn.
     starved: BTreeSet<LoadKind>,
+    /// The namespaces that have reached their limit on concurrent actions.
+    full_namespaces: BTreeSet<Text>,
 }
 
 impl Batch {

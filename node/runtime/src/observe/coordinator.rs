@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anneal_policy::Policy;
 use anneal_proto::engine::v1::{self as proto, from_leader, observation_answer::Found};
 use anneal_proto::log::v1::Observed;
 use anneal_provider::Registry;
@@ -342,8 +343,10 @@ impl DriftCoordinator {
                         .host
                         .as_ref()
                         .map_or(String::new(), |host| format!(" on host {host}"));
-                    let reason =
-                        format!("no live engine{host} offers the type {}", target.type_name);
+                    let policy = self.replica.read(|it| Policy::of_stack(it, target.stack));
+                    let pool = (policy.pool).map_or(String::new(), |it| format!(" in pool {it}"));
+                    let type_name = &target.type_name;
+                    let reason = format!("no live engine{host}{pool} offers the type {type_name}");
                     refused.push((target, reason));
                 }
             }
@@ -393,8 +396,10 @@ impl DriftCoordinator {
     /// always go to the same engine.
     fn pick_engine(&mut self, target: &ReadTarget) -> Option<EngineRef> {
         let mut fitting: Vec<EngineRef> = self.replica.read(|machine| {
+            let policy = Policy::of_stack(machine, target.stack);
             let offers = |row: &anneal_statemachine::row::EngineRow| {
                 row.offers(&target.type_name)
+                    && policy.allows_engine(&row.labels)
                     && target.host.as_ref().is_none_or(|host| *host == row.host)
             };
             machine

@@ -19,7 +19,10 @@ use crate::{
         Api,
         coded::{coded, stack_reason},
         resource::error_message,
-        wait::{out_of_service, replaced_instance, resource_wait, wait_message},
+        wait::{
+            action_limit, missing_pool, out_of_service, replaced_instance, resource_wait,
+            wait_message,
+        },
     },
 };
 
@@ -51,7 +54,8 @@ pub(crate) fn status_reason(
     }
     let is_active = matches!(view.status, Status::Converging | Status::Deleting);
     if reasons.is_empty() && is_active && view.running == 0 {
-        reasons.extend(missing_label(state, view.id).or_else(|| missing_engine(state, view)));
+        let missing = missing_label(state, view.id).or_else(|| missing_engine(state, view));
+        reasons.extend(missing.or_else(|| policy_wait(state, view.id)));
     }
     if view.drifted > 0 {
         reasons.push(Message::ResourcesDrifted {
@@ -179,6 +183,17 @@ fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
         .resources_after(stack, None)
         .take(MAX_RESOURCES_SCANNED);
     ids.find_map(label_reason)
+}
+
+/// Returns the rule of the namespace's policy that delays the stack's actions.
+fn policy_wait(state: &StateMachine, stack: StackId) -> Option<Message> {
+    let policy = anneal_policy::Policy::of_stack(state, stack);
+    action_limit(state, &policy).or_else(|| {
+        policy.pool.as_ref()?;
+        let ids = state.resources_after(stack, None);
+        (ids.take(MAX_RESOURCES_SCANNED))
+            .find_map(|id| missing_pool(state, &policy, &state.resource(id)?))
+    })
 }
 
 /// Returns a message if no engine in the cluster accepts work.

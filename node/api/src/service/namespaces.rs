@@ -1,0 +1,234 @@
+//! The `Namespaces` service, which manages policies.
+
+mod impact;
+
+use std::collections::BTreeSet;
+
+use anneal_planner::submit::{SubmitError, namespace, request_id};
+use anneal_policy::{Policy, Usage, complete_rules};
+use anneal_proto::v1::{self, namespaces_client::NamespacesClient, namespaces_server::Namespaces};
+use anneal_statemachine::{
+    StateMachine,
+    command::CommandKind,
+    id::RequestId,
+    outcome::Rejection,
+    record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
+};
+use prost::Message;
+use tonic::{Code, Request, Response, Status};
+
+use super::{
+    Api,
+    forward::{CallRoute, route_call},
+    reads::begin_read,
+    stacks::on_leader,
+};
+use crate::{
+    access::permit::{Permit, authorize},
+    status::{status, to_status},
+};
+
+/// Limit on the number of policies, which every member holds in memory.
+const MAX_POLICIES: usize = 10_000;
+
+#[tonic::async_trait]
+impl Namespaces for Api {
+    async fn set_policy(
+        &self,
+        request: Request<v1::SetPolicyRequest>,
+    ) -> Result<Response<v1::PolicyChangeReply>, Status> {
+        let message = on_leader!(self, request, NamespacesClient, set_policy);
+        let request = request_id(&message.request_id).map_err(to_status)?;
+        let rules = complete_rules(message.policy.unwrap_or_default(), &message.preset);
+        let rules = rules.map_err(|error| to_status(SubmitError::Argument(error.to_string())))?;
+        let before = self.read_namespace(&message.namespace).await?;
+        if !self.is_retry(request) {
+            self.check_policy_slot(&before, message.expected_version)?;
+            self.check_user_is_unused(&before.name, rules.user.as_deref())?;
+        }
+        let impact = impact::assess(self, &before, &rules).await?;
+        let mut reply = if message.dry_run {
+            v1::PolicyChangeReply {
+                changed: before.policy.as_ref() != Some(&rules),
+                namespace: Some(v1::NamespaceInfo {
+                    policy: Some(rules),
+                    ..before
+                }),
+                ..Default::default()
+            }
+        } else {
+            impact.pause_stacks(self, &before.name).await?;
+            self.write_policy(request, before, Some(rules)).await?
+        };
+        reply.warnings = impact.warnings;
+        Ok(Response::new(reply))
+    }
+
+    async fn unset_policy(
+        &self,
+        request: Request<v1::UnsetPolicyRequest>,
+    ) -> Result<Response<v1::PolicyChangeReply>, Status> {
+        let message = on_leader!(self, request, NamespacesClient, unset_policy);
+        let request = request_id(&message.request_id).map_err(to_status)?;
+        let before = self.read_namespace(&message.namespace).await?;
+        let warning = impact::changed_user(&before, None);
+        let mut reply = self.write_policy(request, before, None).await?;
+        reply.warnings.extend(warning);
+        Ok(Response::new(reply))
+    }
+
+    async fn get(
+        &self,
+        request: Request<v1::GetNamespaceRequest>,
+    ) -> Result<Response<v1::NamespaceInfo>, Status> {
+        let message = authorize(request)?;
+        let info = self.read_namespace(&message.namespace).await;
+        info.map(Response::new)
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListNamespacesRequest>,
+    ) -> Result<Response<v1::ListNamespacesReply>, Status> {
+        let permit = Permit::from_request(&request)?;
+        begin_read(&self.replica, false).await?;
+        let names: BTreeSet<_> = self.replica.read(|state| {
+            let policies = state.records(RecordKind::Policy, None);
+            let names = policies.map(|(key, _)| &key.namespace);
+            names.chain(state.namespaces()).cloned().collect()
+        });
+        let namespaces = (names.iter().filter(|name| permit.covers(name)))
+            .map(|name| self.replica.read(|state| describe(state, name)))
+            .collect();
+        Ok(Response::new(v1::ListNamespacesReply { namespaces }))
+    }
+}
+
+impl Api {
+    async fn read_namespace(&self, name: &str) -> Result<v1::NamespaceInfo, Status> {
+        let name = namespace(name).map_err(to_status)?;
+        begin_read(&self.replica, false).await?;
+        Ok(self.replica.read(|state| describe(state, name)))
+    }
+
+    fn is_retry(&self, request: RequestId) -> bool {
+        self.replica
+            .read(|state| state.request_outcome(request).is_some())
+    }
+
+    /// Checks that the policy is at the expected version, and that a new policy fits.
+    fn check_policy_slot(
+        &self,
+        before: &v1::NamespaceInfo,
+        expected_version: Option<u64>,
+    ) -> Result<(), Status> {
+        if expected_version.is_some_and(|expected| expected != before.version) {
+            return Err(to_status(Rejection::RecordChanged.into()));
+        }
+        let count = |state: &StateMachine| state.records(RecordKind::Policy, None).count();
+        if before.policy.is_some() || self.replica.read(count) < MAX_POLICIES {
+            return Ok(());
+        }
+        let message = format!(
+            "the cluster already has {MAX_POLICIES} policies: run `anneal namespace unset` for \
+             unused namespaces"
+        );
+        Err(status(Code::ResourceExhausted, "too_large", &message))
+    }
+
+    /// Namespaces with the same Unix user could read each other's files and credentials.
+    fn check_user_is_unused(&self, namespace: &str, user: Option<&str>) -> Result<(), Status> {
+        let Some(user) = user else { return Ok(()) };
+        let account = |user: &str| {
+            let name = user.split(':').next().unwrap_or_default();
+            name.parse::<u32>().map_err(|_| name.to_owned())
+        };
+        let owner = self.replica.read(|state| {
+            let has_user = |other: &str| {
+                (Policy::of(state, other).user).is_some_and(|it| account(&it) == account(user))
+            };
+            let policies = state.records(RecordKind::Policy, None);
+            let mut names = policies.map(|(key, _)| key.namespace.clone());
+            names.find(|other| **other != *namespace && has_user(other))
+        });
+        owner.map_or(Ok(()), |owner| {
+            Err(to_status(SubmitError::Argument(format!(
+                "namespace {owner} already runs as user {user}: give each namespace its own user"
+            ))))
+        })
+    }
+
+    /// Stores `rules`, or removes the policy if `rules` is `None`.
+    async fn write_policy(
+        &self,
+        request: RequestId,
+        before: v1::NamespaceInfo,
+        rules: Option<v1::NamespacePolicy>,
+    ) -> Result<v1::PolicyChangeReply, Status> {
+        let mut reply = v1::PolicyChangeReply::default();
+        if before.policy != rules || self.is_retry(request) {
+            let key = RecordKey {
+                kind: RecordKind::Policy,
+                namespace: before.name.as_str().into(),
+                name: Policy::RECORD_NAME.into(),
+            };
+            let audit = RecordAudit {
+                action: rules
+                    .as_ref()
+                    .map_or("unset_policy", |_| "set_policy")
+                    .into(),
+                namespace: key.namespace.clone(),
+                target: changed_rules(before.policy, rules.clone()).into(),
+                ..RecordAudit::default()
+            };
+            let write = RecordWrite {
+                key,
+                value: rules.map(|rules| rules.encode_to_vec().into()),
+                expected_version: Some(before.version),
+            };
+            let committed = self.commit(CommandKind::WriteRecords {
+                request: Some(request),
+                writes: vec![write],
+                audit: Some(audit),
+            });
+            (reply.changed, reply.index) = (true, committed.await?.into_inner().index);
+        }
+        reply.namespace = Some(self.replica.read(|state| describe(state, &before.name)));
+        Ok(reply)
+    }
+}
+
+/// Lists the rules that differ, for the audit log.
+fn changed_rules(old: Option<v1::NamespacePolicy>, new: Option<v1::NamespacePolicy>) -> String {
+    let (old, new) = (old.unwrap_or_default(), new.unwrap_or_default());
+    let rules = [
+        ("types", old.types != new.types),
+        ("providers", old.providers != new.providers),
+        ("provisioners", old.provisioners != new.provisioners),
+        ("host-access", old.deny_host_access != new.deny_host_access),
+        ("max-stacks", old.max_stacks != new.max_stacks),
+        ("max-resources", old.max_resources != new.max_resources),
+        (
+            "max-concurrent-actions",
+            old.max_concurrent_actions != new.max_concurrent_actions,
+        ),
+        ("pool", old.pool != new.pool),
+        ("user", old.user != new.user),
+        ("require-approval", old.approval != new.approval),
+    ];
+    let changed = rules.into_iter().filter(|(_, differs)| *differs);
+    Vec::from_iter(changed.map(|(rule, _)| rule)).join(",")
+}
+
+fn describe(state: &StateMachine, name: &str) -> v1::NamespaceInfo {
+    let (policy, version) = Policy::stored(state, name).unzip();
+    let usage = Usage::of(state, name);
+    v1::NamespaceInfo {
+        name: name.to_owned(),
+        policy,
+        version: version.unwrap_or(0),
+        stacks: usage.stacks,
+        resources: usage.resources,
+        running_actions: usage.running_actions,
+    }
+}

@@ -1,0 +1,204 @@
+//! Predicts how a new policy affects the existing stacks of its namespace.
+
+use std::collections::BTreeSet;
+
+use anneal_planner::{submit::SubmitError, submitter::ChangeContext};
+use anneal_policy::{POOL_LABEL, Policy, Rule};
+use anneal_proto::v1::{self, PolicyWarning};
+use anneal_resource::compliance::{Compliance, ComplianceError};
+use anneal_statemachine::{
+    StateMachine,
+    command::{Change, OnFailure},
+    id::{RequestId, StackId, Text},
+    outcome::Rejection,
+    row::LeaseState,
+    view,
+};
+use tonic::Status;
+
+use crate::{service::Api, status::to_status};
+
+/// Maximum number of warnings in a reply. Further warnings are only counted.
+const MAX_WARNINGS: usize = 100;
+/// The built-in types that act with the permissions of a Unix user.
+const HOST_TYPES: [&str; 4] = [
+    "Anneal::Command",
+    "Anneal::Directory",
+    "Anneal::File",
+    "Anneal::Process",
+];
+
+#[derive(Default)]
+pub(super) struct Impact {
+    pub(super) warnings: Vec<PolicyWarning>,
+    /// The stacks whose change in progress the policy would fail, and so roll back.
+    to_pause: Vec<Text>,
+}
+
+pub(super) async fn assess(
+    api: &Api,
+    before: &v1::NamespaceInfo,
+    rules: &v1::NamespacePolicy,
+) -> Result<Impact, Status> {
+    let policy = Policy::new(&before.name, rules.clone());
+    let mut impact = Impact::default();
+    let warnings = &mut impact.warnings;
+    warnings.extend(missing_user(&policy, rules));
+    warnings.extend(changed_user(before, policy.user.as_deref()));
+    warnings.extend(exceeded_limits(&policy, before));
+    warnings.extend(api.replica.read(|state| empty_pool(state, &policy)));
+    let (replica, registry) = (api.replica.clone(), api.registry.clone());
+    // The namespace's job queue is not used, because its own submissions could block the request.
+    let scan = tokio::task::spawn_blocking(move || {
+        let compliance = Compliance {
+            policy: &policy,
+            replica: &replica,
+            registry: &registry,
+        };
+        for stack in replica.read(|it| Vec::from_iter(it.stacks_after(policy.namespace(), ""))) {
+            impact.add_stack(compliance, stack)?;
+        }
+        let omitted = impact.warnings.len().saturating_sub(MAX_WARNINGS);
+        if omitted > 0 {
+            impact.warnings.truncate(MAX_WARNINGS);
+            let message = format!("{omitted} more stacks are affected");
+            impact.warnings.push(warning("", "", message));
+        }
+        Ok(impact)
+    });
+    let aborted = |error: tokio::task::JoinError| Err(SubmitError::Internal(error.to_string()));
+    scan.await.unwrap_or_else(aborted).map_err(to_status)
+}
+
+impl Impact {
+    fn add_stack(&mut self, compliance: Compliance<'_>, id: StackId) -> Result<(), SubmitError> {
+        let violation = match compliance.check_stack(id) {
+            Ok(()) => None,
+            Err(ComplianceError::Forbidden(violation)) => Some(violation),
+            Err(error) => return Err(error.into()),
+        };
+        compliance.replica.read(|state| {
+            let Some(stack) = state.stack(id) else { return };
+            let name = &stack.row.name;
+            let (rule, mut message) = if let Some(violation) = violation {
+                let subject = violation.subject;
+                let message = format!("stack {name} is frozen: the policy forbids {subject}");
+                (violation.rule, message)
+            } else if let Some(host) = host_outside_pool(state, compliance.policy, id) {
+                let message = format!(
+                    "stack {name} has resources on host {host}, whose actions wait until that \
+                     host joins the pool"
+                );
+                (Rule::Pool, message)
+            } else {
+                return;
+            };
+            let rolls_back = stack.row.options.on_failure == OnFailure::Rollback;
+            if rolls_back && stack.status != view::Status::Converged && !stack.row.paused {
+                message +=
+                    "; the stack is also paused, to prevent a rollback of its unfinished change";
+                self.to_pause.push(name.clone());
+            }
+            self.warnings.push(warning(rule, name, message));
+        });
+        Ok(())
+    }
+
+    /// Must run before the policy is stored, because a policy must never cause a deletion.
+    pub(super) async fn pause_stacks(&self, api: &Api, namespace: &str) -> Result<(), Status> {
+        for name in &self.to_pause {
+            let context = ChangeContext {
+                request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+                namespace: namespace.to_owned(),
+                name: name.to_string(),
+                base: None,
+                by: None,
+            };
+            match api.submitter.change(&context, Change::Pause).await {
+                Ok(_) | Err(SubmitError::Rejected(Rejection::StackNotFound { .. })) => {}
+                Err(error) => return Err(to_status(error)),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn warning(rule: impl ToString, stack: &str, message: String) -> PolicyWarning {
+    PolicyWarning {
+        rule: rule.to_string(),
+        stack: stack.to_owned(),
+        message,
+    }
+}
+
+fn missing_user(policy: &Policy, rules: &v1::NamespacePolicy) -> Option<PolicyWarning> {
+    let allows_plugin =
+        |pattern: &String| !pattern.starts_with('!') && pattern.contains(['/', '*']);
+    let allows_provisioner = |pattern: &String| !pattern.starts_with('!');
+    let runs_programs = HOST_TYPES.iter().any(|it| policy.check_type(it).is_ok())
+        || (rules.providers.as_ref()).is_none_or(|it| it.patterns.iter().any(allows_plugin))
+        || (rules.provisioners.as_ref())
+            .is_none_or(|it| it.patterns.iter().any(allows_provisioner));
+    let message = "the allowed commands, files or plugins use the member's own user, and so can \
+                   bypass the policy: add --user";
+    (runs_programs && policy.user.is_none()).then(|| warning("user", "", message.to_owned()))
+}
+
+pub(super) fn changed_user(
+    before: &v1::NamespaceInfo,
+    user: Option<&str>,
+) -> Option<PolicyWarning> {
+    let previous = before.policy.as_ref().and_then(|it| it.user.as_deref());
+    (before.stacks > 0 && previous != user).then(|| {
+        let user = user.map_or("the member's own user".to_owned(), |it| {
+            format!("user {it}")
+        });
+        let message = format!(
+            "actions of existing stacks now run as {user}, but their files and running processes \
+             keep the previous owner"
+        );
+        warning("user", "", message)
+    })
+}
+
+fn exceeded_limits(
+    policy: &Policy,
+    usage: &v1::NamespaceInfo,
+) -> impl Iterator<Item = PolicyWarning> {
+    let results = [
+        policy.check_stacks(usage.stacks),
+        policy.check_resources(usage.resources),
+    ];
+    results.into_iter().filter_map(Result::err).map(|it| {
+        let message = format!("the namespace cannot grow beyond {}", it.subject);
+        warning(it.rule, "", message)
+    })
+}
+
+fn empty_pool(state: &StateMachine, policy: &Policy) -> Option<PolicyWarning> {
+    let pool = policy.pool.as_ref()?;
+    let mut live = state
+        .engines()
+        .filter(|it| it.row.lease == LeaseState::Live);
+    let is_empty = !live.any(|it| policy.allows_engine(&it.row.labels));
+    let message = format!(
+        "pool {pool} has no live engine, so all actions wait: start a member with --label \
+         {POOL_LABEL}={pool}"
+    );
+    is_empty.then(|| warning(Rule::Pool, "", message))
+}
+
+/// Returns a host without an engine of the pool, to which a resource of the stack is bound.
+fn host_outside_pool(state: &StateMachine, policy: &Policy, stack: StackId) -> Option<Text> {
+    policy.pool.as_ref()?;
+    let engines = (state.engines()).filter(|it| policy.allows_engine(&it.row.labels));
+    let pool: BTreeSet<&Text> = engines.map(|it| &it.row.host).collect();
+    state.resources_after(stack, None).find_map(|id| {
+        let resource = state.resource(id)?;
+        let host = match resource.current.filter(|it| it.row.traits.host_bound) {
+            Some(current) => current.row.host.as_ref()?,
+            None => resource.policy?.placement.host.as_ref()?,
+        };
+        (!pool.contains(host)).then(|| host.clone())
+    })
+}

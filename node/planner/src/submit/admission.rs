@@ -1,0 +1,115 @@
+//! Applies a namespace's policy to the changes that the compiler prepares.
+
+use std::sync::{Arc, OnceLock};
+
+use anneal_policy::{Policy, Violation};
+use anneal_proto::v1;
+use anneal_provider::Registry;
+use anneal_resource::compliance::{Compliance, ComplianceError};
+use anneal_statemachine::{command::Difference, id::StackId};
+use anneal_store::replica::Replica;
+
+use super::{error::SubmitError, prepare::Compiler};
+
+/// The policy under which one job runs.
+pub(crate) struct Admission {
+    pub(crate) policy: Policy,
+    replica: Replica,
+    registry: Arc<Registry>,
+    /// The first forbidden plugin. The front end passes on only the message of the violation.
+    forbidden_plugin: OnceLock<Violation>,
+}
+
+impl Admission {
+    /// Returns `None` if the namespace has no policy.
+    pub(crate) fn of(replica: &Replica, registry: &Arc<Registry>, namespace: &str) -> Option<Self> {
+        let policy = replica.read(|state| Policy::of(state, namespace));
+        policy.is_set().then(|| Self {
+            policy,
+            replica: replica.clone(),
+            registry: Arc::clone(registry),
+            forbidden_plugin: OnceLock::new(),
+        })
+    }
+
+    pub(crate) fn compliance(&self) -> Compliance<'_> {
+        Compliance {
+            policy: &self.policy,
+            replica: &self.replica,
+            registry: &self.registry,
+        }
+    }
+
+    pub(crate) fn stack(&self, name: &str) -> Option<StackId> {
+        let namespace = self.policy.namespace();
+        self.replica
+            .read(|state| state.stack_named(namespace, name))
+    }
+
+    /// Checks a change to the stack `name` against the allow-lists and the limits.
+    pub(crate) fn check(&self, name: &str, difference: &Difference) -> Result<(), SubmitError> {
+        let stack = self.stack(name);
+        self.compliance().check_change(stack, difference)?;
+        let growth = (self.replica).read(|it| self.policy.check_growth(it, stack, difference));
+        Ok(growth?)
+    }
+
+    /// Checks a plugin before its download.
+    pub(super) fn check_plugin(&self, source: &str) -> Result<(), String> {
+        self.policy.check_provider(source).map_err(|violation| {
+            let message = violation.to_string();
+            self.forbidden_plugin.get_or_init(|| violation);
+            message
+        })
+    }
+}
+
+impl Compiler {
+    /// Returns a compiler for one job, which enforces the current policy of `namespace`.
+    pub(crate) fn under_policy(mut self, replica: &Replica, namespace: &str) -> Self {
+        self.admission = Admission::of(replica, &self.registry, namespace).map(Arc::new);
+        if let Some(admission) = &self.admission {
+            // A custom constraint calls its provider even if no resource uses that provider.
+            self.checkers.retain(|provider| {
+                let schemas = provider.schemas().iter();
+                let mut sources = schemas.filter_map(|schema| schema.source.as_deref());
+                sources.all(|source| admission.policy.check_provider(source).is_ok())
+            });
+        }
+        self
+    }
+
+    /// Checks a prepared change.
+    pub(crate) fn admit(
+        &self,
+        header: &v1::SubmitHeader,
+        difference: &Difference,
+    ) -> Result<(), SubmitError> {
+        (self.admission.iter()).try_for_each(|it| it.check(&header.name, difference))
+    }
+
+    /// Checks a template by itself, because a validation does not say which stack is replaced.
+    pub(super) fn admit_template(&self, difference: &Difference) -> Result<(), SubmitError> {
+        let Some(admission) = &self.admission else {
+            return Ok(());
+        };
+        admission.compliance().check_change(None, difference)?;
+        let declared = difference.set.iter().filter(|it| it.definition.is_some());
+        Ok(admission.policy.check_resources(declared.count() as u64)?)
+    }
+
+    /// Fails if the job has requested a forbidden plugin.
+    pub(crate) fn check_requested_plugins(&self) -> Result<(), SubmitError> {
+        let forbidden = (self.admission.as_ref()).and_then(|it| it.forbidden_plugin.get());
+        forbidden.map_or(Ok(()), |violation| Err(violation.clone().into()))
+    }
+}
+
+impl From<ComplianceError> for SubmitError {
+    fn from(error: ComplianceError) -> Self {
+        match error {
+            ComplianceError::Forbidden(violation) => Self::Policy(violation),
+            ComplianceError::Storage(_) => Self::Internal(error.to_string()),
+        }
+    }
+}

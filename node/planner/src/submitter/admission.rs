@@ -1,0 +1,78 @@
+//! Checks the namespace's policy just before a proposal, and for requests that compile nothing.
+
+use anneal_statemachine::{command::Difference, id::StackId};
+
+use super::{
+    ChangeContext, Submitter,
+    lanes::{Lane, Turn},
+};
+use crate::submit::{SubmitError, admission::Admission};
+
+impl Submitter {
+    /// Checks a change. The caller holds the returned turn until the change is committed, so that
+    /// concurrent changes cannot exceed a limit together.
+    pub(super) async fn admit(
+        &self,
+        context: &ChangeContext,
+        difference: Difference,
+    ) -> Result<(Difference, Option<Turn>), SubmitError> {
+        // Such a change records that a scaling signal was rejected.
+        let is_bookkeeping =
+            difference.automatic && difference.set.is_empty() && difference.remove.is_empty();
+        let admission = self.admission(&context.namespace);
+        let Some(admission) = admission.filter(|_| !is_bookkeeping) else {
+            return Ok((difference, None));
+        };
+        let mut turn = None;
+        if admission.policy.limits_size() {
+            let lane = Lane::Proposals(context.namespace.clone());
+            turn = Some(self.lanes.turn(lane).await.map_err(internal_error)?);
+            // The state machine does not check limits, so the totals must be current.
+            self.linearize().await?;
+        }
+        let name = context.name.clone();
+        let check = move || admission.check(&name, &difference).map(|()| difference);
+        Ok((run_blocking(check).await?, turn))
+    }
+
+    /// Rejects a request for a stack that has forbidden objects.
+    pub(super) async fn check_objects(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<(), SubmitError> {
+        let admission = self.admission(namespace);
+        let Some((stack, admission)) = admission.and_then(|it| Some((it.stack(name)?, it))) else {
+            return Ok(());
+        };
+        run_blocking(move || Ok(admission.compliance().check_objects(stack)?)).await
+    }
+
+    /// Checks that the providers of a stack may be called.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SubmitError::Policy`] if the stack has a resource that the policy forbids.
+    pub async fn check_not_frozen(&self, stack: StackId) -> Result<(), SubmitError> {
+        let namespace = (self.replica).read(|it| Some(it.stack(stack)?.row.namespace.clone()));
+        let Some(admission) = namespace.and_then(|it| self.admission(&it)) else {
+            return Ok(());
+        };
+        run_blocking(move || Ok(admission.compliance().check_stack(stack)?)).await
+    }
+
+    fn admission(&self, namespace: &str) -> Option<Admission> {
+        Admission::of(&self.replica, &self.compilers.built_in.registry, namespace)
+    }
+}
+
+async fn run_blocking<T: Send + 'static>(
+    check: impl FnOnce() -> Result<T, SubmitError> + Send + 'static,
+) -> Result<T, SubmitError> {
+    let task = tokio::task::spawn_blocking(check);
+    task.await.map_err(internal_error)?
+}
+
+fn internal_error(error: impl std::fmt::Display) -> SubmitError {
+    SubmitError::Internal(format!("cannot check the namespace's policy: {error}"))
+}

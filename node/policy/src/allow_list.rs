@@ -1,0 +1,64 @@
+//! Matches names against the patterns of an allow-list.
+
+use anneal_proto::v1::namespace_policy::AllowList;
+
+/// The pattern for all Terraform types, which leaves the decision to the list of providers.
+pub(crate) const PROVIDER_TYPES: &str = "@providers";
+
+/// The registries that serve the same providers, and that an address may omit.
+const PUBLIC_REGISTRIES: [&str; 2] = ["registry.terraform.io/", "registry.opentofu.org/"];
+
+/// Returns whether the list is absent, or its last matching pattern is not an exclusion.
+pub(crate) fn allows(list: Option<&AllowList>, matches: impl Fn(&str) -> bool) -> bool {
+    list.is_none_or(|list| {
+        let mut patterns = list.patterns.iter();
+        let decisive = patterns.rfind(|it| matches(it.strip_prefix('!').unwrap_or(it)));
+        decisive.is_some_and(|pattern| !pattern.starts_with('!'))
+    })
+}
+
+/// Matches a pattern in which `*` is any text, without backtracking.
+pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
+    let Some((prefix, rest)) = pattern.split_once('*') else {
+        return pattern == name;
+    };
+    let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = name.strip_prefix(prefix);
+    let Some(inner) = inner.and_then(|it| it.strip_suffix(suffix)) else {
+        return false;
+    };
+    middle
+        .split('*')
+        .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
+        .is_some()
+}
+
+pub(crate) fn matches_type(pattern: &str, type_name: &str) -> bool {
+    match pattern {
+        PROVIDER_TYPES => !type_name.contains("::"),
+        _ => matches_glob(pattern, type_name),
+    }
+}
+
+/// Matches a [`short_address`]. Only a lone `*` spans slashes, so that `acme*/*` cannot admit the
+/// registry `acme.example`.
+pub(crate) fn matches_address(pattern: &str, address: &str) -> bool {
+    let short = short_address(pattern);
+    let depth = |text: &str| text.matches('/').count();
+    pattern == "*" || (depth(&short) == depth(address) && matches_glob(&short, address))
+}
+
+/// Converts an address to lower case, and removes the default port and a public registry.
+pub(crate) fn short_address(source: &str) -> String {
+    let mut address = source.to_lowercase();
+    if let Some((host, path)) = address.split_once('/')
+        && let Some((name, port)) = host.rsplit_once(':')
+        && port.parse() == Ok(443_u16)
+    {
+        address = format!("{name}/{path}");
+    }
+    let mut registries = PUBLIC_REGISTRIES.iter();
+    let short = registries.find_map(|registry| address.strip_prefix(registry));
+    let short = short.filter(|path| path.matches('/').count() == 1);
+    short.unwrap_or(&address).to_owned()
+}

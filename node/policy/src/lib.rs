@@ -1,0 +1,17 @@
+//! Namespace policies: the stored rules, and the checks against them.
+//!
+//! The planner applies the checks at submission, and the runtime applies them again before each
+//! provider call. This crate performs no I/O, and knows nothing about templates or providers.
+
+mod allow_list;
+mod policy;
+mod rules;
+#[cfg(test)]
+mod tests;
+mod usage;
+mod violation;
+
+pub use policy::{Approval, POOL_LABEL, Policy};
+pub use rules::{InvalidPolicy, complete_rules};
+pub use usage::Usage;
+pub use violation::{Rule, Violation};

@@ -1,0 +1,211 @@
+//! The policy of a namespace, and its checks.
+
+use anneal_proto::v1::NamespacePolicy;
+use anneal_proto::v1::namespace_policy::AllowList;
+pub use anneal_proto::v1::namespace_policy::Approval;
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::id::{StackId, Text};
+use anneal_statemachine::record::RecordKind;
+use prost::Message;
+
+use crate::allow_list::{allows, matches_address, matches_glob, matches_type, short_address};
+use crate::violation::{Rule, Violation};
+
+/// The engine label whose value names the engine's pool.
+pub const POOL_LABEL: &str = "pool";
+
+/// Types that compilers add for nested stacks and conditions. Their resources have no effects.
+const INTERNAL_TYPES: [&str; 2] = ["Anneal::Nested", "terraform_condition"];
+/// The provider of `terraform_data`, which has no plugin.
+const BUILTIN_PROVIDER: &str = "terraform.io/builtin/terraform";
+
+/// The rules of a namespace. The default value allows everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// The Unix user of the namespace's commands, files and plugins.
+    pub user: Option<String>,
+    pub approval: Approval,
+    /// The value of [`POOL_LABEL`] that engines need.
+    pub pool: Option<String>,
+    pub max_stacks: Option<u64>,
+    pub max_resources: Option<u64>,
+    pub max_concurrent_actions: Option<u64>,
+    /// Empty if the namespace has no policy.
+    namespace: String,
+    types: Option<AllowList>,
+    providers: Option<AllowList>,
+    provisioners: Option<AllowList>,
+    deny_host_access: bool,
+}
+
+impl Policy {
+    /// The name of a namespace's only record of the kind [`RecordKind::Policy`].
+    pub const RECORD_NAME: &'static str = "policy";
+
+    /// Returns the policy of `namespace`. Does not allocate if the namespace has no policy.
+    pub fn of(state: &StateMachine, namespace: &str) -> Self {
+        let stored = Self::stored(state, namespace);
+        stored.map_or_else(Self::default, |(rules, _)| Self::new(namespace, rules))
+    }
+
+    /// Returns the policy of the namespace that contains `stack`.
+    pub fn of_stack(state: &StateMachine, stack: StackId) -> Self {
+        let view = Self::exists_in(state).then(|| state.stack(stack)).flatten();
+        view.map_or_else(Self::default, |view| Self::of(state, &view.row.namespace))
+    }
+
+    /// Returns whether any namespace has a policy. Cheaper than looking up a stack.
+    pub fn exists_in(state: &StateMachine) -> bool {
+        state.records(RecordKind::Policy, None).next().is_some()
+    }
+
+    /// Returns the stored rules and their version. A corrupt record forbids everything.
+    pub fn stored(state: &StateMachine, namespace: &str) -> Option<(NamespacePolicy, u64)> {
+        let record = state.record(RecordKind::Policy, namespace, Self::RECORD_NAME)?;
+        let rules = NamespacePolicy::decode(&*record.value).unwrap_or_else(|_| NamespacePolicy {
+            types: Some(AllowList::default()),
+            providers: Some(AllowList::default()),
+            provisioners: Some(AllowList::default()),
+            deny_host_access: true,
+            approval: Approval::Always.into(),
+            ..NamespacePolicy::default()
+        });
+        Some((rules, record.version))
+    }
+
+    pub fn new(namespace: &str, rules: NamespacePolicy) -> Self {
+        Self {
+            user: rules.user,
+            approval: Approval::try_from(rules.approval).unwrap_or(Approval::Always),
+            pool: rules.pool,
+            max_stacks: rules.max_stacks,
+            max_resources: rules.max_resources,
+            max_concurrent_actions: rules.max_concurrent_actions,
+            namespace: namespace.to_owned(),
+            types: rules.types,
+            providers: rules.providers,
+            provisioners: rules.provisioners,
+            deny_host_access: rules.deny_host_access,
+        }
+    }
+
+    /// Returns whether an administrator has set a policy for the namespace.
+    pub fn is_set(&self) -> bool {
+        !self.namespace.is_empty()
+    }
+
+    /// Returns the namespace, or an empty string unless the policy [is set](Self::is_set).
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    /// Returns whether any allow-list is present.
+    pub fn has_allow_lists(&self) -> bool {
+        self.types.is_some() || self.providers.is_some() || self.provisioners.is_some()
+    }
+
+    /// Returns whether stacks may use the members' own files and cloud credentials.
+    pub fn allows_host_access(&self) -> bool {
+        !self.deny_host_access
+    }
+
+    /// Returns whether an engine with these labels may work for the namespace.
+    pub fn allows_engine(&self, labels: &[(Text, Text)]) -> bool {
+        self.pool.as_deref().is_none_or(|pool| {
+            let mut labels = labels.iter();
+            labels.any(|(name, value)| &**name == POOL_LABEL && &**value == pool)
+        })
+    }
+
+    /// Checks a resource type, a data source (`data.TYPE`) or an ephemeral resource
+    /// (`ephemeral.TYPE`). The caller also checks the type's provider.
+    pub fn check_type(&self, type_name: &str) -> Result<(), Violation> {
+        let is_listed = allows(self.types.as_ref(), |it| matches_type(it, type_name));
+        if is_listed || INTERNAL_TYPES.contains(&type_name) {
+            return Ok(());
+        }
+        Err(self.unlisted(Rule::Types, "type", type_name))
+    }
+
+    /// Checks the source address of a plugin, or the name of a built-in provider.
+    pub fn check_provider(&self, source: &str) -> Result<(), Violation> {
+        let address = short_address(source);
+        let is_listed = allows(self.providers.as_ref(), |it| matches_address(it, &address));
+        if is_listed || address == BUILTIN_PROVIDER {
+            return Ok(());
+        }
+        Err(self.unlisted(Rule::Providers, "provider", &address))
+    }
+
+    /// Checks a kind of provisioner, such as `local-exec`.
+    pub fn check_provisioner(&self, kind: &str) -> Result<(), Violation> {
+        if allows(self.provisioners.as_ref(), |it| matches_glob(it, kind)) {
+            return Ok(());
+        }
+        Err(self.unlisted(Rule::Provisioners, "provisioner", kind))
+    }
+
+    /// Checks a use of a member's host that no allow-list covers. `subject` completes the sentence
+    /// "the policy forbids …".
+    pub fn check_host_access(&self, subject: &str) -> Result<(), Violation> {
+        if self.allows_host_access() {
+            return Ok(());
+        }
+        let remedy = "--host-access allow".to_owned();
+        Err(self.violation(Rule::HostAccess, subject.to_owned(), remedy))
+    }
+
+    /// Checks that an engine with these labels belongs to the namespace's pool.
+    pub fn check_engine(&self, labels: &[(Text, Text)]) -> Result<(), Violation> {
+        let Some(pool) = self.pool.as_ref().filter(|_| !self.allows_engine(labels)) else {
+            return Ok(());
+        };
+        let subject = format!("engines without the label {POOL_LABEL}={pool}");
+        Err(self.violation(Rule::Pool, subject, "--clear pool".to_owned()))
+    }
+
+    /// Checks the number of stacks that the namespace would have.
+    pub fn check_stacks(&self, count: u64) -> Result<(), Violation> {
+        self.check_limit(Rule::MaxStacks, self.max_stacks, count, "stack")
+    }
+
+    /// Checks the number of resources that the namespace would have.
+    pub fn check_resources(&self, count: u64) -> Result<(), Violation> {
+        self.check_limit(Rule::MaxResources, self.max_resources, count, "resource")
+    }
+
+    fn check_limit(
+        &self,
+        rule: Rule,
+        limit: Option<u64>,
+        count: u64,
+        noun: &str,
+    ) -> Result<(), Violation> {
+        let Some(limit) = limit.filter(|limit| count > *limit) else {
+            return Ok(());
+        };
+        let plural = if count == 1 { "" } else { "s" };
+        let subject = format!("a total of {count} {noun}{plural}, because the limit is {limit}");
+        Err(self.violation(rule, subject, format!("--{rule} {count}")))
+    }
+
+    fn unlisted(&self, rule: Rule, noun: &str, name: &str) -> Violation {
+        // An administrator may paste the remedy into a shell, and the name comes from a template.
+        let is_plain = |c: char| c.is_alphanumeric() || "_-.:/".contains(c);
+        let argument = match name.chars().all(is_plain) {
+            true => name,
+            false => "PATTERN",
+        };
+        let remedy = format!("--allow-{noun} {argument}");
+        self.violation(rule, format!("the {noun} {name}"), remedy)
+    }
+
+    fn violation(&self, rule: Rule, subject: String, remedy: String) -> Violation {
+        Violation {
+            namespace: self.namespace.clone(),
+            rule,
+            subject,
+            remedy,
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Builds the stored rules from an administrator's request.
+
+use anneal_proto::v1::NamespacePolicy;
+use anneal_proto::v1::namespace_policy::{AllowList, Approval};
+
+use crate::allow_list::PROVIDER_TYPES;
+
+/// Limit per allow-list, because every action is matched against the patterns.
+const MAX_PATTERNS: usize = 256;
+/// Limit on a pattern, a pool or a user. Longer than any type name in use.
+const MAX_NAME_BYTES: usize = 256;
+const PROVISIONERS: [&str; 3] = ["local-exec", "remote-exec", "file"];
+/// The types of the `restricted` preset. Each of these types either has no effects or needs a
+/// provider, and the preset allows no provider.
+const RESTRICTED_TYPES: [&str; 3] = ["OS::*", "AWS::*", PROVIDER_TYPES];
+
+/// A policy that cannot be stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid policy: {0}")]
+pub struct InvalidPolicy(String);
+
+/// Adds the rules of `preset`, which may be empty, and validates the result.
+pub fn complete_rules(
+    mut rules: NamespacePolicy,
+    preset: &str,
+) -> Result<NamespacePolicy, InvalidPolicy> {
+    match preset {
+        "" => {}
+        "restricted" => {
+            let types = &mut rules.types.get_or_insert_default().patterns;
+            types.splice(0..0, RESTRICTED_TYPES.map(String::from));
+            rules.providers.get_or_insert_default();
+            rules.provisioners.get_or_insert_default();
+            rules.deny_host_access = true;
+        }
+        _ => {
+            let problem = format!("unknown preset {preset:?}: the only preset is `restricted`");
+            return Err(InvalidPolicy(problem));
+        }
+    }
+    validate(&rules).map_err(InvalidPolicy)?;
+    Ok(rules)
+}
+
+fn validate(rules: &NamespacePolicy) -> Result<(), String> {
+    let hint = format!("use a name such as OS::Nova::*, or {PROVIDER_TYPES}");
+    check_list("types", rules.types.as_ref(), &hint, |it| {
+        it == PROVIDER_TYPES || is_name(it, "_-.:*")
+    })?;
+    let hint = "use an address such as hashicorp/aws, or openstack";
+    check_list("providers", rules.providers.as_ref(), hint, |it| {
+        is_name(it, "_-.:/*")
+    })?;
+    let hint = format!("use {} or *", PROVISIONERS.join(", "));
+    check_list("provisioners", rules.provisioners.as_ref(), &hint, |it| {
+        is_name(it, "-*") && (it.contains('*') || PROVISIONERS.contains(&it))
+    })?;
+    if let Some(pool) = rules.pool.as_ref().filter(|it| !is_name(it, "_-.")) {
+        return Err(format!(
+            "{pool:?} is not a pool name: use letters, digits, `_`, `-` and `.`"
+        ));
+    }
+    if let Some(user) = &rules.user {
+        check_user(user)?;
+    }
+    if rules.max_concurrent_actions == Some(0) {
+        return Err("max-concurrent-actions must be at least 1".to_owned());
+    }
+    let approval = Approval::try_from(rules.approval);
+    approval.map(drop).map_err(|it| format!("approval: {it}"))
+}
+
+fn check_user(user: &str) -> Result<(), String> {
+    if !is_name(user, "_-.:@") || user.starts_with('-') {
+        return Err(format!("{user:?} is not a user name or a numeric user id"));
+    }
+    let is_root = |part: &str| part == "root" || part.parse() == Ok(0_u32);
+    if user.split(':').any(is_root) {
+        return Err("root is not isolated from the member: choose an unprivileged user".to_owned());
+    }
+    Ok(())
+}
+
+fn check_list(
+    rule: &str,
+    list: Option<&AllowList>,
+    hint: &str,
+    is_valid: impl Fn(&str) -> bool,
+) -> Result<(), String> {
+    let patterns = list.map_or(&[][..], |list| &list.patterns);
+    if patterns.len() > MAX_PATTERNS {
+        return Err(format!(
+            "`{rule}` has more than {MAX_PATTERNS} patterns: combine names with `*`"
+        ));
+    }
+    let mut names = patterns.iter().map(|it| it.strip_prefix('!').unwrap_or(it));
+    match names.find(|name| !is_valid(name)) {
+        Some(name) => Err(format!("{name:?} is not a pattern for `{rule}`: {hint}")),
+        None => Ok(()),
+    }
+}
+
+fn is_name(text: &str, punctuation: &str) -> bool {
+    let is_allowed = |c: char| c.is_alphanumeric() || punctuation.contains(c);
+    (1..=MAX_NAME_BYTES).contains(&text.len()) && text.chars().all(is_allowed)
+}

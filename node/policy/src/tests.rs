@@ -1,0 +1,95 @@
+use anneal_proto::v1::{NamespacePolicy, namespace_policy::AllowList};
+use prost::Message;
+
+use crate::{Approval, Policy, complete_rules};
+
+fn list(patterns: &str) -> Option<AllowList> {
+    let patterns = patterns.split_whitespace().map(String::from).collect();
+    Some(AllowList { patterns })
+}
+
+fn allowing(patterns: &str) -> Policy {
+    let rules = NamespacePolicy {
+        types: list(patterns),
+        providers: list(patterns),
+        ..NamespacePolicy::default()
+    };
+    Policy::new("web", rules)
+}
+
+#[test]
+fn last_matching_type_pattern_decides() {
+    for (patterns, name, is_allowed) in [
+        ("", "OS::Heat::None", false),
+        ("", "Anneal::Nested", true),
+        ("OS::Nova::Server", "OS::Nova::ServerGroup", false),
+        ("OS::* !OS::Nova::*", "OS::Nova::Server", false),
+        ("OS::* !OS::Nova::* *::Server", "OS::Nova::Server", true),
+        ("aws_*", "data.aws_ami", false),
+        ("*aws_*_role*", "data.aws_iam_roles", true),
+        ("ab*ba", "aba", false),
+        ("@providers", "data.aws_ami", true),
+        ("@providers", "shop::make_box", false),
+    ] {
+        let result = allowing(patterns).check_type(name);
+        assert_eq!(result.is_ok(), is_allowed, "{patterns}: {name}");
+    }
+}
+
+#[test]
+fn provider_patterns_match_every_spelling_but_no_other_registry() {
+    for (patterns, source, is_allowed) in [
+        ("acme/dns", "registry.opentofu.org/Acme/DNS", true),
+        ("registry.terraform.io/acme/*", "acme/dns", true),
+        ("* !acme/dns", "registry.terraform.io:443/acme/dns", false),
+        ("acme/dns", "other.example/acme/dns", false),
+        ("*/dns", "other.example/acme/dns", false),
+        ("acme*/*", "acme.example/a/dns", false),
+        ("other.example/*/*", "other.example/acme/dns", true),
+        ("*", "other.example/acme/dns", true),
+        ("openstack", "acme/openstack", false),
+        ("", "terraform.io/builtin/terraform", true),
+    ] {
+        let result = allowing(patterns).check_provider(source);
+        assert_eq!(result.is_ok(), is_allowed, "{patterns}: {source}");
+    }
+}
+
+#[test]
+fn invalid_rules_are_rejected() {
+    let edits: [fn(&mut NamespacePolicy); 8] = [
+        |it| it.types = list("!"),
+        |it| it.types = list("@provider"),
+        |it| it.types = list(&"a ".repeat(257)),
+        |it| it.provisioners = list("* !local_exec"),
+        |it| it.pool = Some("a=b".into()),
+        |it| it.user = Some("00".into()),
+        |it| it.max_concurrent_actions = Some(0),
+        |it| it.approval = 3,
+    ];
+    for edit in edits {
+        let mut rules = complete_rules(NamespacePolicy::default(), "restricted").unwrap();
+        edit(&mut rules);
+        assert!(complete_rules(rules.clone(), "").is_err(), "{rules:?}");
+    }
+    assert!(complete_rules(NamespacePolicy::default(), "strict").is_err());
+}
+
+#[test]
+fn stored_policy_matches_golden_bytes() {
+    let rules = NamespacePolicy {
+        types: list("a"),
+        providers: list("b"),
+        provisioners: list(""),
+        deny_host_access: true,
+        max_stacks: Some(0),
+        max_resources: Some(2),
+        max_concurrent_actions: Some(3),
+        pool: Some("p".into()),
+        user: Some("u".into()),
+        approval: Approval::Always.into(),
+    };
+    let golden = b"\x0a\x03\x0a\x01a\x12\x03\x0a\x01b\x1a\x00\x20\x01\x28\x00\x30\x02\x38\x03\
+                   \x42\x01p\x4a\x01u\x50\x02";
+    assert_eq!(rules.encode_to_vec(), golden);
+}

@@ -1,0 +1,72 @@
+//! Counts what the limits of a policy apply to.
+
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::Difference;
+use anneal_statemachine::id::StackId;
+
+use crate::policy::Policy;
+use crate::violation::Violation;
+
+/// The totals of a namespace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Includes stacks that are being deleted.
+    pub stacks: u64,
+    /// The resources that the newest revisions declare.
+    pub resources: u64,
+    pub running_actions: u64,
+}
+
+impl Usage {
+    pub fn of(state: &StateMachine, namespace: &str) -> Self {
+        let mut usage = Self::default();
+        for stack in state.stacks_after(namespace, "") {
+            usage.stacks += 1;
+            usage.resources += declared_resources(state, stack);
+            usage.running_actions += state.running_in(stack);
+        }
+        usage
+    }
+}
+
+fn declared_resources(state: &StateMachine, stack: StackId) -> u64 {
+    // The phase counts lag behind while a large change is applied in steps.
+    if state.has_pending_changes(stack) {
+        let declared = state.declared_after(stack, None);
+        return declared.filter_map(|(_, row)| row?.definition).count() as u64;
+    }
+    let counts = state.stack(stack).map(|view| view.counts);
+    counts.map_or(0, |counts| counts.total() - counts.unwanted)
+}
+
+impl Policy {
+    /// Returns whether the policy limits the number of stacks or resources.
+    pub fn limits_size(&self) -> bool {
+        self.max_stacks.is_some() || self.max_resources.is_some()
+    }
+
+    /// Checks the limits for a change to `stack`, or for a new stack. A change that does not raise a
+    /// total always passes, so that a namespace above a lowered limit can still be maintained.
+    pub fn check_growth(
+        &self,
+        state: &StateMachine,
+        stack: Option<StackId>,
+        difference: &Difference,
+    ) -> Result<(), Violation> {
+        if !self.limits_size() {
+            return Ok(());
+        }
+        let usage = Usage::of(state, self.namespace());
+        if stack.is_none() {
+            self.check_stacks(usage.stacks + 1)?;
+        }
+        let set = || difference.set.iter();
+        let names = set().map(|it| &it.name).chain(&difference.remove);
+        let before = names.filter_map(|name| state.declared(stack?, name)?.definition);
+        let after = set().filter(|it| it.definition.is_some());
+        match after.count().saturating_sub(before.count()) {
+            0 => Ok(()),
+            added => self.check_resources(usage.resources + added as u64),
+        }
+    }
+}

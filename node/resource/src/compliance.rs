@@ -1,0 +1,346 @@
+//! Checks definitions and stacks against the allow-lists of a namespace's policy.
+//!
+//! A stack with a forbidden resource is *frozen*: no provider is called for any of its resources.
+//! Stopping only the forbidden resource would not suffice, because a call for one resource can read
+//! a data source or plan a dependent, and a replacement could stop between its delete and its create.
+
+use std::collections::{HashMap, HashSet};
+use std::io;
+use std::sync::{Mutex, PoisonError};
+
+use anneal_definition::provider::{BUILTIN_PLUGIN, PLUGIN_KEY, ProviderConfig};
+use anneal_definition::{ParameterValues, body};
+use anneal_policy::{Policy, Violation};
+use anneal_provider::{Registry, is_hosted};
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::Difference;
+use anneal_statemachine::digest::Digest;
+use anneal_statemachine::id::{StackId, Text};
+use anneal_statemachine::row::ObservedState;
+use anneal_store::replica::Replica;
+use serde_json::Value;
+
+use crate::config::public_config;
+use crate::parameters::{read_parameters, stored_parameters};
+
+/// Maximum number of resources to examine before releasing the replica's lock.
+const PAGE_SIZE: usize = 500;
+/// Maximum number of stacks in a [`ComplianceCache`]. A full cache is cleared.
+const MAX_CACHED_STACKS: usize = 100_000;
+/// Replaces a name that a definition does not state literally. Only `*` matches this name.
+const UNKNOWN: &str = "?";
+/// The name of the cloud that `OS_*` variables define, which may be secrets of the namespace.
+const ENVIRONMENT_CLOUD: &str = "envvars";
+
+/// The reason why a check did not pass.
+#[derive(Debug, thiserror::Error)]
+pub enum ComplianceError {
+    #[error(transparent)]
+    Forbidden(#[from] Violation),
+    #[error("this member cannot read its storage: {0}")]
+    Storage(#[from] io::Error),
+}
+
+/// The two ways in which a stack uses a definition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DefinitionUse {
+    Declaration,
+    /// An object may exist. Its provisioners are ignored, so that an update can remove them.
+    Object,
+}
+
+/// A resource's name, and the digest and type of each definition that the resource uses.
+type ResourceDefinitions = (Text, Vec<(Digest, Text)>);
+
+/// Checks against one policy. The methods read storage, and block.
+#[derive(Clone, Copy)]
+pub struct Compliance<'a> {
+    pub policy: &'a Policy,
+    pub replica: &'a Replica,
+    pub registry: &'a Registry,
+}
+
+impl Compliance<'_> {
+    /// Checks the objects and the declared resources of a stack.
+    pub fn check_stack(self, stack: StackId) -> Result<(), ComplianceError> {
+        self.check_change(Some(stack), &Difference::default())
+    }
+
+    /// Checks the objects of a stack, which even a deletion passes to their providers.
+    pub fn check_objects(self, stack: StackId) -> Result<(), ComplianceError> {
+        if !self.policy.has_allow_lists() {
+            return Ok(());
+        }
+        let parameters = self.parameters(Some(stack))?;
+        self.scan(stack, DefinitionUse::Object, &parameters, &HashSet::new())
+    }
+
+    /// Checks a stack as `difference` would leave the stack. `stack` is `None` for a new stack.
+    pub fn check_change(
+        self,
+        stack: Option<StackId>,
+        difference: &Difference,
+    ) -> Result<(), ComplianceError> {
+        if !self.policy.has_allow_lists() && self.policy.allows_host_access() {
+            return Ok(());
+        }
+        let parameters = match &difference.parameters {
+            Some(blob) => read_parameters(&blob.bytes)?,
+            None => self.parameters(stack)?,
+        };
+        for resource in &difference.set {
+            if let Some(definition) = &resource.definition {
+                self.check_definition(&definition.type_name, &definition.body, &parameters)
+                    .and_then(|()| self.check_provisioners(&definition.type_name, &definition.body))
+                    .and_then(|()| self.check_cloud(&definition.type_name, &definition.body))
+                    .map_err(|violation| violation.in_resource(&resource.name))?;
+            }
+        }
+        let Some(stack) = stack else { return Ok(()) };
+        self.check_objects(stack)?;
+        let set = difference.set.iter().map(|it| &it.name);
+        let replaced = set.chain(&difference.remove).collect();
+        self.scan(stack, DefinitionUse::Declaration, &parameters, &replaced)
+    }
+
+    fn parameters(self, stack: Option<StackId>) -> io::Result<ParameterValues> {
+        let digest = |state: &StateMachine| state.stack(stack?)?.row.parameters;
+        self.replica
+            .read_then(digest, |digest, rows| stored_parameters(rows, digest))
+    }
+
+    fn scan(
+        self,
+        stack: StackId,
+        usage: DefinitionUse,
+        parameters: &ParameterValues,
+        skipped: &HashSet<&Text>,
+    ) -> Result<(), ComplianceError> {
+        let mut after = None;
+        loop {
+            let page = self.replica.read(|state| match usage {
+                DefinitionUse::Declaration => declarations(state, stack, after.as_ref()),
+                DefinitionUse::Object => objects(state, stack, after.as_ref()),
+            });
+            for resource in page.iter().filter(|(name, _)| !skipped.contains(name)) {
+                self.check_stored(resource, usage, parameters)?;
+            }
+            match page.last() {
+                Some((name, _)) => after = Some(name.clone()),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    fn check_stored(
+        self,
+        (name, definitions): &ResourceDefinitions,
+        usage: DefinitionUse,
+        parameters: &ParameterValues,
+    ) -> Result<(), ComplianceError> {
+        for (digest, type_name) in definitions {
+            let stored = match is_hosted(type_name) {
+                true => self.replica.rows().newest().definition(*digest)?,
+                false => None,
+            };
+            let body = stored.map(|row| row.body).unwrap_or_default();
+            let result = self.check_definition(type_name, &body, parameters);
+            match usage {
+                DefinitionUse::Object => result.map_err(|it| it.in_object(name))?,
+                DefinitionUse::Declaration => result
+                    .and_then(|()| self.check_provisioners(type_name, &body))
+                    .map_err(|it| it.in_resource(name))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the type and the provider. Only Terraform types need `body` and `parameters`.
+    fn check_definition(
+        self,
+        type_name: &str,
+        body: &[u8],
+        parameters: &ParameterValues,
+    ) -> Result<(), Violation> {
+        self.policy.check_type(type_name)?;
+        if !is_hosted(type_name) {
+            let schema = self.registry.schema(type_name);
+            let source = schema.and_then(|schema| schema.source.as_deref());
+            return source.map_or(Ok(()), |source| self.policy.check_provider(source));
+        }
+        // A call without a complete configuration cannot start a plugin.
+        let declared = ProviderConfig::of(body).ok().flatten();
+        let config = declared.and_then(|declared| {
+            let secrets = declared.secrets(parameters)?;
+            Some(declared.with_secrets(secrets))
+        });
+        match config.as_ref().and_then(|config| config.get(PLUGIN_KEY)) {
+            Some(plugin) if plugin != BUILTIN_PLUGIN => {
+                let source = plugin["source"].as_str();
+                self.policy.check_provider(source.unwrap_or(UNKNOWN))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Rejects a reference to the members' `clouds.yaml` early. The provider enforces the rule for
+    /// all other settings, because only the provider knows where a setting comes from.
+    fn check_cloud(self, type_name: &str, body: &[u8]) -> Result<(), Violation> {
+        if self.policy.allows_host_access() || is_hosted(type_name) {
+            return Ok(());
+        }
+        let config = public_config(self.registry.schema(type_name), body);
+        match config["cloud"].as_str() {
+            None | Some("" | ENVIRONMENT_CLOUD) => Ok(()),
+            Some(cloud) => (self.policy).check_host_access(&format!("the members' cloud {cloud}")),
+        }
+    }
+
+    fn check_provisioners(self, type_name: &str, body: &[u8]) -> Result<(), Violation> {
+        let steps = provisioners(type_name, body);
+        (steps.iter()).try_for_each(|(kind, _)| self.policy.check_provisioner(kind))
+    }
+}
+
+/// Returns the kind of each provisioner, and whether the provisioner may run before a delete.
+fn provisioners(type_name: &str, encoded: &[u8]) -> Vec<(String, bool)> {
+    let properties = is_hosted(type_name).then(|| body::properties(encoded));
+    let Some(properties) = properties.flatten() else {
+        return Vec::new();
+    };
+    // A body escapes the leading `$` of a key.
+    let reserved = body::unmarked(&properties[format!("${}", body::TERRAFORM_PROPERTY)]);
+    let describe = |step: &Value| {
+        let step = body::unmarked(step);
+        let kind = body::unmarked(&step["type"]).as_str().unwrap_or(UNKNOWN);
+        (kind.to_owned(), step["destroy"] != false)
+    };
+    match body::unmarked(&reserved["provisioners"]) {
+        Value::Null if reserved.get("$call").is_none() => Vec::new(),
+        Value::Array(steps) => steps.iter().map(describe).collect(),
+        _ => vec![(UNKNOWN.to_owned(), true)],
+    }
+}
+
+fn with_types(state: &StateMachine, digests: impl Iterator<Item = Digest>) -> Vec<(Digest, Text)> {
+    let with_type = |digest| Some((digest, state.definition(digest)?.0.clone()));
+    digests.filter_map(with_type).collect()
+}
+
+fn declarations(
+    state: &StateMachine,
+    stack: StackId,
+    after: Option<&Text>,
+) -> Vec<ResourceDefinitions> {
+    let page = state.declared_after(stack, after).take(PAGE_SIZE);
+    page.map(|(name, desired)| {
+        let digest = desired.and_then(|desired| desired.definition);
+        (name.clone(), with_types(state, digest.into_iter()))
+    })
+    .collect()
+}
+
+fn objects(state: &StateMachine, stack: StackId, after: Option<&Text>) -> Vec<ResourceDefinitions> {
+    let page = state.resources_after(stack, after).take(PAGE_SIZE);
+    page.filter_map(|id| {
+        let resource = state.resource(id)?;
+        let instances = resource.current.into_iter().chain(state.deposed(id));
+        let present = instances.filter(|it| it.row.observed != ObservedState::Absent);
+        let digests = present.map(|it| it.row.definition);
+        Some((resource.name.clone(), with_types(state, digests)))
+    })
+    .collect()
+}
+
+/// The call that an engine is about to make.
+#[derive(Clone, Copy)]
+pub struct PendingCall<'a> {
+    pub stack: StackId,
+    pub type_name: &'a str,
+    pub body: &'a [u8],
+    /// A delete runs only the destroy-time provisioners.
+    pub is_delete: bool,
+}
+
+#[derive(Clone)]
+struct StackResult {
+    policy_version: u64,
+    revision: u64,
+    violation: Option<Violation>,
+}
+
+/// Checks an engine's calls. A compliant stack is scanned once per policy version, because
+/// submissions keep the stack compliant. A frozen stack is scanned again after each revision.
+#[derive(Default)]
+pub struct ComplianceCache(Mutex<HashMap<StackId, StackResult>>);
+
+impl ComplianceCache {
+    /// Checks that the stack is not frozen, and that the policy allows the call's definition.
+    pub fn check_call(
+        &self,
+        replica: &Replica,
+        registry: &Registry,
+        call: PendingCall<'_>,
+    ) -> Result<(), ComplianceError> {
+        let found = replica.read(|state| {
+            let row = Policy::exists_in(state)
+                .then(|| state.stack(call.stack))??
+                .row;
+            let (rules, version) = Policy::stored(state, &row.namespace)?;
+            Some((Policy::new(&row.namespace, rules), version, row.revision.0))
+        });
+        let Some((policy, version, revision)) = found.filter(|it| it.0.has_allow_lists()) else {
+            return Ok(());
+        };
+        let compliance = Compliance {
+            policy: &policy,
+            replica,
+            registry,
+        };
+        // A submission may have passed its check just before the policy changed.
+        let parameters = match is_hosted(call.type_name) {
+            true => compliance.parameters(Some(call.stack))?,
+            false => ParameterValues::new(),
+        };
+        compliance.check_definition(call.type_name, call.body, &parameters)?;
+        for (kind, runs_on_delete) in provisioners(call.type_name, call.body) {
+            if runs_on_delete || !call.is_delete {
+                policy.check_provisioner(&kind)?;
+            }
+        }
+        let violation = self.stack_violation(compliance, call.stack, version, revision)?;
+        violation.map_or(Ok(()), |violation| Err(violation.into()))
+    }
+
+    fn stack_violation(
+        &self,
+        compliance: Compliance<'_>,
+        stack: StackId,
+        policy_version: u64,
+        revision: u64,
+    ) -> io::Result<Option<Violation>> {
+        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(cached) = lock().get(&stack)
+            && cached.policy_version == policy_version
+            && (cached.violation.is_none() || cached.revision == revision)
+        {
+            return Ok(cached.violation.clone());
+        }
+        let violation = match compliance.check_stack(stack) {
+            Ok(()) => None,
+            Err(ComplianceError::Forbidden(violation)) => Some(violation),
+            Err(ComplianceError::Storage(error)) => return Err(error),
+        };
+        let mut results = lock();
+        if results.len() >= MAX_CACHED_STACKS {
+            results.clear();
+        }
+        let result = StackResult {
+            policy_version,
+            revision,
+            violation: violation.clone(),
+        };
+        results.insert(stack, result);
+        Ok(violation)
+    }
+}
