@@ -93,6 +93,8 @@ pub(super) async fn start(
     let workers = worker::mount(&runtime, routes, handles.hub);
     plugins::mount(&context.replica, &context.providers, routes);
     service::mount(api_context(context), routes, submitter, handles.observer);
+    let notifier = anneal_notify::run(context.replica.clone());
+    tokio::spawn(context.stop.clone().run_until_cancelled_owned(notifier));
     directories::spawn_cleanup(&context.replica, &context.stop);
     Ok(vec![engine, workers, late])
 }

@@ -93,6 +93,7 @@ impl ApplyBatch<'_> {
             match &change.key {
                 RowKey::Instance(instance) => self.changes.instances.push(*instance),
                 RowKey::Engine(_) => self.changes.engines = true,
+                RowKey::Record(key) => self.changes.records.push((**key).clone()),
                 RowKey::Stack(stack) => match &change.value {
                     Some(RowValue::Stack(row)) => {
                         let names = || (row.namespace.clone(), row.name.clone());

@@ -75,6 +75,8 @@ pub struct AppliedChanges {
     /// Namespace and name of each stack whose row changed. Subscribers need these for a stack that
     /// is created and deleted again before they read the state.
     pub names: BTreeMap<StackId, (Text, Text)>,
+    /// Namespace records that were written or deleted.
+    pub records: Vec<anneal_statemachine::record::RecordKey>,
 }
 
 /// State shared between `Replica` and the Raft state machine.

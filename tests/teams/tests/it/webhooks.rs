@@ -1,0 +1,296 @@
+//! Tests for `anneal webhook` and the delivery of notifications.
+
+mod receiver;
+
+use std::{fs, net::TcpListener, thread, time::Duration};
+
+use anneal_test_support::{Anneal, eventually, free_address};
+use anneal_tests::Cluster;
+use serde_json::{Value, json};
+
+use self::receiver::Receiver;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Planted in URLs, response bodies, properties and provider errors.
+const SECRET: &str = "planted-secret";
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+fn run(cluster: &Cluster, line: &str) -> String {
+    cluster.anneal().ok(&words(line)).out
+}
+
+#[track_caller]
+fn assert_fails(anneal: &Anneal, line: &str, reason: &str) {
+    let output = anneal.run(&words(line));
+    assert!(
+        output.code != 0 && output.err.contains(reason),
+        "{line}: {}",
+        output.err
+    );
+    assert!(!output.err.contains(SECRET), "{}", output.err);
+}
+
+/// Adds a webhook and returns its signing key.
+fn add(cluster: &Cluster, arguments: &str, url: &str) -> String {
+    run(cluster, &format!("webhook add {arguments} --url {url}"))
+        .trim()
+        .to_owned()
+}
+
+fn write_template(cluster: &Cluster, stack: &str, resources: &Value) {
+    let template = json!({"heat_template_version": "2021-04-16", "resources": resources});
+    fs::write(
+        cluster.dir().join(format!("{stack}.yaml")),
+        template.to_string(),
+    )
+    .unwrap();
+}
+
+fn create_stack(cluster: &Cluster, stack: &str) {
+    write_template(cluster, stack, &json!({"a": {"type": "OS::Heat::None"}}));
+    run(cluster, &format!("up {stack}.yaml"));
+}
+
+#[track_caller]
+fn wait_for_state(cluster: &Cluster, name: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    eventually("the webhook's delivery state", TIMEOUT, || {
+        let list = cluster.anneal().json(&["webhook", "list"])?;
+        let mut webhooks = list.as_array().unwrap().iter();
+        let found = webhooks.find(|webhook| webhook["name"] == name && condition(webhook));
+        found.cloned().ok_or(list.to_string())
+    })
+}
+
+#[test]
+fn every_event_is_delivered_signed_and_without_secrets() {
+    let cluster = Cluster::start(3, &[]);
+    create_stack(&cluster, "earlier");
+    let [all, chat, other] = [200; 3].map(Receiver::start);
+    let unresponsive = TcpListener::bind("127.0.0.1:0").unwrap();
+    add(
+        &cluster,
+        "absent",
+        &format!("http://{}", unresponsive.local_addr().unwrap()),
+    );
+    let key = add(&cluster, "all", &all.url);
+    let chat_key = add(&cluster, "chat --format slack --event held", &chat.url);
+    add(&cluster, "all --namespace other", &other.url);
+
+    // Recreating `origin` changes its id, which would replace the stateful directory.
+    let (page, origin) = (cluster.dir().join("page"), cluster.dir().join("origin"));
+    let origin_path = origin.display();
+    let resources = json!({
+        "page": {"type": "Anneal::File", "properties": {"path": page, "content": SECRET}},
+        "origin": {"type": "Anneal::Command", "properties": {
+            "create": format!("touch {origin_path}"),
+            "read": format!("test -e {origin_path}"),
+            "delete": format!("rm {origin_path}"),
+        }},
+        "data": {"type": "Anneal::Directory", "properties": {
+            "path": {"list_join": ["/", [cluster.dir(), {"digest": ["sha256", {"get_resource": "origin"}]}]]},
+        }},
+    });
+    write_template(&cluster, "shop", &resources);
+    run(&cluster, "up shop.yaml");
+    assert_eq!(all.wait_for("stack.converged", "shop")["revision"], 1);
+
+    // The drift is repaired before the notification is sent.
+    fs::write(&page, "edited").unwrap();
+    cluster.anneal().run(&words("stack check shop"));
+    assert_eq!(
+        all.wait_for("stack.drifted", "shop")["resources"],
+        json!(["page"])
+    );
+
+    fs::remove_file(&origin).unwrap();
+    cluster.anneal().run(&words("stack check shop"));
+    let held = all.wait_for("stack.held", "shop");
+    assert_eq!(held["resources"], json!(["data"]));
+    assert_eq!(held["reasons"], json!(["replacement_held"]));
+
+    // The path is below a regular file.
+    let properties = json!({"path": page.join(SECRET), "content": ""});
+    write_template(
+        &cluster,
+        "broken",
+        &json!({"file": {"type": "Anneal::File", "properties": properties}}),
+    );
+    cluster.anneal().run(&words("up broken.yaml"));
+    assert!(run(&cluster, "stack events broken -o json").contains(SECRET));
+    assert_eq!(
+        all.wait_for("stack.failed", "broken")["resources"],
+        json!(["file"])
+    );
+
+    write_template(&cluster, "next", &json!({"a": {"type": "OS::Heat::None"}}));
+    run(&cluster, "plan next.yaml --request-review");
+    let plan = all.wait_for("plan.pending", "next");
+    run(
+        &cluster,
+        &format!("review show {}", plan["review_id"].as_str().unwrap()),
+    );
+
+    for request in all.requests() {
+        assert!(request.is_signed_with(&key) && !request.is_signed_with(&chat_key));
+        assert_eq!(request.json()["id"], request.id());
+        assert!(!request.body.contains(SECRET) && !request.body.contains("earlier"));
+    }
+    wait_for_state(&cluster, "chat", |state| state["delivered"] == 1);
+    let message = chat.requests()[0].json();
+    assert!(
+        message["text"]
+            .as_str()
+            .unwrap()
+            .contains("`anneal stack approve shop")
+    );
+    assert!(other.requests().is_empty());
+    wait_for_state(&cluster, "absent", |state| {
+        state["pending"].as_u64() >= Some(5)
+    });
+}
+
+#[test]
+fn notifications_survive_a_failover_while_the_receiver_is_down() {
+    let mut cluster = Cluster::start(3, &[]);
+    let receiver = Receiver::start(503);
+    add(&cluster, "ci", &receiver.url);
+    create_stack(&cluster, "before");
+    let state = wait_for_state(&cluster, "ci", |state| {
+        state["failed_attempts"].as_u64() >= Some(2)
+    });
+    assert_eq!(state["last_error"], "the receiver returned HTTP 503");
+
+    // The leader dies before the commit delay has passed, so its successor must replay the events
+    // of a stack that no longer exists.
+    let leader = cluster.leader();
+    create_stack(&cluster, "brief");
+    run(&cluster, "stack delete brief --yes --wait");
+    cluster.members[leader].kill();
+    wait_for_state(&cluster, "ci", |state| state["pending"] == 3);
+    receiver.respond_with(200);
+    receiver.wait_for("stack.deleted", "brief");
+    let state = wait_for_state(&cluster, "ci", |state| state["pending"] == 0);
+    assert_eq!(
+        [
+            &state["delivered"],
+            &state["dropped"],
+            &state["failed_attempts"]
+        ],
+        [3, 0, 0]
+    );
+
+    receiver.wait_for("stack.converged", "before");
+    receiver.wait_for("stack.converged", "brief");
+    let requests = receiver.requests();
+    let accepted = requests
+        .iter()
+        .find(|request| request.status == 200)
+        .unwrap();
+    assert_eq!(
+        (accepted.id(), &accepted.body),
+        (requests[0].id(), &requests[0].body)
+    );
+}
+
+#[test]
+fn replacing_keeps_the_queue_and_an_idle_webhook_writes_no_entries() {
+    let cluster = Cluster::start(1, &[]);
+    let closed = format!("http://{}/{SECRET}", free_address());
+    add(&cluster, "ci", &closed);
+    add(&cluster, "removed", &closed);
+    create_stack(&cluster, "shop");
+    wait_for_state(&cluster, "removed", |state| {
+        state["last_error"] == "the receiver refused the connection"
+    });
+    run(&cluster, "webhook remove removed");
+    let [receiver, successor] = [429, 200].map(Receiver::start);
+    add(&cluster, "removed", &successor.url);
+
+    let key = add(&cluster, "ci --replace", &receiver.url);
+    wait_for_state(&cluster, "ci", |state| {
+        state["last_error"] == "the receiver returned HTTP 429"
+    });
+    receiver.respond_with(200);
+    wait_for_state(&cluster, "ci", |state| state["delivered"] == 1);
+    let requests = receiver.requests();
+    assert!(requests[0].is_signed_with(&key));
+    assert!(requests[1].received_at - requests[0].received_at >= Duration::from_secs(2));
+
+    let applied_index = || {
+        cluster.list_members().unwrap()[0]["applied_index"]
+            .as_u64()
+            .unwrap()
+    };
+    let before = applied_index();
+    thread::sleep(Duration::from_millis(2500));
+    assert_eq!(applied_index(), before);
+    assert!(successor.requests().is_empty());
+
+    let audit = run(&cluster, "cluster audit -o json");
+    assert!(audit.contains("add_webhook") && audit.contains("remove_webhook"));
+    for text in [
+        audit,
+        run(&cluster, "webhook list -o json"),
+        cluster.members[0].log(),
+    ] {
+        assert!(!text.contains(SECRET) && !text.contains(&key), "{text}");
+    }
+}
+
+#[test]
+fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
+    let cluster = Cluster::start(1, &[]);
+    let (anneal, receiver) = (cluster.anneal(), Receiver::start(307));
+    let url = &receiver.url;
+    add(&cluster, "ci", url);
+    assert_fails(&anneal, "webhook test ci", "redirects are not followed");
+    assert_eq!(receiver.requests().len(), 1);
+
+    receiver.respond_with(204);
+    let token = run(&cluster, "token create --role admin --namespace default");
+    let team = cluster
+        .anneal()
+        .with_variables(vec![("ANNEAL_TOKEN".into(), token.trim().into())]);
+    team.ok(&words("webhook test ci"));
+    assert_fails(&team, &format!("webhook add own --url {url}"), "admin");
+    assert_fails(&team, "webhook remove ci", "admin");
+    assert_fails(&team, "webhook list --namespace other", "viewer");
+
+    // The member does not trust its own request as a request of its local user.
+    add(
+        &cluster,
+        "member",
+        &format!("http://{}/v1/default/stacks", cluster.endpoints()),
+    );
+    assert_fails(&anneal, "webhook test member", "HTTP 401");
+
+    fs::write(cluster.dir().join("short"), "whsec_AAAA\n").unwrap();
+    fs::write(cluster.dir().join("two"), format!("{url}\n{url}\n")).unwrap();
+    for (arguments, reason) in [
+        (format!("add ci --url {url}"), "--replace"),
+        (format!("add ci/0 --url {url}"), "invalid webhook name"),
+        (
+            format!("add a --url file:///{SECRET}"),
+            "invalid webhook URL",
+        ),
+        ("add a --url-file two".into(), "invalid webhook URL"),
+        (
+            format!("add a --url {url} --signing-key-file short"),
+            "invalid signing key",
+        ),
+        ("remove a".into(), "does not exist"),
+    ] {
+        assert_fails(&anneal, &format!("webhook {arguments}"), reason);
+    }
+    for number in 2..16 {
+        add(&cluster, &format!("hook-{number}"), url);
+    }
+    assert_fails(
+        &anneal,
+        &format!("webhook add a --url {url}"),
+        "already has 16",
+    );
+}
