@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anneal_proto::v1::{self, access_client::AccessClient};
+use anneal_proto::v1::{self, access_client::AccessClient, sign_on_client::SignOnClient};
 
 use crate::{
     client::{Client, MAX_RESPONSE_BYTES},
@@ -27,6 +27,20 @@ impl Client {
             access_stub(connection).who_am_i(v1::WhoAmIRequest {}).await
         })
         .await
+    }
+
+    /// Lists the identity providers through which people can sign in. Needs no credentials.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if no member responds.
+    pub async fn login_issuers(&self) -> Result<Vec<v1::LoginIssuer>, Error> {
+        let reply = self.read(|connection| async move {
+            SignOnClient::new(connection)
+                .issuers(v1::ListIssuersRequest {})
+                .await
+        });
+        Ok(reply.await?.issuers)
     }
 
     /// Requests a single-use code that signs a browser in with this client's identity. The reply

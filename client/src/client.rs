@@ -8,7 +8,7 @@ use crate::{
     call::{Caller, ResponseTimeout, SideEffect},
     endpoint::{Connection, EndpointError, Headers, parse_endpoints},
     error::Error,
-    token::TokenError,
+    token::{SharedToken, TokenError},
 };
 
 /// Default deadline for a call, including retries. The deadline does not interrupt streams,
@@ -131,9 +131,15 @@ impl ClientBuilder {
     /// # Errors
     ///
     /// Returns an error if `token` is malformed.
-    pub fn token(mut self, token: &str) -> Result<Self, TokenError> {
-        self.headers.set_token(token)?;
-        Ok(self)
+    pub fn token(self, token: &str) -> Result<Self, TokenError> {
+        Ok(self.shared_token(SharedToken::new(token)?))
+    }
+
+    /// Like [`Self::token`], but the token can be replaced later.
+    #[must_use]
+    pub fn shared_token(mut self, token: SharedToken) -> Self {
+        self.headers.set_token(token);
+        self
     }
 
     /// Attaches a W3C `traceparent` header to every call. Members with tracing enabled continue the

@@ -9,7 +9,7 @@ use tonic::{
     transport::{Channel, ClientTlsConfig, Endpoint},
 };
 
-use crate::token::{self, TokenError};
+use crate::token::SharedToken;
 
 /// Timeout for establishing a connection, after which the next endpoint is tried.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -79,16 +79,13 @@ pub(crate) type Connection = InterceptedService<Channel, Headers>;
 /// Authorization and tracing headers added to every request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Headers {
-    token: Option<MetadataValue<Ascii>>,
+    token: Option<SharedToken>,
     trace: Option<MetadataValue<Ascii>>,
 }
 
 impl Headers {
-    pub(crate) fn set_token(&mut self, token: &str) -> Result<(), TokenError> {
-        let mut authorization: MetadataValue<Ascii> = token::authorization_header(token)?;
-        authorization.set_sensitive(true);
-        self.token = Some(authorization);
-        Ok(())
+    pub(crate) fn set_token(&mut self, token: SharedToken) {
+        self.token = Some(token);
     }
 
     /// Sets the `traceparent` header for later requests, or clears it if `trace` is not a valid
@@ -102,7 +99,7 @@ impl Interceptor for Headers {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let metadata = request.metadata_mut();
         if let Some(authorization) = &self.token {
-            metadata.insert("authorization", authorization.clone());
+            metadata.insert("authorization", authorization.header());
         }
         if let Some(trace) = &self.trace {
             metadata.insert("traceparent", trace.clone());

@@ -1,6 +1,8 @@
 //! Access tokens. Tokens are generated on the client, so the cluster stores only a digest of the
 //! secret.
 
+use std::sync::{Arc, PoisonError, RwLock};
+
 use rand::RngExt as _;
 use sha2::{Digest as _, Sha256};
 use tonic::metadata::{Ascii, MetadataValue};
@@ -60,6 +62,39 @@ impl std::fmt::Debug for NewToken {
     }
 }
 
+/// A bearer token that can be replaced while a client is in use, such as a short-lived OIDC token.
+/// Clones share the value.
+#[derive(Clone, Debug)]
+pub struct SharedToken(Arc<RwLock<MetadataValue<Ascii>>>);
+
+impl SharedToken {
+    /// Wraps the initial token.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `token` is malformed.
+    pub fn new(token: &str) -> Result<Self, TokenError> {
+        Ok(Self(Arc::new(RwLock::new(authorization_header(token)?))))
+    }
+
+    /// Uses `token` for later calls, including retries and resumed watches.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `token` is malformed.
+    pub fn replace(&self, token: &str) -> Result<(), TokenError> {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = authorization_header(token)?;
+        Ok(())
+    }
+
+    pub(crate) fn header(&self) -> MetadataValue<Ascii> {
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+}
+
 fn random_string(alphabet: &[u8], count: usize) -> String {
     let mut rng = rand::rng();
     let mut letter = || char::from(alphabet[rng.random_range(0..alphabet.len())]);
@@ -67,19 +102,20 @@ fn random_string(alphabet: &[u8], count: usize) -> String {
 }
 
 /// Validates a token's format and returns the `authorization` header value.
-pub(crate) fn authorization_header(token: &str) -> Result<MetadataValue<Ascii>, TokenError> {
+fn authorization_header(token: &str) -> Result<MetadataValue<Ascii>, TokenError> {
     let token = token.trim();
     let is_token = match token.starts_with("anneal") {
         true => token.starts_with("anneal_") && token.split('_').count() == 3,
-        // This may be a Keystone token, which members with Keystone authentication validate
-        // remotely.
+        // This may be a Keystone or OIDC token, which only a member can validate.
         false => {
             token.len() >= MIN_KEYSTONE_TOKEN_BYTES
                 && token.bytes().all(|byte| byte.is_ascii_graphic())
         }
     };
     let header = format!("Bearer {token}").parse();
-    header.ok().filter(|_| is_token).ok_or(TokenError)
+    let mut header: MetadataValue<Ascii> = header.ok().filter(|_| is_token).ok_or(TokenError)?;
+    header.set_sensitive(true);
+    Ok(header)
 }
 
 #[cfg(test)]

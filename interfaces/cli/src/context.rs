@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use anneal_client::{Client, ClientBuilder, EndpointError, Error, StackName};
+use anneal_oidc::Cluster;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,6 +19,7 @@ use crate::exit::{Failure, Outcome};
 use crate::interrupt::Interrupts;
 use crate::limits::TemplateLimits;
 use crate::output::{self, Out};
+use crate::sign_on::{TokenSource, login_cache};
 use crate::tls::ClientPem;
 use crate::token;
 
@@ -126,7 +128,9 @@ impl CliContext {
     /// if it exists, and then to the default local member.
     pub(crate) async fn open(&self, purpose: Purpose) -> Outcome<Session> {
         if self.has_endpoints() {
-            return self.connect_to_endpoints(&self.common.endpoints.join(","));
+            return self
+                .connect_to_endpoints(&self.common.endpoints.join(","))
+                .await;
         }
         match Embedded::open_existing(purpose, self.template_limits).await? {
             Some(embedded) => self.connect_to_embedded(embedded, purpose).await,
@@ -140,15 +144,18 @@ impl CliContext {
             // Probe with a plain TCP connection first, because the client retries refused
             // connections.
             TcpStream::connect(DEFAULT_ENDPOINT).await.ok()?;
-            let session = self.connect_to_endpoints(DEFAULT_ENDPOINT).ok()?;
-            session.client.members(true).await.ok()
+            let token = self.static_token().ok()?;
+            let client = self
+                .client_with_token(DEFAULT_ENDPOINT, token.as_deref())
+                .ok()?;
+            client.members(true).await.ok()
         };
         matches!(timeout(DEFAULT_MEMBER_TIMEOUT, probe).await, Ok(Some(_)))
     }
 
     /// Connects to the default local member, or fails with a "no cluster found" error.
     async fn connect_to_default_member(&self) -> Outcome<Session> {
-        let session = self.connect_to_endpoints(DEFAULT_ENDPOINT)?;
+        let session = self.connect_to_endpoints(DEFAULT_ENDPOINT).await?;
         let client = session.client.clone();
         let mut request = Box::pin(client.members(true));
         let result = match timeout(DEFAULT_MEMBER_TIMEOUT, &mut request).await {
@@ -210,14 +217,69 @@ impl CliContext {
         outcome
     }
 
-    fn connect_to_endpoints(&self, endpoints: &str) -> Outcome<Session> {
+    pub(crate) fn endpoints_or_default(&self) -> String {
+        match self.has_endpoints() {
+            true => self.common.endpoints.join(","),
+            false => DEFAULT_ENDPOINT.to_owned(),
+        }
+    }
+
+    /// Returns the key under which a login to `endpoints` is saved.
+    pub(crate) fn login_cluster(&self, endpoints: &str) -> Outcome<Cluster> {
+        let ca = ClientPem::read(&self.common.tls)?.map(|pem| pem.ca);
+        let endpoints = anneal_client::parse_endpoints(endpoints).map_err(usage_error)?;
+        Ok(Cluster::new(endpoints, ca.as_deref()))
+    }
+
+    /// Returns `true` if a token or certificate takes precedence over a saved login.
+    pub(crate) fn has_explicit_credentials(&self) -> bool {
+        self.common.tls.tls_cert.is_some()
+            || TokenSource::from_environment().is_some()
+            || !matches!(self.static_token(), Ok(None))
+    }
+
+    fn static_token(&self) -> Outcome<Option<String>> {
+        token::load(self.common.token_file.as_deref())
+    }
+
+    /// Creates a client that ignores the configured token and any saved login.
+    pub(crate) fn client_with_token(
+        &self,
+        endpoints: &str,
+        token: Option<&str>,
+    ) -> Outcome<Client> {
+        self.remote_builder(endpoints, token)?
+            .build()
+            .map_err(usage_error)
+    }
+
+    fn remote_builder(&self, endpoints: &str, token: Option<&str>) -> Outcome<ClientBuilder> {
         let mut builder = self.client_builder(endpoints)?;
         if let Some(pem) = ClientPem::read(&self.common.tls)? {
             builder = builder.tls(pem.into_client_config());
         }
-        if let Some(token) = token::load(self.common.token_file.as_deref())? {
-            let with_token = builder.token(&token);
+        if let Some(token) = token {
+            let with_token = builder.token(token);
             builder = with_token.map_err(|error| Failure::Usage(error.to_string()))?;
+        }
+        Ok(builder)
+    }
+
+    async fn connect_to_endpoints(&self, endpoints: &str) -> Outcome<Session> {
+        let token = self.static_token()?;
+        let mut builder = self.remote_builder(endpoints, token.as_deref())?;
+        let source = match (token, login_cache()) {
+            (Some(_), _) => None,
+            (None, Some(cache)) if !self.has_explicit_credentials() => {
+                Some(TokenSource::Login(cache, self.login_cluster(endpoints)?))
+            }
+            (None, _) => TokenSource::from_environment(),
+        };
+        // Boxed, because this future is part of the future of every command.
+        if let Some(source) = source
+            && let Some(token) = Box::pin(source.start()).await?
+        {
+            builder = builder.shared_token(token);
         }
         Ok(Session {
             client: builder.build().map_err(usage_error)?,

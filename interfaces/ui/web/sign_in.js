@@ -1,7 +1,23 @@
 // The sign-in page.
 
+import { call } from "./api.js";
 import { el, render } from "./dom.js";
 import { signIn } from "./session.js";
+import { beginSignOn } from "./sign_on.js";
+
+/**
+ * Adds a button for each identity provider below the error message.
+ * @param {HTMLElement} problem
+ */
+async function offerSignOn(problem) {
+  // The other ways to sign in remain available if this call fails.
+  const { issuers } = await call("SignOn/Issuers", {}).catch(() => ({ issuers: [] }));
+  const buttons = issuers.map((/** @type {{name: string}} */ { name }) => {
+    const click = async () => render(problem, await beginSignOn(name));
+    return el("p", {}, el("button", { class: "main", click }, `Sign in with ${name}`));
+  });
+  if (buttons.length > 0) problem.after(el("h2", {}, "With single sign-on"), ...buttons);
+}
 
 /**
  * @param {string} message
@@ -24,6 +40,7 @@ export function signInPage(message, onSignedIn) {
     render(problem, error);
     token.select();
   };
+  offerSignOn(problem);
   return el(
     "section",
     { class: "sign-in" },

@@ -37,6 +37,7 @@ use tower::{Layer, Service};
 use super::{
     browser::SignedIn,
     connections::{ConnectionLimitReached, Connections, OpenCall},
+    sign_on::SignOn,
 };
 
 /// Path of the RPC that issues sign-in codes. Its handler needs access to the caller's credentials.
@@ -55,6 +56,7 @@ pub(super) struct AuthLayer {
     pub(super) address: Arc<str>,
     /// The external identity service, if configured.
     pub(super) identities: Option<Arc<dyn Identities>>,
+    pub(super) sign_on: SignOn,
 }
 
 impl AuthLayer {

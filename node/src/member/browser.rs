@@ -1,4 +1,4 @@
-//! Signs browsers in to the web UI, with a single-use code or an access token.
+//! Signs browsers in to the web UI, with a single-use code, a token or single sign-on.
 //!
 //! Half of the session secret is stored in a cookie, and the UI sends the other half in a header. A
 //! cookie alone would be unsafe, because browsers send cookies to every port of a host. Web storage
@@ -8,10 +8,11 @@
 use std::sync::Arc;
 
 use anneal_api::access::{
-    caller::{AUTHORIZATION, Authenticator, BEARER},
+    caller::{AUTHORIZATION, Authenticator, BEARER, CallCredentials},
     connection_info::ConnectionInfo,
     sessions::{SESSION_LIFETIME, Sessions},
 };
+use anneal_oidc::{Error, PendingLogin, Session};
 use axum::{
     Json, Router,
     extract::State,
@@ -28,6 +29,7 @@ use tonic::body::Body;
 use super::auth_layer::AuthLayer;
 
 const SESSION_PATH: &str = "/ui/session";
+const SIGN_ON_PATH: &str = "/ui/sign-on";
 /// Header that carries the second half of the session secret.
 const SESSION_KEY_HEADER: &str = "x-anneal-key";
 
@@ -44,6 +46,20 @@ enum SignInCredential {
     Code(String),
     /// An access token.
     Token(String),
+    /// The query string with which an identity provider redirected the browser.
+    Oidc {
+        issuer: String,
+        pending: PendingLogin,
+        query: String,
+    },
+}
+
+/// Starts single sign-on. The browser holds the pending login, so that unauthenticated requests
+/// occupy no memory on the member. The provider accepts only registered redirect URIs.
+#[derive(Deserialize)]
+struct SignOnRequest {
+    issuer: String,
+    redirect_uri: String,
 }
 
 #[derive(Clone)]
@@ -68,6 +84,7 @@ impl BrowserAuth {
     pub(super) fn router(&self) -> Router {
         Router::new()
             .route(SESSION_PATH, post(sign_in).delete(sign_out))
+            .route(SIGN_ON_PATH, post(begin_sign_on))
             .with_state(self.clone())
     }
 
@@ -79,6 +96,12 @@ impl BrowserAuth {
         }
         let session = self.secret(request.headers());
         let session = session.and_then(|secret| self.sessions.find(&secret));
+        if let Some(oidc) = session
+            .as_ref()
+            .and_then(|found| found.oidc_session.clone())
+        {
+            request.extensions_mut().insert(oidc);
+        }
         let Some((presented, headers)) =
             session.and_then(|credentials| self.auth.authenticator.reverify(&credentials))
         else {
@@ -104,6 +127,46 @@ impl BrowserAuth {
             request.headers_mut().insert(AUTHORIZATION, external_user);
         }
         request.extensions_mut().insert(SignedIn);
+    }
+
+    /// Verifies a credential, and returns the user and the credentials of the new session.
+    async fn verify(
+        &self,
+        connection: &ConnectionInfo,
+        presented: SignInCredential,
+    ) -> Result<(String, Arc<CallCredentials>), Error> {
+        let rejected = |reason: &str| Error::Rejected(reason.to_owned());
+        let (token, oidc_session) = match presented {
+            SignInCredential::Code(code) => {
+                return self.sessions.redeem_code(&code).ok_or_else(|| {
+                    rejected(
+                        "the sign-in code has expired or was already used: run `anneal ui` to \
+                         get a new code",
+                    )
+                });
+            }
+            SignInCredential::Token(token) => (token.trim().to_owned(), None),
+            SignInCredential::Oidc {
+                issuer,
+                pending,
+                query,
+            } => {
+                let client = self.auth.sign_on.login_client(&issuer).await?;
+                let tokens = client.finish(&pending, &query).await?;
+                (tokens.id_token.clone(), Some(Session::new(client, tokens)))
+            }
+        };
+        self.auth.sign_on.load_key(&token).await?;
+        let value = format!("{BEARER}{token}").parse().map_err(|_| {
+            rejected("malformed access token: expected the format anneal_ID_SECRET")
+        })?;
+        let mut headers = HeaderMap::new();
+        headers.insert(AUTHORIZATION, value);
+        let caller = self.auth.authenticator.authenticate(connection, &headers);
+        let caller = caller.map_err(|status| rejected(status.message()))?;
+        let mut credentials = Authenticator::capture_credentials(connection.clone(), &headers);
+        credentials.oidc_session = oidc_session;
+        Ok((caller.name(), Arc::new(credentials)))
     }
 
     /// Reassembles the session secret from the cookie and the key header.
@@ -149,43 +212,33 @@ pub(super) fn redirect_to_ui() -> Response {
     Redirect::to(anneal_ui::PATH).into_response()
 }
 
+fn error_response(error: &Error) -> Response {
+    let status = match error {
+        Error::Rejected(_) => StatusCode::UNAUTHORIZED,
+        Error::Unavailable(_) | Error::Setup(_) => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    (status, error.to_string()).into_response()
+}
+
+async fn begin_sign_on(
+    State(browsers): State<BrowserAuth>,
+    Json(request): Json<SignOnRequest>,
+) -> Response {
+    let client = browsers.auth.sign_on.login_client(&request.issuer).await;
+    match client.and_then(|client| client.begin(request.redirect_uri)) {
+        Ok(pending) => Json(pending).into_response(),
+        Err(error) => error_response(&error),
+    }
+}
+
 async fn sign_in(
     State(browsers): State<BrowserAuth>,
     axum::Extension(connection): axum::Extension<ConnectionInfo>,
     Json(presented): Json<SignInCredential>,
 ) -> Response {
-    let unauthorized = |reason: &str| (StatusCode::UNAUTHORIZED, reason.to_owned()).into_response();
-    let (user, credentials) = match presented {
-        SignInCredential::Code(code) => match browsers.sessions.redeem_code(&code) {
-            Some(presented) => presented,
-            None => {
-                return unauthorized(
-                    "the sign-in code has expired or was already used: run `anneal ui` to \
-                     get a new code",
-                );
-            }
-        },
-        SignInCredential::Token(token) => {
-            let mut headers = HeaderMap::new();
-            let Ok(value) = format!("{BEARER}{}", token.trim()).parse() else {
-                return unauthorized(
-                    "malformed access token: expected the format anneal_ID_SECRET",
-                );
-            };
-            headers.insert(AUTHORIZATION, value);
-            match browsers
-                .auth
-                .authenticator
-                .authenticate(&connection, &headers)
-            {
-                Ok(caller) => {
-                    let credentials =
-                        Authenticator::capture_credentials(connection.clone(), &headers);
-                    (caller.name(), Arc::new(credentials))
-                }
-                Err(status) => return unauthorized(status.message()),
-            }
-        }
+    let (user, credentials) = match browsers.verify(&connection, presented).await {
+        Ok(verified) => verified,
+        Err(error) => return error_response(&error),
     };
     let secret = browsers.sessions.begin(user, credentials);
     let (half, key) = secret.split_at(secret.len() / 2);

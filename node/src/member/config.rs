@@ -2,7 +2,7 @@
 
 use std::{net::ToSocketAddrs, path::PathBuf, sync::Arc, time::Duration};
 
-use anneal_api::access::external_user::Identities;
+use anneal_api::access::{external_user::Identities, oidc};
 use anneal_runtime::{dispatch::HistoryLimits, lease::table::LeaseSettings};
 use anneal_statemachine::command::Settings;
 use anneal_store::{
@@ -66,6 +66,8 @@ pub struct Config {
     /// External identity service. Its users may access the cluster with the roles that it assigns
     /// to them.
     pub identities: Option<Arc<dyn Identities>>,
+    /// The OIDC issuers whose tokens this member accepts. See [`oidc::read_config`].
+    pub oidc: Option<oidc::Config>,
     /// Raft and storage settings.
     pub replica: ReplicaConfig,
     /// Initial cluster settings, used only if this member bootstraps the cluster.
@@ -111,6 +113,7 @@ impl Config {
             insecure: false,
             open_loopback: false,
             identities: None,
+            oidc: None,
             replica: ReplicaConfig::default(),
             settings: Settings::default(),
             leases: LeaseSettings::default(),

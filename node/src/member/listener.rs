@@ -1,8 +1,10 @@
 //! The member's single port, which serves peers, engines, gRPC clients and Heat clients.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use anneal_api::access::caller::{AuthPolicy, Authenticator};
+use anneal_oidc::Verifier;
+use anneal_proto::v1::sign_on_server::SignOnServer;
 use anneal_store::{network::Tls, replica::PeerService};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
@@ -12,7 +14,7 @@ use tonic_health::ServingStatus;
 use super::{
     Config, Context, MemberError, accept::accept, admission::AdmissionService,
     auth_layer::AuthLayer, browser::BrowserAuth, connections::Connections, health, port::PortLayer,
-    recheck, web,
+    recheck, sign_on::SignOn, web,
 };
 
 /// Interval between HTTP/2 pings on a silent connection. Without pings, a vanished client would
@@ -100,12 +102,16 @@ impl Listener {
             trust_everyone: config.insecure && self.tls.is_none(),
             trust_any_certificate: config.any_certificate,
         };
+        let verifier = config.oidc.as_ref().map(Verifier::start).map(Arc::new);
+        let sign_on = SignOn(verifier.clone());
+        routes.add_service(SignOnServer::new(sign_on.clone()));
         let connections = Connections::from_file_limit();
         let auth = AuthLayer {
             connections: connections.clone(),
-            authenticator: Authenticator::new(replica.clone(), self.tls.clone(), policy),
+            authenticator: Authenticator::new(replica.clone(), self.tls.clone(), policy, verifier),
             address: context.address.as_str().into(),
             identities: config.identities.clone(),
+            sign_on,
         };
         let revalidation = tokio::spawn(recheck::run(
             auth.clone(),

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anneal_node::access::oidc;
 use anneal_node::backup::BackupSchedule;
 use anneal_node::lease::table::LeaseSettings;
 use anneal_node::member::{Config, KeySource, Member, TlsFiles};
@@ -103,6 +104,10 @@ pub(crate) struct Serve {
     #[cfg(feature = "openstack")]
     #[arg(long, value_name = "CLOUD")]
     keystone: Option<String>,
+
+    /// Accept OIDC tokens from the issuers in this TOML file, which also maps claims to roles
+    #[arg(long, value_name = "FILE")]
+    oidc_config: Option<PathBuf>,
 
     /// Treat CA-signed certificates without an Anneal identity as both member and admin. Intended
     /// for use while older certificates are being replaced
@@ -284,6 +289,12 @@ impl Serve {
         config.insecure = self.insecure;
         config.open_loopback = self.open_loopback;
         config.any_certificate = self.any_certificate;
+        let oidc = self
+            .oidc_config
+            .as_deref()
+            .map(oidc::read_config)
+            .transpose();
+        config.oidc = oidc.map_err(|error| Failure::Usage(error.to_string()))?;
         config.tls = tls_files(ctx)?;
         let file = self.encryption_key_file.map(KeySource::File);
         let command = self.encryption_key_command.map(KeySource::Command);

@@ -18,7 +18,7 @@ use crate::interrupt::Interrupts;
 use crate::output::{self, Out};
 
 /// Program that opens a file or URL in the user's default browser.
-const OPENER: &str = "xdg-open";
+pub(super) const OPENER: &str = "xdg-open";
 /// How long to keep the redirect file, so that a browser that is still starting can read it.
 const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
 
@@ -82,7 +82,7 @@ impl Ui {
 
 /// Returns `true` in a local graphical session. Over SSH, the browser would open on a display that
 /// the user cannot see.
-fn has_display() -> bool {
+pub(super) fn has_display() -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY")) && !is_set("SSH_CONNECTION")
 }

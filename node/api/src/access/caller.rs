@@ -6,6 +6,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use anneal_oidc::{Identity as OidcUser, Session, Verifier, is_oidc_token};
 use anneal_planner::submit::AUTHOR_LIMIT;
 use anneal_statemachine::{
     StateMachine,
@@ -24,7 +25,8 @@ use tonic::{
 };
 
 use super::{
-    connection_info::ConnectionInfo, external_user::ExternalUser, permit::unauthenticated, token,
+    connection_info::ConnectionInfo, external_user::ExternalUser, oidc, permit::unauthenticated,
+    token,
 };
 
 const ROOT: u32 = 0;
@@ -65,6 +67,8 @@ pub(crate) enum AuthMethod {
     Token { name: String, id: String },
     /// A token issued by an external identity service such as Keystone.
     ExternalUser(Arc<ExternalUser>),
+    /// A token signed by a configured OIDC issuer.
+    Oidc(Arc<OidcUser>),
     /// No credentials. The caller has full access with `--insecure`, and no roles otherwise.
     Anonymous,
 }
@@ -87,6 +91,8 @@ pub struct AuthPolicy {
 pub struct CallCredentials {
     connection: Option<ConnectionInfo>,
     headers: HeaderMap,
+    /// Renews the OIDC token of a browser that used single sign-on.
+    pub oidc_session: Option<Arc<Session>>,
 }
 
 impl CallCredentials {
@@ -105,15 +111,22 @@ pub struct Authenticator {
     tls: Option<Tls>,
     policy: AuthPolicy,
     own_user: u32,
+    oidc: Option<Arc<Verifier>>,
 }
 
 impl Authenticator {
-    pub fn new(replica: Replica, tls: Option<Tls>, policy: AuthPolicy) -> Self {
+    pub fn new(
+        replica: Replica,
+        tls: Option<Tls>,
+        policy: AuthPolicy,
+        oidc: Option<Arc<Verifier>>,
+    ) -> Self {
         Self {
             replica,
             tls,
             policy,
             own_user: geteuid().as_raw(),
+            oidc,
         }
     }
 
@@ -155,7 +168,7 @@ impl Authenticator {
                 self.check_forwarded_credential(headers)?;
                 Ok(Caller::with_full_access(AuthMethod::LocalUser(user)))
             }
-            user => Err(unauthenticated(&missing_credentials_message(user))),
+            user => Err(self.missing_credentials(user)),
         }
     }
 
@@ -167,6 +180,7 @@ impl Authenticator {
         CallCredentials {
             connection: Some(connection),
             headers: presented.collect(),
+            oidc_session: None,
         }
     }
 
@@ -228,10 +242,43 @@ impl Authenticator {
         }
     }
 
+    /// Uses only cached keys. The listener has already downloaded a missing key.
+    fn authenticate_oidc(&self, token: &str) -> Result<Caller, Status> {
+        let verifier = self.oidc.as_ref().ok_or_else(|| {
+            unauthenticated(
+                "this member accepts no OIDC tokens: start the member with --oidc-config",
+            )
+        })?;
+        let user = verifier.verify_cached(token).map_err(oidc::to_status)?;
+        let grants = user.roles.iter().map(|role| oidc::parse_grant(role));
+        let grants: Result<_, _> = grants.collect();
+        Ok(Caller {
+            grants: grants.map_err(|reason| unauthenticated(&reason))?,
+            is_member: false,
+            expires_ms: Some(user.expires_ms),
+            auth_method: AuthMethod::Oidc(Arc::new(user)),
+        })
+    }
+
+    fn missing_credentials(&self, user: Option<u32>) -> Status {
+        let login = self
+            .oidc
+            .as_ref()
+            .and_then(|oidc| oidc.registrations().next());
+        match login {
+            Some(_) => unauthenticated(
+                "authentication required: run `anneal login`, or set ANNEAL_TOKEN to a token",
+            ),
+            None => unauthenticated(&missing_credentials_message(user)),
+        }
+    }
+
     fn authenticate_token(&self, header: &str) -> Result<Caller, Status> {
-        let presented = header
-            .strip_prefix(BEARER)
-            .and_then(token::PresentedToken::parse);
+        let bearer = header.strip_prefix(BEARER).unwrap_or_default();
+        let presented = token::PresentedToken::parse(bearer);
+        if presented.is_none() && is_oidc_token(bearer) {
+            return self.authenticate_oidc(bearer);
+        }
         let presented = presented.ok_or_else(|| {
             unauthenticated("malformed access token: expected the format anneal_ID_SECRET")
         })?;
@@ -362,6 +409,7 @@ impl Caller {
             AuthMethod::Certificate { name, .. } => format!("the certificate {name}"),
             AuthMethod::Token { name, .. } => format!("the token {name}"),
             AuthMethod::ExternalUser(external_user) => external_user.identity.name.clone(),
+            AuthMethod::Oidc(user) => format!("oidc {user}"),
             AuthMethod::Anonymous => "anybody".to_owned(),
         }
     }
@@ -378,6 +426,7 @@ impl Caller {
             AuthMethod::ExternalUser(external_user) => {
                 format!("{EXTERNAL_USER} {}", external_user.identity.expires_ms)
             }
+            AuthMethod::Oidc(user) => format!("{EXTERNAL_USER} {}", user.expires_ms),
             AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return None,
         };
         text.parse().ok()
@@ -394,6 +443,7 @@ impl Caller {
             AuthMethod::Certificate { name, .. } => format!("certificate {name}"),
             AuthMethod::Token { name, .. } => format!("token {name}"),
             AuthMethod::ExternalUser(external_user) => external_user.identity.name.clone(),
+            AuthMethod::Oidc(_) => self.name(),
             AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return claimed.to_owned(),
         };
         match claimed {

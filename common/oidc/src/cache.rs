@@ -1,0 +1,177 @@
+//! Stores the logins of the CLI in a private directory, with a JSON file for each cluster.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, DirBuilder, File, Permissions},
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
+    path::PathBuf,
+};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    crypto::sha256,
+    error::Error,
+    login::{LoginClient, Registration, no_refresh_token},
+    token::Tokens,
+};
+
+const DIRECTORY_MODE: u32 = 0o700;
+
+/// The servers that may receive the token of a login. A cluster id would not be a safe key,
+/// because any server could claim the id.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Cluster {
+    endpoints: BTreeSet<String>,
+    /// Digest of the CA file with which the client verifies the members. `None` without TLS.
+    ca: Option<String>,
+}
+
+impl Cluster {
+    pub fn new(endpoints: Vec<String>, ca_pem: Option<&[u8]>) -> Self {
+        Self {
+            endpoints: endpoints.into_iter().collect(),
+            ca: ca_pem.map(sha256),
+        }
+    }
+
+    fn covers(&self, other: &Self) -> bool {
+        self.ca == other.ca && self.endpoints.is_superset(&other.endpoints)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct SavedLogin {
+    pub cluster: Cluster,
+    pub issuer: Registration,
+    pub tokens: Tokens,
+}
+
+/// A directory of logins that concurrent processes can share. An endpoint belongs to at most one
+/// login. Methods fail with [`Error::Setup`] if the directory cannot be written.
+#[derive(Clone, Debug)]
+pub struct LoginCache {
+    directory: PathBuf,
+}
+
+impl LoginCache {
+    pub fn new(directory: PathBuf) -> Self {
+        Self { directory }
+    }
+
+    /// Saves a login in place of all logins that share an endpoint with its cluster.
+    pub async fn save(&self, login: &SavedLogin) -> Result<(), Error> {
+        let _lock = self.lock().await?;
+        self.remove_overlapping(&login.cluster)?;
+        self.write(login).map_err(|error| self.failed(&error))
+    }
+
+    /// Deletes and returns the logins that share an endpoint with `cluster`.
+    pub async fn remove(&self, cluster: &Cluster) -> Result<Vec<SavedLogin>, Error> {
+        if !self.directory.exists() {
+            return Ok(Vec::new());
+        }
+        let _lock = self.lock().await?;
+        self.remove_overlapping(cluster)
+    }
+
+    /// Returns the tokens for `cluster`, after renewing them if necessary, or `None` without a login.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the ID token has expired and cannot be renewed.
+    pub async fn tokens(&self, cluster: &Cluster) -> Result<Option<Tokens>, Error> {
+        match self.find(cluster).map(|login| login.tokens) {
+            Some(old) if old.needs_renewal() => match self.renew(cluster).await {
+                Err(_) if !old.is_expired() => Ok(Some(old)),
+                result => result,
+            },
+            tokens => Ok(tokens),
+        }
+    }
+
+    async fn renew(&self, cluster: &Cluster) -> Result<Option<Tokens>, Error> {
+        // Providers end a login whose refresh token is used twice, so read again under the lock.
+        let _lock = self.lock().await?;
+        let Some(mut login) = self.find(cluster) else {
+            return Ok(None);
+        };
+        if login.tokens.needs_renewal() {
+            login
+                .tokens
+                .refresh_token
+                .as_ref()
+                .ok_or_else(no_refresh_token)?;
+            let client = LoginClient::discover(&login.issuer).await?;
+            login.tokens = client.refresh(&login.tokens).await?;
+            self.write(&login).map_err(|error| self.failed(&error))?;
+        }
+        Ok(Some(login.tokens))
+    }
+
+    fn find(&self, cluster: &Cluster) -> Option<SavedLogin> {
+        self.logins()
+            .into_iter()
+            .find(|login| login.cluster.covers(cluster))
+    }
+
+    /// Skips unreadable files and copies, which must not break commands that need no login.
+    fn logins(&self) -> Vec<SavedLogin> {
+        let entries = fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let logins = entries.filter_map(|entry| {
+            let login: SavedLogin = serde_json::from_slice(&fs::read(entry.path()).ok()?).ok()?;
+            (entry.path() == self.path(&login.cluster)).then_some(login)
+        });
+        logins.collect()
+    }
+
+    fn remove_overlapping(&self, cluster: &Cluster) -> Result<Vec<SavedLogin>, Error> {
+        let mut logins = self.logins();
+        logins.retain(|login| !login.cluster.endpoints.is_disjoint(&cluster.endpoints));
+        for login in &logins {
+            fs::remove_file(self.path(&login.cluster)).map_err(|error| self.failed(&error))?;
+        }
+        Ok(logins)
+    }
+
+    fn path(&self, cluster: &Cluster) -> PathBuf {
+        let endpoints: Vec<_> = cluster.endpoints.iter().map(String::as_str).collect();
+        self.directory
+            .join(format!("login-{}.json", sha256(endpoints.join(","))))
+    }
+
+    /// Replaces the file atomically. Temporary files have mode 0600.
+    fn write(&self, login: &SavedLogin) -> io::Result<()> {
+        let mut file = tempfile::NamedTempFile::new_in(&self.directory)?;
+        file.write_all(&serde_json::to_vec(login)?)?;
+        file.persist(self.path(&login.cluster))?;
+        Ok(())
+    }
+
+    /// Creates the directory, and locks the directory until the returned file is dropped.
+    async fn lock(&self) -> Result<File, Error> {
+        let directory = self.directory.clone();
+        let locked = tokio::task::spawn_blocking(move || {
+            DirBuilder::new()
+                .recursive(true)
+                .mode(DIRECTORY_MODE)
+                .create(&directory)?;
+            fs::set_permissions(&directory, Permissions::from_mode(DIRECTORY_MODE))?;
+            let file = File::create(directory.join("lock"))?;
+            file.lock().map(|()| file)
+        });
+        let locked = locked.await.map_err(io::Error::other).flatten();
+        locked.map_err(|error| self.failed(&error))
+    }
+
+    fn failed(&self, error: &io::Error) -> Error {
+        Error::Setup(format!(
+            "cannot update the logins in {}: {error}",
+            self.directory.display()
+        ))
+    }
+}

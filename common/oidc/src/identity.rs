@@ -1,0 +1,63 @@
+//! The verified owner of a token.
+
+use std::fmt;
+
+use crate::crypto::sha256;
+
+/// Limits in characters, which keep a displayed identity within the 255 characters of an author.
+const MAX_NAME_CHARACTERS: usize = 60;
+const MAX_SUBJECT_CHARACTERS: usize = 100;
+/// Length of the digest that distinguishes subjects which cannot be displayed in full.
+const DIGEST_CHARACTERS: usize = 16;
+
+/// A person or workload whose token was verified. Displays as `NAME [ISSUER_NAME:SUBJECT]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    pub(crate) issuer_name: String,
+    pub(crate) issuer_url: String,
+    pub(crate) subject: String,
+    pub(crate) name: Option<String>,
+    /// The roles of all matching rules, sorted and without duplicates.
+    pub roles: Vec<String>,
+    /// Expiry time of the token, in milliseconds since the Unix epoch.
+    pub expires_ms: u64,
+}
+
+impl Identity {
+    /// Returns the stable, unique identifier `ISSUER_URL#SUBJECT`. Issuer URLs contain no `#`.
+    pub fn id(&self) -> String {
+        format!("{}#{}", self.issuer_url, self.subject)
+    }
+
+    /// Returns the display name. Users can often choose this name, so never compare names.
+    pub fn name(&self) -> String {
+        sanitize(
+            self.name.as_ref().unwrap_or(&self.subject),
+            MAX_NAME_CHARACTERS,
+        )
+    }
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.name.is_some() {
+            write!(f, "{} ", self.name())?;
+        }
+        let subject = sanitize(&self.subject, MAX_SUBJECT_CHARACTERS);
+        write!(f, "[{}:{subject}", self.issuer_name)?;
+        if subject != self.subject {
+            write!(f, "~{}", &sha256(&self.subject)[..DIGEST_CHARACTERS])?;
+        }
+        f.write_str("]")
+    }
+}
+
+/// Replaces invisible characters, and the brackets with which a name could imitate another identity.
+fn sanitize(text: &str, limit: usize) -> String {
+    let is_safe =
+        |c: char| c.is_alphanumeric() || c == ' ' || (c.is_ascii_graphic() && !"[]()".contains(c));
+    text.chars()
+        .take(limit)
+        .map(|c| if is_safe(c) { c } else { '_' })
+        .collect()
+}
