@@ -29,8 +29,6 @@ const PAGE_SIZE: usize = 500;
 const MAX_CACHED_STACKS: usize = 100_000;
 /// Replaces a name that a definition does not state literally. Only `*` matches this name.
 const UNKNOWN: &str = "?";
-/// The name of the cloud that `OS_*` variables define, which may be secrets of the namespace.
-const ENVIRONMENT_CLOUD: &str = "envvars";
 
 /// The reason why a check did not pass.
 #[derive(Debug, thiserror::Error)]
@@ -191,7 +189,7 @@ impl Compliance<'_> {
         }
         let config = public_config(self.registry.schema(type_name), body);
         match config["cloud"].as_str() {
-            None | Some("" | ENVIRONMENT_CLOUD) => Ok(()),
+            None | Some("") => Ok(()),
             Some(cloud) => (self.policy).check_host_access(&format!("the members' cloud {cloud}")),
         }
     }
