@@ -38,7 +38,14 @@ const HTTP_STATUS_CODES = { 401: Code.UNKNOWN_CALLER, 403: Code.FORBIDDEN, 413: 
 /** A member that sends no data for this long is considered unreachable. */
 export const IDLE_TIMEOUT_MS = 10_000;
 /** Long-running methods, which have no idle timeout. */
-const LONG_RUNNING = ["Stacks/Submit", "Stacks/Validate", "Stacks/Check", "Resources/Restart"];
+const LONG_RUNNING = [
+  "Stacks/Submit",
+  "Stacks/Validate",
+  "Stacks/Check",
+  "Resources/Restart",
+  "Reviews/Create",
+  "Reviews/Apply",
+];
 /** Streaming methods of which `call` needs only the first message. See `picture.js`. */
 const FIRST_MESSAGE_ONLY = ["Stacks/Overview"];
 

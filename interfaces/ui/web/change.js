@@ -7,7 +7,7 @@ import { retry } from "./live.js";
 import { notice } from "./notice.js";
 import { declaredParameters, parameterFields } from "./parameters.js";
 import { renderPlan } from "./plan.js";
-import { applyPlan, fetchPlan, isStale, STALE_MESSAGE, withRefresh } from "./planning.js";
+import { applyPlan, fetchPlan, isStale, REVIEW_MESSAGE, STALE_MESSAGE, withRefresh } from "./planning.js";
 import { problemList } from "./problems.js";
 import { fetchExport } from "./revisions.js";
 import { navigate, toStack } from "./route.js";
@@ -240,11 +240,12 @@ function form(existing, signal) {
     plan = null;
     const [key, stack, generation] = [draftKey(), approved.request.header, edits];
     try {
-      await applyPlan(approved);
+      const review = await applyPlan(approved);
       drafts.delete(key);
-      notice(approved.summary.has_changes ? "Plan submitted. Applying changes." : "No changes.");
+      if (review) notice(REVIEW_MESSAGE);
+      else notice(approved.summary.has_changes ? "Plan submitted. Applying changes." : "No changes.");
       // Do not redirect a user who has already navigated away.
-      if (!signal.aborted) navigate(toStack(stack));
+      if (!signal.aborted) navigate(review ?? toStack(stack));
     } catch (error) {
       if (signal.aborted) return notice(`${stack.name}: ${errorMessage(error)}`, true);
       if (isStale(error) && generation === edits) return showPlan(approved.request, STALE_MESSAGE);

@@ -7,9 +7,11 @@ import { closeDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
 import { poll } from "./live.js";
 import { notice, errorView } from "./notice.js";
+import { reviewPage, reviewsPage } from "./reviews.js";
 import { startRouter, parseRoute } from "./route.js";
 import { authMethod, displayName, isSignedIn, loadIdentity, signIn, signOut } from "./session.js";
 import { signInPage } from "./sign_in.js";
+import { finishSignOn } from "./sign_on.js";
 import { stackPage } from "./stack.js";
 import { stacksPage } from "./stacks.js";
 
@@ -39,6 +41,8 @@ function open(route, signal) {
       return stacksPage(signal);
     case "cluster":
       return clusterPage(signal);
+    case "reviews":
+      return route.id ? reviewPage(route, signal) : reviewsPage(signal);
     case "new":
       return changePage(signal);
     case "stack":
@@ -107,7 +111,7 @@ async function shouldRedeem(code) {
 
 async function start() {
   const code = new URLSearchParams(location.hash.slice(1)).get("code");
-  let signInError = "";
+  let signInError = await finishSignOn();
   if (code) {
     // Keep the single-use code out of the browser history.
     history.replaceState(null, "", location.pathname + location.search);

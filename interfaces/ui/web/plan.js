@@ -27,7 +27,22 @@ export function renderPlan(plan, refresh) {
   ];
 }
 
-/** @param {Plan} plan */
+/**
+ * Renders the plan of a review, which cannot be refreshed.
+ * @param {PreviewSummary} summary
+ * @param {Plan["items"]} items
+ */
+export function renderStoredPlan(summary, items) {
+  const atRisk = items.filter((it) => destruction(it));
+  return [
+    el("p", { class: "totals" }, totals({ summary, destructive: atRisk.length })),
+    statefulWarning({ items, stateful: atRisk.filter((it) => it.stateful).length }),
+    unknownGroups(summary.unknown_groups),
+    changes(items),
+  ];
+}
+
+/** @param {Pick<Plan, "summary" | "destructive">} plan */
 function totals({ summary, destructive }) {
   const phrase = (/** @type {number} */ value, /** @type {string} */ text) =>
     value > 0 ? [`${number(value)} ${text}`] : [];
@@ -43,7 +58,7 @@ function totals({ summary, destructive }) {
   return [verdict, counts && `${counts}.`, caveats && `Of these, ${caveats}.`].filter(Boolean).join(" ");
 }
 
-/** @param {Plan} plan */
+/** @param {Pick<Plan, "items" | "stateful">} plan */
 function statefulWarning({ items, stateful }) {
   if (stateful === 0) return null;
   const atRisk = items.filter((it) => it.stateful && destruction(it));

@@ -5,7 +5,7 @@ import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
 import { errorView, notice } from "./notice.js";
 import { renderPlan } from "./plan.js";
-import { applyPlan, fetchPlan, isStale, STALE_MESSAGE, withRefresh } from "./planning.js";
+import { applyPlan, fetchPlan, isStale, REVIEW_MESSAGE, STALE_MESSAGE, withRefresh } from "./planning.js";
 import { navigate, toStack } from "./route.js";
 
 /** @typedef {{namespace: string, name: string}} Ref */
@@ -111,15 +111,16 @@ function planDialog({ namespace, name }, fields, { title, intro, verb, success, 
   async function act() {
     if (!plan) return;
     const { request } = plan;
+    let review;
     try {
-      await applyPlan(plan);
+      review = await applyPlan(plan);
     } catch (error) {
       if (!isStale(error)) throw error;
       await load(request);
       throw new Error(STALE_MESSAGE);
     }
-    notice(success);
-    if (!dialog.signal.aborted) navigate(toStack({ namespace, name }));
+    notice(review ? REVIEW_MESSAGE : success);
+    if (!dialog.signal.aborted) navigate(review ?? toStack({ namespace, name }));
   }
 
   load({ header: { namespace, name, ...fields }, texts: [] });

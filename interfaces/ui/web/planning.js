@@ -3,6 +3,7 @@
 import { CallError, mutate, stream } from "./api.js";
 import { destruction } from "./changes.js";
 import { withProgressNotice } from "./notice.js";
+import { toReview } from "./route.js";
 import { author } from "./session.js";
 import { submission } from "./submission.js";
 
@@ -29,6 +30,8 @@ import { submission } from "./submission.js";
  * cannot crowd out destructive changes.
  */
 const MAX_ITEMS_PER_RISK = 500;
+
+export const REVIEW_MESSAGE = "Nothing was applied yet. Another operator must approve this plan.";
 
 export const STALE_MESSAGE =
   "Nothing was applied, because the stack changed after the plan was made. Review the new plan.";
@@ -75,11 +78,24 @@ export async function fetchPlan(request, signal) {
 
 /**
  * Submits the request of `plan`. The member rejects the submission if the plan is stale.
+ * If the namespace requires an approval, requests a review instead.
  * @param {Plan} plan
+ * @returns {Promise<string | null>} the URL of the review, or `null` if the plan was applied
  */
 export async function applyPlan({ request: { header, texts }, summary: { plan_id, base_revision } }) {
   const base = header.verb === "VERB_CREATE" ? {} : { base_revision };
   const messages = (/** @type {string} */ request_id) =>
     submission({ ...header, ...base, by: author(), request_id, plan_id }, texts);
-  await withProgressNotice(mutate("Stacks/Submit", messages));
+  try {
+    await withProgressNotice(mutate("Stacks/Submit", messages));
+    return null;
+  } catch (error) {
+    if (!(error instanceof CallError && error.reason === "review_required")) throw error;
+  }
+  const parts = submission({}, texts).flatMap((it) => ("text" in it ? [it.text] : []));
+  const request = (/** @type {string} */ request_id) => ({
+    submission: { header: { ...header, ...base, request_id }, texts: parts },
+  });
+  const { review } = await withProgressNotice(mutate("Reviews/Create", request));
+  return toReview(review);
 }

@@ -3,6 +3,7 @@
 /** @typedef {"graph"|"resources"|"events"|"outputs"|"source"|"revisions"|"change"} View */
 /**
  * @typedef {{page: "stacks"} | {page: "cluster"} | {page: "new"} | {page: "none"}
+ *   | {page: "reviews", namespace: string, id: string}
  *   | {page: "stack", namespace: string, name: string, view: View, resource: string}} Route
  */
 
@@ -23,6 +24,7 @@ export function parseRoute(path) {
   }
   const [page = "stacks", namespace, name, view = "graph", resource = ""] = parts;
   if (page === "cluster" || page === "new") return { page };
+  if (page === "reviews") return { page, namespace: namespace ?? "", id: name ?? "" };
   if (page !== "stacks") return { page: "none" };
   if (!namespace) return { page };
   if (!name) return { page: "none" };
@@ -45,6 +47,10 @@ export function toStack({ namespace, name }, view = "") {
  * @param {string} resource
  */
 export const toResource = (stack, resource) => toStack(stack, `resource/${encodeURIComponent(resource)}`);
+
+/** @param {{namespace: string, id: string}} review */
+export const toReview = ({ namespace, id }) =>
+  `${ROOT}reviews/${[namespace, id].map(encodeURIComponent).join("/")}`;
 
 /** @type {() => void} */
 let onNavigate = () => {};

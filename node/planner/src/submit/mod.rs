@@ -4,6 +4,7 @@
 //! This module does not depend on gRPC services, Raft or storage. State is read through
 //! [`StackReader`], and decisions are returned as values.
 
+pub(crate) mod admission;
 pub(crate) mod adoption;
 pub(crate) mod blobs;
 pub(crate) mod budget;

@@ -48,6 +48,7 @@ pub(super) struct PluginCatalog<'a> {
     before: Option<&'a ParameterValues>,
     /// Whether the submitter is a Keystone user, who may not run plugins on the members' machines.
     is_delegated: bool,
+    admission: Option<&'a super::admission::Admission>,
     /// Selected plugins, by source address.
     selected: Mutex<BTreeMap<String, SelectedPlugin>>,
     types: LoadedTypes,
@@ -72,6 +73,7 @@ impl<'a> PluginCatalog<'a> {
             hosts: compiler.registry.hosts(),
             before,
             is_delegated,
+            admission: compiler.admission.as_deref(),
             selected: Mutex::default(),
             types: LoadedTypes::default(),
             sources: Sources::default(),
@@ -138,7 +140,15 @@ impl Catalog for PluginCatalog<'_> {
         Box::new(self.built_in.type_names().chain(loaded))
     }
 
+    fn secret_parameter(&self, name: &str) -> Option<String> {
+        let sandbox = anneal_provider::Sandbox::current();
+        sandbox.secrets().get(&format!("PARAM_{name}")).cloned()
+    }
+
     fn load_plugin(&self, source: &str, versions: &str) -> Result<Value, String> {
+        if let Some(admission) = self.admission {
+            admission.check_plugin(source)?;
+        }
         if self.is_delegated {
             return Err(format!(
                 "{source} runs on the cluster members, so it requires a token issued by this \

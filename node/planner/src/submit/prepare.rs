@@ -20,6 +20,7 @@ use anneal_statemachine::{
 use serde_json::Value;
 
 use super::{
+    admission::Admission,
     adoption, blobs,
     constraints::{ConstraintCheckers, ConstraintChecks},
     define::{DefinitionBuilder, restrict_to_level},
@@ -57,6 +58,8 @@ pub struct Compiler {
     pub limits: Arc<Limits>,
     /// Reads the outputs of other stacks. `None` without a cluster.
     pub(crate) output_reader: Option<Arc<dyn OutputReader>>,
+    /// The policy of the job's namespace, if the namespace has a policy.
+    pub(crate) admission: Option<Arc<Admission>>,
 }
 
 /// A compiled submission, ready to be previewed or proposed.
@@ -93,6 +96,7 @@ impl Compiler {
             registry,
             limits: Arc::default(),
             output_reader: None,
+            admission: None,
         }
     }
 
@@ -115,6 +119,7 @@ impl Compiler {
         let prepared = prepared?;
         // Check the size here, so that previews report oversized changes too.
         stage::check(&prepared.difference)?;
+        self.admit(&received.header, &prepared.difference)?;
         Ok(prepared)
     }
 
@@ -282,6 +287,7 @@ impl Compiler {
         // Apply the log entry size limit that a real submission would hit.
         let difference = difference::for_new_stack(declared);
         stage::check(&difference)?;
+        self.admit_template(&difference)?;
         Ok(ValidatedTemplate {
             resources: difference.set.len(),
             constraint_checks: self.constraint_checks(

@@ -1,0 +1,144 @@
+//! Renders reviews as text and JSON.
+
+use anneal_client::v1::ReviewState;
+use anneal_client::{StackName, v1};
+use serde_json::{Value, json};
+
+use super::{plan, plan_json, text};
+
+pub const COLUMNS: &[&str] = &["id", "stack", "state", "changes", "planned by", "expires"];
+
+pub fn stack(review: &v1::Review) -> StackName {
+    StackName::within(&review.namespace, &review.stack)
+}
+
+pub fn is_open(review: &v1::Review) -> bool {
+    matches!(
+        review.state(),
+        ReviewState::Pending | ReviewState::Approved | ReviewState::Applying
+    )
+}
+
+fn state(review: &v1::Review) -> String {
+    let name = review.state().as_str_name();
+    name.trim_start_matches("REVIEW_STATE_").to_lowercase()
+}
+
+fn changes(review: &v1::Review) -> String {
+    let warning = match (review.deletes_stack, review.destructive) {
+        (true, _) => " (deletes the stack)",
+        (_, true) => " (destructive)",
+        _ => "",
+    };
+    format!("{}{warning}", review.changes)
+}
+
+fn expiry(review: &v1::Review) -> String {
+    match is_open(review) {
+        true => text::time(review.expires_ms),
+        false => String::new(),
+    }
+}
+
+pub fn row(review: &v1::Review) -> Vec<String> {
+    let (id, planner) = (review.id.clone(), text::cell(&review.planned_by));
+    let stack = stack(review).to_string();
+    vec![
+        id,
+        stack,
+        state(review),
+        changes(review),
+        planner,
+        expiry(review),
+    ]
+}
+
+pub fn to_json(review: &v1::Review) -> Value {
+    json!({
+        "id": review.id, "namespace": review.namespace, "stack": review.stack,
+        "state": state(review), "changes": review.changes, "comment": review.comment,
+        "destructive": review.destructive, "deletes_stack": review.deletes_stack,
+        "planned_by": review.planned_by, "approved_by": review.approved_by,
+        "rejected_by": review.rejected_by,
+        "created_ms": review.created_ms, "expires_ms": review.expires_ms,
+    })
+}
+
+pub fn details_json(details: v1::ReviewDetails) -> Value {
+    let review = details.review.unwrap_or_default();
+    let mut value = to_json(&review);
+    if let Some(plan) = details.plan {
+        let summary = plan.summary.unwrap_or_default();
+        value["plan"] = json!(plan_json::Plan::new(
+            &stack(&review),
+            summary,
+            plan.resources
+        ));
+        (value["text"], value["settings"]) = (json!(plan.text), json!(plan.settings));
+    }
+    let source =
+        |it: &v1::TextPart| json!({"name": it.name, "text": String::from_utf8_lossy(&it.data)});
+    value["sources"] = details.sources.iter().map(source).collect();
+    value
+}
+
+/// Formats the sources, the plan and the review. The review comes last, so that no submitted text
+/// can push the member's own summary off the screen.
+pub fn render(details: &v1::ReviewDetails) -> String {
+    let review = details.review.clone().unwrap_or_default();
+    let mut out = String::new();
+    for source in &details.sources {
+        out += &format!("{}:\n", text::one_line(&source.name));
+        let content = String::from_utf8_lossy(&source.data);
+        out.extend(content.lines().map(|line| format!("  | {line}\n")));
+        out.push('\n');
+    }
+    let mut fields = Vec::new();
+    if let Some(plan) = &details.plan {
+        let summary = plan.summary.clone().unwrap_or_default();
+        match plan.text.is_empty() {
+            true => out += &plan::render(&stack(&review), None, &summary, &plan.resources),
+            false => out += &plan.text,
+        }
+        out.push('\n');
+        fields.extend(plan.settings.iter().map(|it| ("setting", it.clone())));
+        fields.extend(
+            summary
+                .warnings
+                .into_iter()
+                .map(|it| ("warning", it.message)),
+        );
+    }
+    let (id, stack, state) = (&review.id, stack(&review), state(&review));
+    out += &format!("Review {id} of stack {stack}: {state}\n");
+    fields.extend([
+        ("changes", changes(&review)),
+        ("expires", expiry(&review)),
+        ("planned by", review.planned_by),
+        ("approved by", review.approved_by),
+        ("rejected by", review.rejected_by),
+        ("comment", review.comment),
+    ]);
+    for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
+        out += &format!("  {name:<11}  {}\n", text::one_line(value));
+    }
+    out
+}
+
+/// Returns the command that moves an open review forward.
+pub fn next_step(review: &v1::Review) -> Option<String> {
+    let (lead, verb) = match review.state() {
+        ReviewState::Pending => (
+            "An operator other than the planner can approve the plan",
+            "approve",
+        ),
+        ReviewState::Approved | ReviewState::Applying => {
+            ("An operator can apply the plan", "apply")
+        }
+        _ => return None,
+    };
+    let (id, namespace) = (&review.id, &review.namespace);
+    Some(format!(
+        "\n{lead}:\n  anneal review {verb} {id} --namespace {namespace}"
+    ))
+}

@@ -1,0 +1,237 @@
+// The list of reviews, and the page on which a plan is approved, rejected or applied.
+
+import { call, errorMessage, mutate } from "./api.js";
+import { confirmDialog } from "./dialog.js";
+import { el, render } from "./dom.js";
+import { poll, retry } from "./live.js";
+import { errorView, notice } from "./notice.js";
+import { renderStoredPlan } from "./plan.js";
+import { navigate, toReview, toStack } from "./route.js";
+import { hasRole } from "./session.js";
+import { clock, name, time } from "./words.js";
+
+/**
+ * @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string,
+ *   approved_by: string, rejected_by: string, comment: string, created_ms: number, expires_ms: number,
+ *   destructive: boolean, deletes_stack: boolean, changes: string}} Review
+ * @typedef {{summary: import("./types.js").PreviewSummary, resources: import("./types.js").PreviewResource[],
+ *   text: string, settings: string[], ephemeral_variables: string[]}} ReviewedPlan
+ * @typedef {{review: Review, plan?: ReviewedPlan, cannot_approve: string}} ReviewDetails
+ */
+
+const POLL_INTERVAL_MS = 3000;
+/**
+ * The phase whose colour each state uses.
+ * @type {Record<string, string>}
+ */
+const PHASES = { pending: "on_hold", approved: "in_flight", applying: "in_flight", applied: "settled" };
+
+const state = (/** @type {Review} */ it) => it.state.replace("REVIEW_STATE_", "").toLowerCase();
+const isOpen = (/** @type {Review} */ it) => ["pending", "approved", "applying"].includes(state(it));
+const stackName = (/** @type {Review} */ it) =>
+  it.namespace === "default" ? it.stack : `${it.namespace}/${it.stack}`;
+const stateTag = (/** @type {Review} */ it) =>
+  el("span", { class: `mark tag is-${PHASES[state(it)] ?? "waiting"}` }, state(it));
+
+/** @param {Review} review */
+function changeSummary({ changes, destructive, deletes_stack }) {
+  const risk = deletes_stack ? "deletes the stack" : "destructive";
+  return el("span", {}, changes, " ", destructive && el("span", { class: "mark tag is-failed" }, risk));
+}
+
+/** @param {AbortSignal} signal */
+export function reviewsPage(signal) {
+  const content = el("div", { class: "reviews" });
+  poll(signal, async () => {
+    /** @type {{reviews: Review[]}} */
+    const { reviews } = await call("Reviews/List", { all_namespaces: true }, signal);
+    const [open, closed] = [reviews.filter(isOpen), reviews.filter((it) => !isOpen(it))];
+    const command = el("code", {}, "anneal plan --request-review");
+    render(
+      content,
+      open.length > 0
+        ? table("Open", open)
+        : el("p", { class: "empty" }, "No plan is waiting. To request a review, run ", command, "."),
+      closed.length > 0 && table("Recently closed", closed),
+    );
+    return POLL_INTERVAL_MS;
+  }).catch((error) => render(content, errorView(error)));
+  const head = el("div", { class: "head" }, el("h1", { tabindex: "-1" }, "Reviews"));
+  return { title: "Reviews", element: el("div", { class: "page" }, head, content) };
+}
+
+/**
+ * @param {string} title
+ * @param {Review[]} reviews
+ */
+function table(title, reviews) {
+  const headers = ["Stack", "State", "Changes", "Planned by", "Requested"];
+  const row = (/** @type {Review} */ it) => {
+    const link = el("a", { href: toReview(it) }, name(stackName(it)));
+    const cells = [link, stateTag(it), changeSummary(it), name(it.planned_by, "by"), time(it.created_ms)];
+    return el("tr", { "data-key": it.id }, ...cells.map((cell) => el("td", {}, cell)));
+  };
+  const head = el("thead", {}, el("tr", {}, ...headers.map((it) => el("th", { scope: "col" }, it))));
+  return el(
+    "section",
+    { class: "panel", "data-key": title },
+    el("h2", {}, title),
+    el(
+      "div",
+      { class: "scrolls", tabindex: "0", role: "region", "aria-label": title },
+      el("table", {}, head, el("tbody", {}, ...reviews.map(row))),
+    ),
+  );
+}
+
+/**
+ * @param {{namespace: string, id: string}} route
+ * @param {AbortSignal} signal
+ */
+export function reviewPage({ namespace, id }, signal) {
+  const content = el("div", { class: "reviews" });
+  const showError = (/** @type {unknown} */ error) => render(content, errorView(error));
+  const reload = () => void retry(signal, load).catch(showError);
+  let shownState = "";
+
+  async function load() {
+    /** @type {ReviewDetails} */
+    const details = await call("Reviews/Show", { namespace, id }, signal);
+    const { review, plan } = details;
+    if (review.state === shownState) return;
+    shownState = review.state;
+    content.replaceChildren(el("section", { class: "panel" }, facts(review), ...actions(details, reload)));
+    if (plan) content.append(planPanel(plan));
+    if (plan && hasRole("operator", namespace)) content.append(sourcesPanel(review, signal));
+  }
+
+  // A plan can be large and never changes, so only the state is polled.
+  poll(signal, async () => {
+    /** @type {{reviews: Review[]}} */
+    const { reviews } = await call("Reviews/List", { namespace }, signal);
+    if (reviews.find((it) => it.id === id)?.state !== shownState) await load();
+    return POLL_INTERVAL_MS;
+  }).catch(showError);
+  const head = el("div", { class: "head" }, el("h1", { tabindex: "-1" }, "Review ", name(id)));
+  return { title: "Review", element: el("div", { class: "page" }, head, content) };
+}
+
+/** @param {Review} review */
+function facts(review) {
+  const text = (/** @type {string} */ value) => value !== "" && el("bdi", {}, value);
+  const rows = Object.entries({
+    Stack: name(stackName(review)),
+    State: stateTag(review),
+    Changes: changeSummary(review),
+    "Planned by": text(review.planned_by),
+    "Approved by": text(review.approved_by),
+    "Rejected by": text(review.rejected_by),
+    Comment: text(review.comment),
+    Requested: time(review.created_ms),
+    Expires: isOpen(review) && clock(review.expires_ms),
+  }).filter(([, value]) => value);
+  return el("dl", { class: "facts" }, ...rows.flatMap(([label, it]) => [el("dt", {}, label), el("dd", {}, it)]));
+}
+
+/** @param {ReviewedPlan} plan */
+function planPanel({ summary, resources, text, settings }) {
+  return el(
+    "section",
+    { class: "panel plan" },
+    el("h2", {}, "Plan"),
+    ...summary.warnings.map((it) => el("p", { class: "problem" }, `Warning: ${it.message}`)),
+    ...settings.map((it) => el("p", {}, "Setting ", el("code", {}, it))),
+    ...(text ? [el("pre", { tabindex: "0" }, text)] : renderStoredPlan(summary, resources)),
+  );
+}
+
+/**
+ * The sources may contain secrets, so they are fetched only on request.
+ * @param {Review} review
+ * @param {AbortSignal} signal
+ */
+function sourcesPanel({ namespace, id }, signal) {
+  const decode = (/** @type {string} */ data) =>
+    new TextDecoder().decode(Uint8Array.from(atob(data), (it) => it.charCodeAt(0)));
+  async function load() {
+    /** @type {{sources: {name: string, data: string}[]}} */
+    const { sources } = await call("Reviews/Show", { namespace, id, show_secrets: true }, signal);
+    const files = sources.filter((it) => it.data);
+    render(
+      content,
+      files.length === 0 && el("p", { class: "hint" }, "The plan uses only the stored template."),
+      ...files.flatMap((it) => [el("h3", {}, name(it.name)), el("pre", { tabindex: "0" }, decode(it.data))]),
+    );
+  }
+  const click = () => load().catch((error) => notice(errorMessage(error), true));
+  /** @type {HTMLElement} */
+  const content = el(
+    "div",
+    { class: "plan" },
+    el("p", { class: "hint" }, "A plan omits provisioners and unknown values. The sources may contain secrets."),
+    el("button", { type: "button", click }, "Show sources"),
+  );
+  return el("section", { class: "panel" }, el("h2", { tabindex: "-1" }, "Sources"), content);
+}
+
+/**
+ * @param {ReviewDetails} details
+ * @param {() => void} reload
+ */
+function actions({ review, plan, cannot_approve }, reload) {
+  if (!isOpen(review) || !hasRole("planner", review.namespace)) return [];
+  const isPending = state(review) === "pending";
+  const needsVariables = (plan?.ephemeral_variables.length ?? 0) > 0;
+  const canApply = !isPending && !needsVariables && hasRole("operator", review.namespace);
+  const command = `anneal review apply ${review.id} --namespace ${review.namespace}`;
+  const hint = isPending
+    ? cannot_approve
+    : needsVariables && `The plan needs its ephemeral variables again. Run: ${command}`;
+  /** @type {(label: string, style: string, click: () => void) => HTMLElement} */
+  const button = (label, style, click) => el("button", { type: "button", class: style, click }, label);
+  return [
+    hint ? el("p", { class: "hint" }, hint) : null,
+    el(
+      "div",
+      { class: "buttons" },
+      isPending && !cannot_approve && button("Approve…", "main", () => decide(review, "Approve", reload)),
+      canApply && button("Apply…", "main", () => apply(review)),
+      state(review) !== "applying" && button("Reject…", "", () => decide(review, "Reject", reload)),
+    ),
+  ];
+}
+
+/**
+ * @param {Review} review
+ * @param {"Approve" | "Reject"} method
+ * @param {() => void} next
+ */
+function decide(review, method, next) {
+  const { namespace, id } = review;
+  const input = el("input", { id: "comment", type: "text", autocomplete: "off", maxlength: "500" });
+  confirmDialog({
+    title: `${method} the plan for ${review.stack}?`,
+    body: [el("p", {}, changeSummary(review)), el("label", { for: "comment" }, "Comment"), input],
+    verb: `${method} plan`,
+    isDestructive: method === "Approve" && review.destructive,
+    act: () => mutate(`Reviews/${method}`, (request_id) => ({ request_id, namespace, id, comment: input.value })),
+    next,
+  });
+}
+
+/** @param {Review} review */
+function apply(review) {
+  const { namespace, id, stack } = review;
+  confirmDialog({
+    title: `Apply the plan to ${stack}?`,
+    body: [el("p", {}, changeSummary(review))],
+    verb: "Apply plan",
+    isDestructive: review.destructive,
+    type: review.deletes_stack ? stack : undefined,
+    act: () => mutate("Reviews/Apply", (request_id) => ({ request_id, namespace, id })),
+    next() {
+      notice("Plan submitted. Applying changes.");
+      navigate(review.deletes_stack ? "/ui/stacks" : toStack({ namespace, name: stack }));
+    },
+  });
+}

@@ -1,0 +1,80 @@
+//! Decides which credentials belong to the same person, so that nobody approves their own plan.
+//!
+//! Tokens and certificates are compared by name, so a renewed credential keeps its identity. A token
+//! that a namespace administrator creates counts as that administrator. Only a cluster-wide
+//! administrator, who could also lift the policy, creates new identities.
+
+use anneal_statemachine::access::Role;
+use anneal_store::replica::Replica;
+use prost::Message;
+use tonic::{Request, Status, metadata::MetadataValue};
+
+use super::{
+    caller::{AuthMethod, Caller},
+    permit::{Permit, unauthenticated},
+};
+
+/// Header in which a member forwards the encoded [`Identity`] of its caller to the leader.
+pub(crate) const FORWARDED_IDENTITY: &str = "anneal-identity-bin";
+
+/// The authenticated identity of a caller. The author that a client claims has no influence.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Identity {
+    /// Equal for all credentials of a person, and empty without authentication. Keys are stored.
+    #[prost(string, tag = "1")]
+    pub(crate) key: String,
+    /// Describes the credential in listings and in the audit log.
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    /// When the caller's access token was created, in Unix milliseconds, or 0 without a token.
+    #[prost(uint64, tag = "3")]
+    pub(crate) token_created_ms: u64,
+    #[prost(bool, tag = "4")]
+    pub(crate) is_cluster_admin: bool,
+}
+
+impl Identity {
+    /// Returns the identity of the original caller, and stores the identity in the request for
+    /// forwarding. Only members can speak for another caller.
+    pub(crate) fn attach<M>(replica: &Replica, request: &mut Request<M>) -> Result<Self, Status> {
+        let caller = Permit::from_request(request)?.caller;
+        let forwarded = request.metadata().get_bin(FORWARDED_IDENTITY);
+        if let Some(forwarded) = forwarded.filter(|_| caller.is_member) {
+            let decoded = forwarded
+                .to_bytes()
+                .ok()
+                .and_then(|it| Self::decode(it).ok());
+            return decoded.ok_or_else(|| unauthenticated("the forwarded identity is malformed"));
+        }
+        let identity = Self::of(replica, &caller)?;
+        let value = MetadataValue::from_bytes(&identity.encode_to_vec());
+        request.metadata_mut().insert_bin(FORWARDED_IDENTITY, value);
+        Ok(identity)
+    }
+
+    fn of(replica: &Replica, caller: &Caller) -> Result<Self, Status> {
+        let mut token_created_ms = 0;
+        let key = match &caller.auth_method {
+            AuthMethod::Oidc(user) => format!("oidc:{}", user.id()),
+            AuthMethod::Anonymous => String::new(),
+            AuthMethod::LocalUser(user) => format!("uid:{user}"),
+            AuthMethod::Certificate { name, .. } => format!("name:{name}"),
+            AuthMethod::Token { name, id } => {
+                let token = replica.read(|state| state.token(id).cloned());
+                let token = token.ok_or_else(|| unauthenticated("the access token was revoked"))?;
+                token_created_ms = token.created_ms;
+                token
+                    .owner
+                    .map_or_else(|| format!("name:{name}"), |it| it.to_string())
+            }
+            AuthMethod::ExternalUser(user) => format!("keystone:{}", user.identity.name),
+        };
+        let name = caller.name();
+        Ok(Self {
+            key,
+            name: name.strip_prefix("the ").unwrap_or(&name).to_owned(),
+            token_created_ms,
+            is_cluster_admin: caller.has_role(Role::Admin, None),
+        })
+    }
+}

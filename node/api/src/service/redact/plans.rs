@@ -1,0 +1,124 @@
+//! Redacts plans and their errors, for planners and reviewers.
+//!
+//! A plan already masks the values that its own source marks as sensitive. The author of the source
+//! can remove those marks, so the plan is also searched for the stored secrets.
+
+use std::{cell::RefCell, sync::Arc};
+
+use anneal_planner::submit::each_desired;
+use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
+use anneal_resource::credentials;
+use prost::Message as _;
+use tonic::Status;
+
+use super::Redactor;
+use crate::service::Api;
+
+/// Maximum size of one part of a plan's text, in bytes.
+const TEXT_PART_BYTES: usize = 1 << 20;
+
+impl Api {
+    /// Returns a redactor with all secrets of a submission's namespace and stack. Like a plan, this
+    /// takes time in proportion to the size of the stack.
+    pub(in crate::service) async fn plan_redactor(
+        &self,
+        header: &v1::SubmitHeader,
+    ) -> Result<Redactor, Status> {
+        let (stack, credentials) = self.replica.read(|state| {
+            let stack = state.stack_named(&header.namespace, &header.name);
+            (stack, credentials::of_namespace(state, &header.namespace))
+        });
+        let mut redactor = Redactor {
+            replica: self.replica.clone(),
+            registry: Arc::clone(&self.registry),
+            stack: stack.unwrap_or_default(),
+            loaded: RefCell::default(),
+        };
+        let Some(stack) = stack else {
+            let loaded = redactor.loaded.get_mut();
+            loaded.has_parameters = true;
+            credentials.values().for_each(|it| loaded.secrets.add(it));
+            return Ok(redactor);
+        };
+        let loading = tokio::task::spawn_blocking(move || {
+            redactor.start_batch();
+            each_desired(&redactor.replica, stack, |name, _| {
+                redactor.load_resource(&name)
+            });
+            redactor
+        });
+        loading
+            .await
+            .map_err(|error| Status::internal(error.to_string()))
+    }
+}
+
+impl Redactor {
+    /// Masks the secrets in a preview, and drops every document except the text.
+    pub(in crate::service) fn plan(&self, mut items: Vec<v1::PreviewItem>) -> Vec<v1::PreviewItem> {
+        let mut text = Vec::new();
+        items.retain_mut(|item| {
+            match &mut item.item {
+                Some(Item::Summary(summary)) => self.plan_summary(summary),
+                Some(Item::Resource(resource)) => self.planned_resource(resource),
+                Some(Item::Document(part)) if part.kind() == Kind::Text => {
+                    text.extend_from_slice(&part.data);
+                }
+                Some(Item::Document(_)) | None => {}
+            }
+            !matches!(item.item, Some(Item::Document(_)))
+        });
+        // The parts are joined first, because a secret can span two parts.
+        let mut text = String::from_utf8_lossy(&text).into_owned();
+        self.text(&mut text);
+        items.extend(
+            text.as_bytes()
+                .chunks(TEXT_PART_BYTES)
+                .map(|data| v1::PreviewItem {
+                    item: Some(Item::Document(v1::PlanDocument {
+                        kind: Kind::Text.into(),
+                        data: data.to_vec().into(),
+                    })),
+                }),
+        );
+        items
+    }
+
+    fn plan_summary(&self, summary: &mut v1::PreviewSummary) {
+        summary.warnings.iter_mut().for_each(|it| self.problem(it));
+        self.text(&mut summary.description);
+        for parameter in &mut summary.parameters {
+            parameter.hidden |= self.json(&mut parameter.json);
+        }
+    }
+
+    fn planned_resource(&self, resource: &mut v1::PreviewResource) {
+        self.text(&mut resource.name);
+        self.text(&mut resource.because);
+        self.json(&mut resource.values_json);
+        for change in &mut resource.changes {
+            change.hidden |= self.json(&mut change.before);
+            change.hidden |= self.json(&mut change.after);
+        }
+    }
+
+    pub(in crate::service) fn problem(&self, problem: &mut v1::Problem) {
+        let texts = [
+            &mut problem.message,
+            &mut problem.rendered,
+            &mut problem.suggestion,
+            &mut problem.field,
+        ];
+        let texts = texts.into_iter().chain(problem.arguments.values_mut());
+        texts.for_each(|text| self.text(text));
+    }
+
+    pub(in crate::service) fn plan_error(&self, error: &Status) -> Status {
+        let mut message = error.message().to_owned();
+        self.text(&mut message);
+        let mut detail = v1::ErrorDetail::decode(error.details()).unwrap_or_default();
+        detail.problems.iter_mut().for_each(|it| self.problem(it));
+        detail.arguments.values_mut().for_each(|it| self.text(it));
+        Status::with_details(error.code(), message, detail.encode_to_vec().into())
+    }
+}

@@ -1,0 +1,107 @@
+//! Applies an approved plan at most once.
+//!
+//! The review first moves to `applying`, which excludes a rejection and fixes the request id of the
+//! submission. After a failover, a repeated apply uses that id again, and the state machine
+//! deduplicates the submission.
+
+use anneal_planner::submit::{AUTHOR_LIMIT, ReceivedSubmission, request_id};
+use anneal_proto::v1::{self, ReviewState};
+use tonic::{Code, Status};
+
+use super::{create::add_variables, plan::is_stale, store::Entry, wrong_state};
+use crate::{
+    service::{Api, submissions::submit_reply},
+    status::to_status,
+};
+
+impl Api {
+    pub(super) async fn apply_review(
+        &self,
+        message: v1::ApplyReviewRequest,
+    ) -> Result<v1::SubmitReply, Status> {
+        request_id(&message.request_id).map_err(to_status)?;
+        let mut entry = self.find_review(&message.namespace, &message.id).await?;
+        let is_first_attempt = match entry.review.state() {
+            ReviewState::Approved => true,
+            ReviewState::Applying => false,
+            ReviewState::Applied if entry.stored.last_request_id == message.request_id => {
+                return Ok(entry.stored.applied.unwrap_or_default());
+            }
+            _ => return Err(wrong_state(&entry.review)),
+        };
+        if is_first_attempt {
+            entry.stored.apply_request_id = uuid::Uuid::now_v7().to_string();
+        }
+        let mut received = self.reviewed_submission(&entry).await?;
+        add_variables(&mut received.header, message.variables);
+        entry.stored.last_request_id = message.request_id;
+        entry.review.set_state(ReviewState::Applying);
+        self.update_review(&mut entry, is_first_attempt.then_some("apply_review"))
+            .await?;
+
+        let result = self
+            .submit_as_leader(received, None)
+            .await
+            .map(submit_reply);
+        let Some(state) = state_after(result.as_ref().err(), is_first_attempt) else {
+            return result;
+        };
+        entry.review.set_state(state);
+        entry.stored.applied = result.as_ref().ok().map(|reply| v1::SubmitReply {
+            warnings: Vec::new(),
+            ..*reply
+        });
+        // If this write is lost, the review stays `applying`, which is safe to apply again.
+        if let Err(error) = self.update_review(&mut entry, None).await {
+            anneal_telemetry::debug!(id = %entry.review.id, %error, "cannot close the review");
+        }
+        self.clean_up_reviews(&entry.review.namespace).await;
+        result
+    }
+
+    async fn reviewed_submission(&self, entry: &Entry) -> Result<ReceivedSubmission, Status> {
+        let submission = self.review_content(entry).and_then(|it| it.submission);
+        let submission = submission.ok_or_else(|| wrong_state(&entry.review))?;
+        let mut received = self.receive_whole(submission).await?;
+        let v1::Review {
+            planned_by,
+            approved_by,
+            ..
+        } = &entry.review;
+        let author = format!("planned by {planned_by}, approved by {approved_by}");
+        let author = author.chars().filter(|it| !it.is_control());
+        received.header.by = author.take(AUTHOR_LIMIT).collect();
+        received
+            .header
+            .request_id
+            .clone_from(&entry.stored.apply_request_id);
+        Ok(received)
+    }
+}
+
+/// Returns the state that follows a submission, or `None` if the change may yet be committed.
+fn state_after(error: Option<&Status>, is_first_attempt: bool) -> Option<ReviewState> {
+    match error {
+        None => Some(ReviewState::Applied),
+        Some(error) if is_stale(error) => Some(ReviewState::Stale),
+        Some(error) if matches!(error.code(), Code::Unavailable | Code::Internal) => None,
+        // The approval is unused only if no earlier attempt can have committed the change.
+        Some(_) => is_first_attempt.then_some(ReviewState::Approved),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn approval_is_restored_only_if_it_is_certainly_unused() {
+        let (invalid, lost) = (Status::invalid_argument(""), Status::unavailable(""));
+        assert_eq!(
+            state_after(Some(&invalid), true),
+            Some(ReviewState::Approved)
+        );
+        assert_eq!(state_after(Some(&invalid), false), None);
+        assert_eq!(state_after(Some(&lost), true), None);
+    }
+}

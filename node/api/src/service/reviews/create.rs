@@ -1,0 +1,174 @@
+//! Plans a submission on the leader, and stores the result for review.
+
+use anneal_planner::submit::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
+use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
+use anneal_statemachine::{StateMachine, level::Feature};
+use anneal_telemetry::clock::now_ms;
+use tonic::Status;
+
+use super::{invalid_argument, plan, store::Entry};
+use crate::{
+    access::identity::Identity,
+    service::{Api, reads::begin_read},
+    status::to_status,
+};
+
+const DEFAULT_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
+/// Limits the age of the data source results that an approved plan applies.
+const MAX_LIFETIME_MS: u64 = 7 * DEFAULT_LIFETIME_MS;
+/// Length of a review's id, in hexadecimal digits.
+const ID_DIGITS: usize = 16;
+
+/// A plan, and the data that binds a later submission to the plan.
+struct Planned {
+    /// The redacted plan.
+    plan: v1::ReviewedPlan,
+    /// The plan record of a Terraform configuration.
+    record: Vec<u8>,
+    stack_id: u64,
+    is_destructive: bool,
+}
+
+impl Api {
+    /// Creates a review, or returns the review that an earlier attempt of the request has created.
+    pub(super) async fn create_review(
+        &self,
+        planner: &Identity,
+        message: v1::CreateReviewRequest,
+    ) -> Result<Entry, Status> {
+        let lifetime_ms = self.check_review_lifetime(message.lifetime_ms).await?;
+        let mut submission = normalize(message.submission.unwrap_or_default());
+        let mut received = self.receive_whole(submission.clone()).await?;
+        let header = received.header.clone();
+        request_id(&header.request_id).map_err(to_status)?;
+        let entries = self
+            .replica
+            .read(|state| Entry::list(state, Some(&header.namespace)));
+        let is_same = |it: &Entry| {
+            it.stored.last_request_id == header.request_id && it.stored.planner == planner.key
+        };
+        if let Some(earlier) = entries.into_iter().find(is_same) {
+            return Ok(earlier);
+        }
+        add_variables(&mut received.header, message.unstored_variables);
+        let Planned {
+            mut plan,
+            record,
+            stack_id,
+            is_destructive,
+        } = self.plan_for_review(received).await?;
+        let summary = plan.summary.clone().unwrap_or_default();
+        bind(&mut submission, &summary, record)?;
+        let created_ms = now_ms();
+        let entry = Entry {
+            review: v1::Review {
+                // The id is random, so that a client cannot reuse the id of a plan that was read.
+                id: format!("{:0ID_DIGITS$x}", rand::random::<u64>()),
+                state: ReviewState::Pending.into(),
+                planned_by: planner.name.clone(),
+                created_ms,
+                expires_ms: created_ms + lifetime_ms,
+                destructive: is_destructive,
+                deletes_stack: plan::deletes_stack(&header),
+                changes: plan::counts(&plan),
+                namespace: header.namespace,
+                stack: header.name,
+                ..Default::default()
+            },
+            stored: v1::StoredReview {
+                planner: planner.key.clone(),
+                stack_id,
+                base_revision: summary.base_revision,
+                last_request_id: header.request_id,
+                ..Default::default()
+            },
+            version: 0,
+        };
+        if header.configuration.is_some() {
+            plan.resources.clear();
+            plan.ephemeral_variables = message.ephemeral_variables;
+        }
+        let content = v1::StoredReviewContent {
+            submission: Some(submission),
+            plan: Some(plan),
+        };
+        self.insert_review(&entry, &content).await?;
+        Ok(entry)
+    }
+
+    /// Checks that the cluster can store a review for the requested time, and returns that time.
+    async fn check_review_lifetime(&self, lifetime_ms: u64) -> Result<u64, Status> {
+        begin_read(&self.replica, false).await?;
+        if self.replica.read(StateMachine::feature_level) < Feature::Namespaces.since() {
+            return Err(invalid_argument(
+                "reviews require a higher cluster feature level: run `anneal cluster upgrade` first",
+            ));
+        }
+        match lifetime_ms {
+            0 => Ok(DEFAULT_LIFETIME_MS),
+            1..=MAX_LIFETIME_MS => Ok(lifetime_ms),
+            _ => Err(invalid_argument("a review must expire within 7 days")),
+        }
+    }
+
+    async fn plan_for_review(&self, received: ReceivedSubmission) -> Result<Planned, Status> {
+        self.check_planner(&received)?;
+        let header = received.header.clone();
+        let stack = self.replica.stack(&header.namespace, &header.name);
+        let items = self.preview_as_leader(received).await;
+        let redactor = self.plan_redactor(&header).await?;
+        let items = items.map_err(|error| redactor.plan_error(&error))?;
+        let record = plan::document(&items, plan_document::Kind::Record);
+        let mut plan = plan::collect(redactor.plan(items));
+        plan.settings = plan::settings(&header);
+        plan.settings.iter_mut().for_each(|it| redactor.text(it));
+        Ok(Planned {
+            is_destructive: plan::is_destructive(&header, &plan)
+                || plan::weakens_stack(&header, stack.as_ref()),
+            plan,
+            record,
+            stack_id: stack.map_or(0, |it| it.id.0),
+        })
+    }
+}
+
+/// Removes the client's own plan, and its influence on how the plan is presented.
+fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
+    submission.texts.retain(|it| it.kind() != Kind::PlanRecord);
+    let header = submission.header.get_or_insert_default();
+    (header.plan_id, header.in_full) = (None, false);
+    if let Some(configuration) = &mut header.configuration {
+        (configuration.color, configuration.terraform_json) = (false, false);
+    }
+    submission
+}
+
+/// Turns a submission into the submission that applies exactly the plan of `summary`.
+fn bind(
+    submission: &mut v1::SubmitWhole,
+    summary: &v1::PreviewSummary,
+    record: Vec<u8>,
+) -> Result<(), Status> {
+    if summary.plan_id.is_empty() {
+        let message = "the plan cannot be applied: run `anneal plan` to see the reasons";
+        return Err(to_status(SubmitError::Argument(message.to_owned())));
+    }
+    submission.header.get_or_insert_default().plan_id = Some(summary.plan_id.clone());
+    submission
+        .texts
+        .extend((!record.is_empty()).then(|| v1::TextPart {
+            kind: Kind::PlanRecord.into(),
+            name: "plan".to_owned(),
+            data: record.into(),
+            ..Default::default()
+        }));
+    Ok(())
+}
+
+/// Adds variables that are not stored. The stored values take precedence, and the plan record
+/// detects any other difference in a variable that is not ephemeral.
+pub(super) fn add_variables(header: &mut v1::SubmitHeader, variables: Vec<v1::VariableSource>) {
+    if let Some(configuration) = &mut header.configuration {
+        configuration.variables.splice(..0, variables);
+    }
+}

@@ -1,0 +1,262 @@
+//! The `Reviews` service: plans that a second identity approves before they are applied.
+//!
+//! The leader computes the plan and stores the submission together with the plan's id. Applying a
+//! review submits those stored bytes, so a client cannot substitute another change.
+
+mod apply;
+mod create;
+mod gate;
+mod plan;
+mod planner_role;
+mod store;
+
+use anneal_planner::submit::{SubmitError, namespace, request_id};
+use anneal_proto::v1::{
+    self, ReviewState,
+    reviews_client::ReviewsClient,
+    reviews_server::{Reviews, ReviewsServer},
+};
+use anneal_statemachine::access::Role;
+use tonic::{Code, Request, Response, Status};
+
+pub(super) use self::gate::Unplanned;
+use self::store::{Entry, MAX_REVIEW_BYTES};
+use super::{
+    Api,
+    forward::{CallRoute, route_call},
+    reads::begin_read,
+    stacks::on_leader,
+};
+use crate::{
+    access::{
+        identity::Identity,
+        permit::{self, Permit, authorize, permission_denied},
+    },
+    status::{status, to_status},
+};
+
+const MAX_COMMENT_CHARS: usize = 500;
+
+pub(super) fn server(api: Api) -> ReviewsServer<Api> {
+    ReviewsServer::new(api).max_decoding_message_size(MAX_REVIEW_BYTES)
+}
+
+#[tonic::async_trait]
+impl Reviews for Api {
+    async fn create(
+        &self,
+        mut request: Request<v1::CreateReviewRequest>,
+    ) -> Result<Response<v1::ReviewDetails>, Status> {
+        let permit = Permit::from_request(&request)?;
+        let planner = Identity::attach(&self.replica, &mut request)?;
+        let submission = request.get_mut().submission.get_or_insert_default();
+        self.authorize_header(&permit, submission.header.get_or_insert_default())
+            .await?;
+        if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
+            let send = |channel, request| async move {
+                let mut client = ReviewsClient::new(channel).max_decoding_message_size(usize::MAX);
+                client.create(request).await
+            };
+            return leader
+                .forward_without_timeout(request.into_inner(), send)
+                .await;
+        }
+        let entry = self.create_review(&planner, request.into_inner()).await?;
+        Ok(Response::new(self.review_details(entry, &planner, false)))
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListReviewsRequest>,
+    ) -> Result<Response<v1::ListReviewsReply>, Status> {
+        let permit = Permit::from_request(&request)?;
+        let message = authorize(request)?;
+        let namespace = namespace(&message.namespace).map_err(to_status)?;
+        let namespace = (!message.all_namespaces).then_some(namespace);
+        begin_read(&self.replica, false).await?;
+        let entries = self.replica.read(|state| Entry::list(state, namespace));
+        let reviews = entries.into_iter().map(|it| it.review);
+        let reviews = reviews.filter(|it| permit.covers(&it.namespace)).collect();
+        Ok(Response::new(v1::ListReviewsReply { reviews }))
+    }
+
+    async fn show(
+        &self,
+        mut request: Request<v1::ShowReviewRequest>,
+    ) -> Result<Response<v1::ReviewDetails>, Status> {
+        let caller = Permit::from_request(&request)?.caller;
+        let identity = Identity::attach(&self.replica, &mut request)?;
+        let message = authorize(request)?;
+        let entry = self.find_review(&message.namespace, &message.id).await?;
+        let is_operator = caller.has_role(Role::Operator, Some(&entry.review.namespace));
+        let mut details = self.review_details(entry, &identity, message.show_secrets);
+        if !is_operator {
+            "approving a plan requires the operator role".clone_into(&mut details.cannot_approve);
+        }
+        Ok(Response::new(details))
+    }
+
+    async fn approve(
+        &self,
+        mut request: Request<v1::DecideReviewRequest>,
+    ) -> Result<Response<v1::Review>, Status> {
+        let approver = Identity::attach(&self.replica, &mut request)?;
+        let message = on_leader!(self, request, ReviewsClient, approve);
+        self.decide(message, "approve_review", |entry| {
+            if entry.review.state() != ReviewState::Pending {
+                return Err(wrong_state(&entry.review));
+            }
+            if let Some(reason) = conflict_of_interest(entry, &approver) {
+                return Err(status(Code::PermissionDenied, "self_approval", &reason));
+            }
+            entry.review.approved_by = approver.name;
+            Ok(ReviewState::Approved)
+        })
+        .await
+    }
+
+    async fn reject(
+        &self,
+        mut request: Request<v1::DecideReviewRequest>,
+    ) -> Result<Response<v1::Review>, Status> {
+        permit::check(&mut request)?;
+        let caller = Permit::from_request(&request)?.caller;
+        let identity = Identity::attach(&self.replica, &mut request)?;
+        // The leader does not know the roles of a forwarded caller, so they are checked first.
+        let entry = self
+            .find_review(&request.get_ref().namespace, &request.get_ref().id)
+            .await?;
+        if entry.stored.planner != identity.key
+            && !caller.has_role(Role::Operator, Some(&entry.review.namespace))
+        {
+            return Err(permission_denied(
+                "rejecting the plan of another identity requires the operator role",
+            ));
+        }
+        let message = on_leader!(self, request, ReviewsClient, reject);
+        self.decide(message, "reject_review", |entry| {
+            if !entry.is_waiting() {
+                return Err(wrong_state(&entry.review));
+            }
+            entry.review.rejected_by = identity.name;
+            Ok(ReviewState::Rejected)
+        })
+        .await
+    }
+
+    async fn apply(
+        &self,
+        request: Request<v1::ApplyReviewRequest>,
+    ) -> Result<Response<v1::SubmitReply>, Status> {
+        let message = on_leader!(self, request, ReviewsClient, apply, forward_without_timeout);
+        self.apply_review(message).await.map(Response::new)
+    }
+}
+
+impl Api {
+    fn review_details(
+        &self,
+        entry: Entry,
+        caller: &Identity,
+        show_secrets: bool,
+    ) -> v1::ReviewDetails {
+        let content = self.review_content(&entry).unwrap_or_default();
+        let submission = content.submission.filter(|_| show_secrets);
+        v1::ReviewDetails {
+            cannot_approve: conflict_of_interest(&entry, caller).unwrap_or_default(),
+            review: Some(entry.review),
+            plan: content.plan,
+            sources: submission.map(plan::sources).unwrap_or_default(),
+        }
+    }
+
+    /// Moves a review to the state that `decision` returns. A repeated request changes nothing.
+    async fn decide(
+        &self,
+        message: v1::DecideReviewRequest,
+        action: &str,
+        decision: impl FnOnce(&mut Entry) -> Result<ReviewState, Status>,
+    ) -> Result<Response<v1::Review>, Status> {
+        request_id(&message.request_id).map_err(to_status)?;
+        let comment = message.comment.trim();
+        if comment.chars().count() > MAX_COMMENT_CHARS || comment.contains(char::is_control) {
+            return Err(invalid_argument(format!(
+                "the comment must be a single line of at most {MAX_COMMENT_CHARS} characters"
+            )));
+        }
+        let mut entry = self.find_review(&message.namespace, &message.id).await?;
+        if entry.stored.last_request_id != message.request_id {
+            let state = decision(&mut entry)?;
+            entry.review.set_state(state);
+            comment.clone_into(&mut entry.review.comment);
+            entry.stored.last_request_id = message.request_id;
+            self.update_review(&mut entry, Some(action)).await?;
+        }
+        Ok(Response::new(entry.review))
+    }
+}
+
+/// Returns why `approver` may be the same person as the planner, if so.
+fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
+    let (review, name) = (&entry.review, &approver.name);
+    let reason = if approver.key.is_empty() || entry.stored.planner.is_empty() {
+        return Some("a review needs two authenticated identities: set ANNEAL_TOKEN both to request and to approve the review".to_owned());
+    } else if approver.key == entry.stored.planner && *name == review.planned_by {
+        format!("{name} cannot approve its own plan")
+    } else if approver.key == entry.stored.planner {
+        format!(
+            "{name} and {} count as one identity, because they share a name or come from the same \
+             namespace administrator",
+            review.planned_by
+        )
+    } else if approver.token_created_ms > review.created_ms {
+        format!("{name} was created after the plan, and can approve only later plans")
+    } else {
+        return None;
+    };
+    Some(format!(
+        "{reason}: ask another operator to run `anneal review approve {} --namespace {}`",
+        review.id, review.namespace
+    ))
+}
+
+/// Returns the error for a request that the review's state does not allow.
+fn wrong_state(review: &v1::Review) -> Status {
+    let run = |verb| {
+        format!(
+            "run `anneal review {verb} {} --namespace {}`",
+            review.id, review.namespace
+        )
+    };
+    let again = || "to request a new review, run `anneal plan --request-review`".to_owned();
+    let (code, state, advice) = match review.state() {
+        ReviewState::Pending => (
+            "review_required",
+            "is not approved yet",
+            format!(
+                "ask an operator other than the planner to {}",
+                run("approve")
+            ),
+        ),
+        ReviewState::Approved => ("review_decided", "is already approved", run("apply")),
+        ReviewState::Applying => (
+            "review_decided",
+            "is being applied",
+            format!("if the apply was interrupted, {}", run("apply")),
+        ),
+        ReviewState::Applied => ("review_decided", "was already applied", again()),
+        ReviewState::Rejected => ("review_decided", "was rejected", again()),
+        ReviewState::Expired => ("review_expired", "has expired", again()),
+        ReviewState::Stale | ReviewState::Unspecified => (
+            "plan_stale",
+            "is stale, because the stack has changed since the plan",
+            again(),
+        ),
+    };
+    let message = format!("review {} {state}: {advice}", review.id);
+    status(Code::FailedPrecondition, code, &message)
+}
+
+fn invalid_argument(message: impl Into<String>) -> Status {
+    to_status(SubmitError::Argument(message.into()))
+}

@@ -1,0 +1,176 @@
+//! Classifies and describes a computed plan. Performs no I/O.
+
+use std::time::Duration;
+
+use anneal_planner::submit::CurrentStack;
+use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
+use anneal_template::ProblemCode;
+use prost::Message as _;
+use tonic::Status;
+
+/// Joins the parts of a preview's document.
+pub(super) fn document(items: &[v1::PreviewItem], kind: Kind) -> Vec<u8> {
+    let parts = items.iter().filter_map(|item| match &item.item {
+        Some(Item::Document(part)) if part.kind() == kind => Some(&part.data[..]),
+        _ => None,
+    });
+    parts.collect::<Vec<_>>().concat()
+}
+
+/// Converts a preview to a plan that lists only the affected resources.
+pub(super) fn collect(items: Vec<v1::PreviewItem>) -> v1::ReviewedPlan {
+    let mut plan = v1::ReviewedPlan {
+        text: String::from_utf8_lossy(&document(&items, Kind::Text)).into_owned(),
+        ..Default::default()
+    };
+    for item in items {
+        match item.item {
+            Some(Item::Summary(summary)) => plan.summary = Some(summary),
+            Some(Item::Resource(it)) if is_affected(&it) => plan.resources.push(it),
+            _ => {}
+        }
+    }
+    plan
+}
+
+fn is_affected(resource: &v1::PreviewResource) -> bool {
+    resource.action != "unchanged"
+        || resource.drifted
+        || !resource.because.is_empty()
+        || may_lose_object(resource)
+}
+
+fn may_lose_object(resource: &v1::PreviewResource) -> bool {
+    !matches!(
+        &*resource.action,
+        "create" | "update" | "import" | "refuse" | "unchanged"
+    ) || resource.may_be_replaced
+        || resource.may_be_deleted
+        || resource.delete_replaced > 0
+}
+
+pub(super) fn deletes_stack(header: &v1::SubmitHeader) -> bool {
+    let configuration = header.configuration.as_ref();
+    header.verb() == v1::Verb::Delete
+        || configuration.is_some_and(|it| it.destroy && it.targets.is_empty())
+}
+
+/// Returns whether the plan may destroy or forget an object, or lets a later action do so.
+pub(super) fn is_destructive(header: &v1::SubmitHeader, plan: &v1::ReviewedPlan) -> bool {
+    let mut warnings = plan.summary.iter().flat_map(|it| &it.warnings);
+    deletes_stack(header)
+        || plan.resources.iter().any(may_lose_object)
+        || warnings.any(|it| it.code == ProblemCode::GuardRemoved.as_str())
+}
+
+/// Returns whether the submission's options allow deletions that no plan lists.
+pub(super) fn weakens_stack(header: &v1::SubmitHeader, stack: Option<&CurrentStack>) -> bool {
+    let new = header.options.unwrap_or_default();
+    let old = stack.map(|it| it.options.clone()).unwrap_or_default();
+    // A rollback returns to the last settled revision, and deletes the objects of all later ones.
+    let is_unsettled = stack.is_some_and(|it| it.settled_revision != it.revision);
+    let rolled_back = old.on_failure == anneal_statemachine::command::OnFailure::Rollback;
+    (old.protect && new.protect == Some(false))
+        || (!old.allow_destructive_repair && new.allow_destructive_repair())
+        || (is_unsettled && !rolled_back && new.on_failure() == v1::OnFailure::Rollback)
+}
+
+/// Returns whether a submission failed because its stack differs from the planned state.
+pub(super) fn is_stale(error: &Status) -> bool {
+    let detail = v1::ErrorDetail::decode(error.details()).unwrap_or_default();
+    matches!(
+        &*detail.reason,
+        "plan_stale" | "base_moved" | "stack_exists"
+    )
+}
+
+/// Formats the number of resources for each action, such as `1 to create, 2 to delete`.
+pub(super) fn counts(plan: &v1::ReviewedPlan) -> String {
+    let count = |label: &str, matches: &dyn Fn(&v1::PreviewResource) -> bool| {
+        let count = plan.resources.iter().filter(|it| matches(it)).count();
+        (count > 0).then(|| format!("{count} {label}"))
+    };
+    let actions = ["import", "create", "update", "replace", "delete", "forget"];
+    let actions = actions.map(|action| count(&format!("to {action}"), &|it| it.action == action));
+    let others = [
+        count("to reuse", &|it| it.action == "take_back"),
+        count("at risk", &|it| {
+            it.may_be_replaced || it.may_be_deleted || it.delete_replaced > 0
+        }),
+    ];
+    let parts: Vec<String> = actions.into_iter().chain(others).flatten().collect();
+    match parts.is_empty() {
+        true => "no resource changes".to_owned(),
+        false => parts.join(", "),
+    }
+}
+
+/// Lists the settings of a submission that the planned actions do not reveal.
+pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
+    let options = header.options.unwrap_or_default();
+    let duration = |ms| humantime::format_duration(Duration::from_millis(ms)).to_string();
+    let variant = |name: &str| {
+        let last = name.rsplit('_').next();
+        last.filter(|it| *it != "UNSPECIFIED")
+            .map(str::to_lowercase)
+    };
+    let rollback = (header.verb() == v1::Verb::Rollback).then(|| match header.to_revision {
+        Some(revision) => format!("revision {revision}"),
+        None => "the last settled revision".to_owned(),
+    });
+    let named = [
+        ("roll back to", rollback),
+        ("on failure", variant(options.on_failure().as_str_name())),
+        ("drift", variant(options.drift().as_str_name())),
+        ("timeout", options.timeout_ms.map(duration)),
+        (
+            "drift check interval",
+            options.observe_interval_ms.map(duration),
+        ),
+        ("parallelism", options.parallelism.map(|it| it.to_string())),
+        ("protect", options.protect.map(|it| it.to_string())),
+        (
+            "allow destructive repair",
+            options.allow_destructive_repair.map(|it| it.to_string()),
+        ),
+        ("tags", header.tags.as_ref().map(|it| it.tags.join(", "))),
+        (
+            "adopt leftover objects",
+            header.adopt.then(|| true.to_string()),
+        ),
+    ];
+    let named = named
+        .into_iter()
+        .filter_map(|(name, value)| Some(format!("{name}: {}", value?)));
+    let imports = header.imports.iter();
+    let imports = imports.map(|it| format!("import: {}={}", it.resource, it.physical_id));
+    let targets = header.configuration.iter().flat_map(|it| &it.targets);
+    named
+        .chain(imports)
+        .chain(targets.map(|it| format!("target: {it}")))
+        .collect()
+}
+
+/// Returns the submitted documents, followed by a document for each other input.
+pub(super) fn sources(submission: v1::SubmitWhole) -> Vec<v1::TextPart> {
+    let (header, mut sources) = (submission.header.unwrap_or_default(), submission.texts);
+    sources.retain(|it| it.kind() != v1::text_part::Kind::PlanRecord);
+    let parameters = header.parameters.into_iter();
+    let parameters = parameters.map(|it| (format!("parameter {}", it.name), it.value));
+    let variables = header.configuration.into_iter().flat_map(|it| it.variables);
+    let variables = variables.map(|it| (format!("variables {}", it.name), it.text));
+    let nested = header
+        .nested_update
+        .map(|it| (format!("nested stack {}", it.path), it.json));
+    sources.extend(
+        parameters
+            .chain(variables)
+            .chain(nested)
+            .map(|(name, text)| v1::TextPart {
+                name,
+                data: text.into(),
+                ..Default::default()
+            }),
+    );
+    sources
+}

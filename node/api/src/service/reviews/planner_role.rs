@@ -1,0 +1,112 @@
+//! Restricts the plans of callers who may plan, but may not read secrets or change anything.
+
+use anneal_planner::submit::{ReceivedSubmission, SubmitError};
+use anneal_policy::{Policy, Violation};
+use anneal_proto::v1;
+use anneal_statemachine::access::Role;
+use tonic::{Code, Status};
+
+use crate::{
+    access::permit::permission_denied,
+    service::Api,
+    status::{status, to_status},
+};
+
+impl Api {
+    /// Previews a submission, and redacts the result unless the caller is an operator.
+    pub(in crate::service) async fn preview_for_caller(
+        &self,
+        received: ReceivedSubmission,
+    ) -> Result<Vec<v1::PreviewItem>, Status> {
+        if !is_plan_only(&received.header) {
+            return self.preview_as_leader(received).await;
+        }
+        self.check_planner(&received)?;
+        let header = received.header.clone();
+        let items = self.preview_as_leader(received).await;
+        let redactor = self.plan_redactor(&header).await?;
+        Ok(redactor.plan(items.map_err(|error| redactor.plan_error(&error))?))
+    }
+
+    /// Validates a submission, and redacts the problems unless the caller is an operator.
+    pub(in crate::service) async fn validate_for_caller(
+        &self,
+        received: ReceivedSubmission,
+    ) -> Result<Vec<v1::Problem>, Status> {
+        self.check_planner(&received)?;
+        let header = is_plan_only(&received.header).then(|| received.header.clone());
+        let problems = match self.submitter.validate(received).await {
+            Err(SubmitError::Invalid(invalid)) => Ok(invalid.problems),
+            other => other.map_err(to_status),
+        };
+        let Some(header) = header else {
+            return problems;
+        };
+        let redactor = self.plan_redactor(&header).await?;
+        let mut problems = problems.map_err(|error| redactor.plan_error(&error))?;
+        problems.iter_mut().for_each(|it| redactor.problem(it));
+        Ok(problems)
+    }
+
+    /// Rejects the requests that would give a planner access to secrets or to the member's host.
+    pub(super) fn check_planner(&self, received: &ReceivedSubmission) -> Result<(), Status> {
+        let header = &received.header;
+        if !is_plan_only(header) {
+            return Ok(());
+        }
+        let namespace = &header.namespace;
+        check_isolation(
+            namespace,
+            &self.replica.read(|it| Policy::of(it, namespace)),
+        )?;
+        let Some(configuration) = &header.configuration else {
+            return check_stored_parameters_are_safe(received);
+        };
+        if configuration.terraform_json {
+            return Err(permission_denied(
+                "Terraform's JSON plan contains secrets, so it requires the operator role: omit \
+                 `-o terraform-json`",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// New source could declare a stored hidden parameter as visible, and print the value in pieces.
+fn check_stored_parameters_are_safe(received: &ReceivedSubmission) -> Result<(), Status> {
+    let header = &received.header;
+    let has_source = !received.document.data.is_empty() || !received.files.is_empty();
+    let uses_stored = header.keep_absent || header.verb() == v1::Verb::Patch;
+    if header.nested_update.is_some() || (has_source && uses_stored) {
+        return Err(permission_denied(
+            "combining new source with a stack's stored parameters could reveal secrets, so it \
+             requires the operator role: plan the whole template with `anneal plan TEMPLATE`",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether the caller lacks the operator role in the submission's namespace.
+fn is_plan_only(header: &v1::SubmitHeader) -> bool {
+    !header.grants.iter().any(|grant| {
+        Role::from_name(&grant.role) >= Some(Role::Operator)
+            && grant
+                .namespace
+                .as_ref()
+                .is_none_or(|it| *it == header.namespace)
+    })
+}
+
+/// Data sources, imports and file functions run during a plan. Without a policy that confines them,
+/// they would give a planner the member's own permissions.
+fn check_isolation(namespace: &str, policy: &Policy) -> Result<(), Status> {
+    if policy.user.is_some() || !policy.allows_host_access() {
+        return Ok(());
+    }
+    let message = format!(
+        "a plan can read files and run programs on the members, so the planner role works only in \
+         an isolated namespace: ask an administrator to run `anneal namespace set {namespace}` \
+         with `--user USER` or `--preset restricted`"
+    );
+    Err(status(Code::PermissionDenied, Violation::CODE, &message))
+}

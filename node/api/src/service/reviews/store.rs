@@ -1,0 +1,263 @@
+//! Stores each review as a small record, and its plan and inputs as a second record.
+//!
+//! Every write names the version that was read, so concurrent decisions cannot overwrite each other.
+
+use anneal_proto::v1::{self, ReviewState};
+use anneal_statemachine::{
+    StateMachine,
+    command::CommandKind,
+    id::RequestId,
+    record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
+};
+use anneal_telemetry::clock::now_ms;
+use prost::Message as _;
+use tonic::{Code, Status};
+
+use crate::{
+    service::{Api, reads::begin_read},
+    status::{status, to_status},
+};
+
+/// Maximum size of a plan with its inputs, in bytes. A review is written as one log entry.
+pub(in crate::service) const MAX_REVIEW_BYTES: usize = 16 << 20;
+/// Maximum size of a namespace's open reviews, in bytes. Every member keeps them in memory.
+const MAX_NAMESPACE_BYTES: usize = 64 << 20;
+/// Maximum number of open reviews in a namespace, so that a listing needs no pages.
+const MAX_OPEN: usize = 100;
+/// Number of closed reviews that a namespace retains. The audit log has the older decisions.
+const MAX_CLOSED: usize = 100;
+
+/// A review as of one read.
+pub(super) struct Entry {
+    /// The state accounts for expiry and for later changes of the stack.
+    pub(super) review: v1::Review,
+    /// The other stored fields; `stored.review` is unset.
+    pub(super) stored: v1::StoredReview,
+    /// The record's version, or 0 for a new review.
+    pub(super) version: u64,
+}
+
+impl Entry {
+    pub(super) fn find(state: &StateMachine, namespace: &str, id: &str) -> Option<Self> {
+        Self::decode(state, id, state.record(RecordKind::Plan, namespace, id)?)
+    }
+
+    /// Returns the reviews of one or all namespaces, newest first.
+    pub(super) fn list(state: &StateMachine, namespace: Option<&str>) -> Vec<Self> {
+        let records = state.records(RecordKind::Plan, namespace);
+        let entries = records.filter_map(|(key, record)| Self::decode(state, &key.name, record));
+        let mut entries: Vec<Self> = entries.collect();
+        entries.sort_by_key(|it| std::cmp::Reverse(it.review.created_ms));
+        entries
+    }
+
+    fn decode(state: &StateMachine, name: &str, record: &Record) -> Option<Self> {
+        if name.contains('/') {
+            return None;
+        }
+        let mut stored = v1::StoredReview::decode(record.value.clone()).ok()?;
+        let review = stored.review.take()?;
+        let stack = state.stack_named(&review.namespace, &review.stack);
+        let base = stack.and_then(|id| Some((id.0, state.stack(id)?.row.revision.0)));
+        let has_moved = base.unwrap_or_default() != (stored.stack_id, stored.base_revision);
+        let mut entry = Self {
+            review,
+            stored,
+            version: record.version,
+        };
+        if entry.is_open() && entry.review.expires_ms <= now_ms() {
+            entry.review.set_state(ReviewState::Expired);
+        } else if entry.is_waiting() && has_moved {
+            entry.review.set_state(ReviewState::Stale);
+        }
+        Some(entry)
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        matches!(
+            self.review.state(),
+            ReviewState::Pending | ReviewState::Approved
+        )
+    }
+
+    fn is_open(&self) -> bool {
+        self.is_waiting() || self.review.state() == ReviewState::Applying
+    }
+
+    fn key(&self) -> RecordKey {
+        RecordKey {
+            kind: RecordKind::Plan,
+            namespace: self.review.namespace.as_str().into(),
+            name: self.review.id.as_str().into(),
+        }
+    }
+
+    fn content_key(&self) -> RecordKey {
+        let name = format!("{}/content", self.review.id).into();
+        RecordKey { name, ..self.key() }
+    }
+
+    fn content_record<'a>(&self, state: &'a StateMachine) -> Option<&'a Record> {
+        let key = self.content_key();
+        state.record(key.kind, &key.namespace, &key.name)
+    }
+
+    /// Returns the writes that store the entry. Closing a review discards its inputs.
+    fn writes(&self) -> Vec<RecordWrite> {
+        let stored = v1::StoredReview {
+            review: Some(self.review.clone()),
+            ..self.stored.clone()
+        };
+        let mut writes = vec![RecordWrite {
+            key: self.key(),
+            value: Some(stored.encode_to_vec().into()),
+            expected_version: Some(self.version),
+        }];
+        writes.extend((!self.is_open()).then(|| deletion(self.content_key())));
+        writes
+    }
+
+    fn audit(&self, action: &str) -> RecordAudit {
+        let review = &self.review;
+        let mut target = format!("review {}, planned by {}", review.id, review.planned_by);
+        if !review.approved_by.is_empty() {
+            target += &format!(", approved by {}", review.approved_by);
+        }
+        RecordAudit {
+            action: action.into(),
+            namespace: review.namespace.as_str().into(),
+            stack: review.stack.as_str().into(),
+            target: target.into(),
+        }
+    }
+}
+
+fn deletion(key: RecordKey) -> RecordWrite {
+    RecordWrite {
+        key,
+        value: None,
+        expected_version: None,
+    }
+}
+
+/// Returns the writes that close stale and expired reviews, and delete the oldest closed reviews.
+fn cleanup(state: &StateMachine, namespace: &str) -> Vec<RecordWrite> {
+    let entries = Entry::list(state, Some(namespace));
+    let mut writes = Vec::new();
+    for (position, entry) in entries.iter().filter(|it| !it.is_open()).enumerate() {
+        if position >= MAX_CLOSED {
+            writes.extend([entry.key(), entry.content_key()].map(deletion));
+        } else if entry.content_record(state).is_some() {
+            writes.extend(entry.writes());
+        }
+    }
+    writes
+}
+
+fn check_capacity(state: &StateMachine, namespace: &str, bytes: usize) -> Result<(), Status> {
+    if bytes > MAX_REVIEW_BYTES {
+        let message = format!(
+            "the plan and its inputs exceed the limit of {} MiB for a review: split the change \
+             or the stack",
+            MAX_REVIEW_BYTES >> 20
+        );
+        return Err(status(Code::ResourceExhausted, "too_large", &message));
+    }
+    let mut open = Entry::list(state, Some(namespace));
+    open.retain(Entry::is_open);
+    let contents = open.iter().filter_map(|it| it.content_record(state));
+    let used: usize = contents.map(|it| it.value.len()).sum();
+    if open.len() < MAX_OPEN && used + bytes <= MAX_NAMESPACE_BYTES {
+        return Ok(());
+    }
+    let message = format!(
+        "namespace {namespace} has reached the limit of {MAX_OPEN} open reviews or {} MiB: close \
+         some with `anneal review reject ID`",
+        MAX_NAMESPACE_BYTES >> 20
+    );
+    Err(status(
+        Code::ResourceExhausted,
+        "too_many_reviews",
+        &message,
+    ))
+}
+
+impl Api {
+    pub(super) async fn find_review(&self, namespace: &str, id: &str) -> Result<Entry, Status> {
+        let namespace = anneal_planner::submit::namespace(namespace).map_err(to_status)?;
+        begin_read(&self.replica, false).await?;
+        let entry = self.replica.read(|state| Entry::find(state, namespace, id));
+        entry.ok_or_else(|| {
+            let message = format!(
+                "namespace {namespace} has no review {id:?}: run `anneal review list \
+                 --all-namespaces`"
+            );
+            status(Code::NotFound, "review_not_found", &message)
+        })
+    }
+
+    /// Returns the plan and the inputs of an open review.
+    pub(super) fn review_content(&self, entry: &Entry) -> Option<v1::StoredReviewContent> {
+        let record = self
+            .replica
+            .read(|state| entry.content_record(state).cloned());
+        v1::StoredReviewContent::decode(record.filter(|_| entry.is_open())?.value).ok()
+    }
+
+    pub(super) async fn insert_review(
+        &self,
+        entry: &Entry,
+        content: &v1::StoredReviewContent,
+    ) -> Result<(), Status> {
+        let (namespace, value) = (&entry.review.namespace, content.encode_to_vec());
+        let _turn = self.review_insertions.lock().await;
+        self.clean_up_reviews(namespace).await;
+        self.replica
+            .read(|state| check_capacity(state, namespace, value.len()))?;
+        let mut writes = entry.writes();
+        writes.push(RecordWrite {
+            key: entry.content_key(),
+            value: Some(value.into()),
+            expected_version: None,
+        });
+        self.write_reviews(writes, Some(entry.audit("request_review")))
+            .await
+            .map(drop)
+    }
+
+    /// Stores a changed review, and records `action` in the audit log.
+    pub(super) async fn update_review(
+        &self,
+        entry: &mut Entry,
+        action: Option<&str>,
+    ) -> Result<(), Status> {
+        let audit = action.map(|action| entry.audit(action));
+        entry.version = self.write_reviews(entry.writes(), audit).await?;
+        Ok(())
+    }
+
+    /// Discards the inputs of stale and expired reviews. The next call makes up for a failure.
+    pub(super) async fn clean_up_reviews(&self, namespace: &str) {
+        let writes = self.replica.read(|state| cleanup(state, namespace));
+        if !writes.is_empty()
+            && let Err(error) = self.write_reviews(writes, None).await
+        {
+            anneal_telemetry::debug!(%namespace, %error, "cannot clean up closed reviews");
+        }
+    }
+
+    async fn write_reviews(
+        &self,
+        writes: Vec<RecordWrite>,
+        audit: Option<RecordAudit>,
+    ) -> Result<u64, Status> {
+        // Only an entry with a request id is audited. Clients' ids are compared in the record.
+        let request = Some(RequestId(*uuid::Uuid::now_v7().as_bytes()));
+        let reply = self.commit(CommandKind::WriteRecords {
+            request,
+            writes,
+            audit,
+        });
+        Ok(reply.await?.into_inner().index)
+    }
+}

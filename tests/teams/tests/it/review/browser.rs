@@ -1,0 +1,53 @@
+//! Reviews in the web UI.
+
+use anneal_tests::Browser;
+use serde_json::json;
+
+use super::Team;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn plans_are_requested_approved_rejected_and_applied_in_the_browser() {
+    let team = Team::start(1);
+    team.declare("one", "data");
+    team.ann.ok("up web.yaml");
+    team.require("always");
+    team.declare("<b>two</b>", "elsewhere");
+    team.ci.request("web.yaml");
+
+    let browser = Browser::open(1100, 900).await;
+    let headers = json!({"headers": {"authorization": format!("Bearer {}", team.ben.token)}});
+    browser.devtools("Network.enable", json!({})).await;
+    browser
+        .devtools("Network.setExtraHTTPHeaders", headers)
+        .await;
+    let origin = format!("http://{}", team.cluster.members[0].address());
+    browser.navigate(&format!("{origin}/ui/reviews")).await;
+    browser.wait_for_text("1 to update, 1 to replace").await;
+    browser.press("web").await;
+    browser.wait_for_text("destroys 1 stateful object").await;
+    browser.press("Show sources").await;
+    browser.wait_for_text("content: '<b>two</b>'").await;
+    browser.press("Approve…").await;
+    browser.press("Approve plan").await;
+    browser.wait_for_text_in(".facts", "token ben").await;
+    assert_eq!(team.page(), "one");
+    browser.press("Apply…").await;
+    browser.press("Apply plan").await;
+    browser.wait_for_text_in(".stack-head", "Revision 2").await;
+    browser.wait_for_texts("h1 + .badge", &["converged"]).await;
+    assert_eq!(team.page(), "<b>two</b>");
+
+    // A change in the UI becomes a review, which its author cannot approve.
+    browser.navigate(&format!("{origin}/ui/new")).await;
+    browser.fill("Name", "shop").await;
+    browser.press("Show plan").await;
+    browser.press("Create stack").await;
+    browser.wait_for_text("cannot approve its own plan").await;
+    browser.press("Reject…").await;
+    browser.fill("Comment", "wrong name").await;
+    browser.press("Reject plan").await;
+    browser.wait_for_text_in(".facts", "wrong name").await;
+    browser.press("Reviews").await;
+    browser.wait_for_text("Recently closed").await;
+    assert_eq!(browser.console_errors().await, [""; 0]);
+}

@@ -1,0 +1,110 @@
+//! Reviews of Terraform configurations.
+
+use anneal_client::{Client, ConfigurationRequest, StackName, Text, v1};
+
+use super::{HINT, Team};
+
+const MAIN: &str = r#"
+variable "size" { default = "small" }
+variable "zone" { default = "north" }
+variable "session" {
+  ephemeral = true
+  default   = ""
+}
+resource "terraform_data" "server" {
+  input            = var.size
+  triggers_replace = var.zone
+}
+output "zone" { value = terraform_data.server.triggers_replace }
+"#;
+
+#[test]
+fn configuration_is_replaced_and_destroyed_only_through_a_review() {
+    let team = Team::start(1);
+    let (ann, ben) = (&team.ann, &team.ben);
+    team.write("app/main.tf", MAIN);
+    team.require("always");
+    ann.fails("apply app --yes", HINT);
+    team.approve_and_apply(&ann.request("app"));
+
+    team.require("destructive");
+    ann.ok("apply app --yes --var size=large");
+    ann.fails("apply app --yes --var zone=south", HINT);
+    ann.fails("destroy app --yes", "--destroy --request-review");
+    team.write(
+        "app/main.tf",
+        "removed {\n  from = terraform_data.server\n  lifecycle { destroy = false }\n}",
+    );
+    ann.fails("apply app --yes", HINT);
+
+    team.write("app/main.tf", MAIN);
+    let id = ann.request("app --var zone=south --var session=PLANTED");
+    let shown = ben.ok(&format!("review show {id} --sources"));
+    assert!(
+        shown.contains("1 to replace (destructive)") && shown.contains("must be replaced"),
+        "{shown}"
+    );
+    assert!(!shown.contains("PLANTED"), "{shown}");
+    ben.ok(&format!("review approve {id} --yes"));
+    ann.fails(&format!("review apply {id}"), "must be set again");
+    ann.ok(&format!(
+        "review apply {id} --var session=new --var zone=west"
+    ));
+    assert_eq!(ann.json("stack outputs app")["zone"], "south");
+
+    // A variable that had its default value is part of the plan too.
+    let id = ann.request("app --var zone=south --var session=x");
+    ben.ok(&format!("review approve {id} --yes"));
+    ann.fails(
+        &format!("review apply {id} --var session=x --var size=huge"),
+        "stale",
+    );
+
+    team.approve_and_apply(&ann.request("app --destroy"));
+    assert_eq!(ann.json("stack list"), serde_json::json!([]));
+}
+
+const SECRET: &str = r#"
+variable "password" { sensitive = true }
+resource "terraform_data" "database" {
+  input = var.password
+  lifecycle { ignore_changes = [input] }
+}
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
+    let team = Team::start(1);
+    team.write("app/main.tf", SECRET);
+    team.ann
+        .ok("apply app --yes --var password=PLANTED-password");
+    let plan = "plan app --var password=unknown";
+    team.admin.ok("namespace set default --host-access allow");
+    team.ci.fails(plan, "isolated namespace");
+    team.admin.ok("namespace set default --preset restricted");
+    team.ci
+        .fails(&format!("{plan} -o terraform-json"), "operator role");
+
+    let output =
+        "output \"copy\" { value = nonsensitive(sensitive(terraform_data.database.output)) }";
+    team.write("app/copy.tf", output);
+    assert!(team.ann.ok(plan).contains("PLANTED-password"));
+    for flag in ["--out app.plan", "--request-review"] {
+        let shown = team.ci.ok(&format!("{plan} {flag}"));
+        assert!(
+            shown.contains("copy") && !shown.contains("PLANTED"),
+            "{shown}"
+        );
+    }
+    team.ann
+        .fails("apply app.plan --yes", "anneal review request app.plan");
+    team.approve_and_apply(&team.ci.review_id("review request app.plan"));
+
+    let client = Client::builder(&team.cluster.endpoints()).unwrap();
+    let client = client.token(&team.ci.token).unwrap().build().unwrap();
+    let mut request =
+        ConfigurationRequest::new(&StackName::new("other"), v1::Configuration::default());
+    request.files.push(Text::new("main.tf", MAIN));
+    let plan = client.plan_configuration(&request).await.unwrap();
+    assert!(plan.summary.create == 1 && plan.record.is_empty());
+}
