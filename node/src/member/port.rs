@@ -94,6 +94,15 @@ impl Service<Request<Body>> for PortService {
             connection.local_user = None;
         }
         self.browsers.apply_session(&mut request);
+        if self.auth.sign_on.applies_to(&request) {
+            let mut port = self.clone();
+            return Box::pin(async move {
+                match port.auth.sign_on.prepare(&mut request).await {
+                    Ok(()) => port.route(request).await,
+                    Err(rejection) => Ok(reject(&request, rejection)),
+                }
+            });
+        }
         let Some(external_user) = self.auth.authenticate_external(&mut request) else {
             return self.route(request);
         };
@@ -106,14 +115,7 @@ impl Service<Request<Body>> for PortService {
                     }
                     port.route(request).await
                 }
-                Err(rejection) if is_grpc(&request) => {
-                    let rejection = rejection.into_http::<Body>();
-                    Ok(rejection.map(|body| TrackedBody::grpc(body, None)))
-                }
-                Err(rejection) => {
-                    let rejection = anneal_heat::error_response(rejection);
-                    Ok(rejection.map(|body| TrackedBody::new(body, None)))
-                }
+                Err(rejection) => Ok(reject(&request, rejection)),
             }
         })
     }
@@ -166,6 +168,15 @@ impl PortService {
             Ok(response.map(|body| TrackedBody::new(body, call)))
         })
     }
+}
+
+/// Renders a rejection in the protocol of the request.
+fn reject(request: &Request<Body>, rejection: Status) -> Response<TrackedBody> {
+    if is_grpc(request) {
+        let rejection = rejection.into_http::<Body>();
+        return rejection.map(|body| TrackedBody::grpc(body, None));
+    }
+    anneal_heat::error_response(rejection).map(|body| TrackedBody::new(body, None))
 }
 
 fn is_grpc(request: &Request<Body>) -> bool {

@@ -94,17 +94,33 @@ fn teams_cannot_read_each_others_files_and_credentials() {
         }
     }
 
-    // Files, during a plan and during an apply.
-    let foreign = red.join("planted");
-    let file = json!({ "path": foreign, "content": "blue", "overwrite": true });
-    let file = json!({ "file": resource("Anneal::File", file) });
-    let template = shared.template("import", json!({ "resources": file }));
-    let import = format!("file={}", foreign.display());
-    let (Ok(plan) | Err(plan)) = shared.run("blue", &["plan", &template, "--import", &import]);
-    assert_contains(&plan, "Permission denied");
-    let error = shared.up("blue", "overwrite", file).unwrap_err();
-    assert_contains(&error, "Permission denied");
-    assert_eq!(of_red("planted"), "red-file");
+    let token = red.join("token");
+    let write = resource("Anneal::File", json!({ "path": token, "overwrite": true }));
+    let mut read = resource("Anneal::File", json!({ "path": token }));
+    read["external_id"] = json!(token);
+    for (stack, file) in [("write", write), ("read", read)] {
+        let error = shared
+            .up("blue", stack, json!({ "file": file }))
+            .unwrap_err();
+        assert_contains(&error, "Permission denied");
+    }
+    assert_eq!(of_red("token"), "red-credential\n");
+
+    // Previews run `read` commands too.
+    for preview in [
+        &["plan", "app.yaml", "--stack", "copy", "--adopt"][..],
+        &["plan", "app.yaml", "--refresh"],
+        &["stack", "import", "app", "step", "id", "--preview"],
+    ] {
+        shared.template("app", json!({ "resources": planted }));
+        fs::write(red.join("reader"), "").unwrap();
+        let output = shared.run("red", preview);
+        assert_eq!(
+            of_red("reader"),
+            format!("{RED} red-credential\n"),
+            "{preview:?}: {output:?}"
+        );
+    }
 
     // A rotated secret reaches the next read and the next restart, and changes nothing else.
     shared.set_secret("red", "RED_TOKEN", "new-credential");
@@ -137,5 +153,5 @@ fn teams_cannot_read_each_others_files_and_credentials() {
     for team in ["red", "blue"] {
         shared.run(team, &["destroy", "app", "--yes"]).unwrap();
     }
-    assert!(!foreign.exists());
+    assert!(!red.join("planted").exists());
 }
