@@ -162,12 +162,15 @@ fn notifications_survive_a_failover_while_the_receiver_is_down() {
         state["failed_attempts"].as_u64() >= Some(2)
     });
     assert_eq!(state["last_error"], "the receiver returned HTTP 503");
+    // `Retry-After` extends the first backoff of a second.
+    let attempts = receiver.requests();
+    assert!(attempts[1].received_at - attempts[0].received_at >= Duration::from_secs(2));
 
     // The leader dies before the commit delay has passed, so its successor must replay the events
     // of a stack that no longer exists.
     let leader = cluster.leader();
     create_stack(&cluster, "brief");
-    run(&cluster, "stack delete brief --yes --wait");
+    run(&cluster, "stack delete brief --wait");
     cluster.members[leader].kill();
     wait_for_state(&cluster, "ci", |state| state["pending"] == 3);
     receiver.respond_with(200);
@@ -217,7 +220,6 @@ fn replacing_keeps_the_queue_and_an_idle_webhook_writes_no_entries() {
     wait_for_state(&cluster, "ci", |state| state["delivered"] == 1);
     let requests = receiver.requests();
     assert!(requests[0].is_signed_with(&key));
-    assert!(requests[1].received_at - requests[0].received_at >= Duration::from_secs(2));
 
     let applied_index = || {
         cluster.list_members().unwrap()[0]["applied_index"]
@@ -259,11 +261,15 @@ fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
     assert_fails(&team, "webhook remove ci", "admin");
     assert_fails(&team, "webhook list --namespace other", "viewer");
 
-    // The member does not trust its own request as a request of its local user.
+    // The member's local user would be allowed to look up the stack, and get a redirect.
+    create_stack(&cluster, "shop");
     add(
         &cluster,
         "member",
-        &format!("http://{}/v1/default/stacks", cluster.endpoints()),
+        &format!(
+            "http://{}/v1/default/stacks/shop/snapshots",
+            cluster.endpoints()
+        ),
     );
     assert_fails(&anneal, "webhook test member", "HTTP 401");
 
