@@ -5,6 +5,7 @@ use std::time::Duration;
 use anneal_proto::v1::{self, access_client::AccessClient, sign_on_client::SignOnClient};
 
 use crate::{
+    call::ATTEMPT_TIMEOUT,
     client::{Client, MAX_RESPONSE_BYTES},
     endpoint::Connection,
     error::Error,
@@ -27,6 +28,23 @@ impl Client {
             access_stub(connection).who_am_i(v1::WhoAmIRequest {}).await
         })
         .await
+    }
+
+    /// Presents a [replaced](crate::SharedToken::replace) OIDC token to every endpoint, so that
+    /// open calls outlive the previous token. Failures are ignored: a member that misses the
+    /// renewal closes the connection at expiry, and the client then retries its calls.
+    pub async fn renew_open_calls(&self) {
+        let calls = self
+            .caller
+            .channels()
+            .into_iter()
+            .map(|connection| async move {
+                let mut access = access_stub(connection);
+                let _ =
+                    tokio::time::timeout(ATTEMPT_TIMEOUT, access.who_am_i(v1::WhoAmIRequest {}))
+                        .await;
+            });
+        futures_util::future::join_all(calls).await;
     }
 
     /// Lists the identity providers through which people can sign in. Needs no credentials.

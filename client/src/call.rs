@@ -249,6 +249,12 @@ impl Caller {
             .unwrap_or_else(PoisonError::into_inner) = None;
     }
 
+    /// Returns the channels to all endpoints, including the leaders that members redirected to.
+    pub(crate) fn channels(&self) -> Vec<Connection> {
+        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.values().cloned().collect()
+    }
+
     fn channel(&self, address: &str) -> Result<Connection, EndpointError> {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(address) {

@@ -29,6 +29,13 @@ impl Identity {
         format!("{}#{}", self.issuer_url, self.subject)
     }
 
+    /// Whether this token extends `older`: the same subject has all of its roles for a longer time.
+    pub fn renews(&self, older: &Self) -> bool {
+        self.expires_ms > older.expires_ms
+            && self.id() == older.id()
+            && older.roles.iter().all(|role| self.roles.contains(role))
+    }
+
     /// Returns the display name. Users can often choose this name, so never compare names.
     pub fn name(&self) -> String {
         sanitize(
@@ -60,4 +67,36 @@ fn sanitize(text: &str, limit: usize) -> String {
         .take(limit)
         .map(|c| if is_safe(c) { c } else { '_' })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn identity(subject: &str, role: &str, expires_ms: u64) -> Identity {
+        Identity {
+            issuer_name: "corp".into(),
+            issuer_url: "https://id.example.org".into(),
+            subject: subject.into(),
+            name: None,
+            roles: vec![role.into()],
+            expires_ms,
+        }
+    }
+
+    #[test]
+    fn renewal_requires_the_same_subject_and_roles() {
+        let old = identity("u1", "operator", 2);
+        assert!(identity("u1", "operator", 3).renews(&old));
+        assert!(!identity("u1", "operator", 1).renews(&old));
+        assert!(!identity("u1", "viewer", 3).renews(&old));
+        assert!(!identity("u2", "operator", 3).renews(&old));
+    }
+
+    #[test]
+    fn truncated_subjects_remain_distinct() {
+        let [first, second] =
+            [500, 501].map(|length| identity(&"a".repeat(length), "viewer", 0).to_string());
+        assert!(first != second && first.len() < 150, "{first}");
+    }
 }

@@ -61,8 +61,7 @@ impl Tokens {
         })
     }
 
-    /// Whether half of the ID token's lifetime has passed. Members end a call when its token
-    /// expires, so an early renewal leaves time for long calls.
+    /// Whether half of the ID token's lifetime has passed. The other half leaves time for retries.
     pub fn needs_renewal(&self) -> bool {
         now_ms() >= self.received_ms.midpoint(self.expires_ms)
     }

@@ -267,7 +267,7 @@ impl CliContext {
 
     async fn connect_to_endpoints(&self, endpoints: &str) -> Outcome<Session> {
         let token = self.static_token()?;
-        let mut builder = self.remote_builder(endpoints, token.as_deref())?;
+        let builder = self.remote_builder(endpoints, token.as_deref())?;
         let source = match (token, login_cache()) {
             (Some(_), _) => None,
             (None, Some(cache)) if !self.has_explicit_credentials() => {
@@ -275,14 +275,13 @@ impl CliContext {
             }
             (None, _) => TokenSource::from_environment(),
         };
-        // Boxed, because this future is part of the future of every command.
-        if let Some(source) = source
-            && let Some(token) = Box::pin(source.start()).await?
-        {
-            builder = builder.shared_token(token);
-        }
+        let client = match source {
+            // Boxed, because this future is part of the future of every command.
+            Some(source) => Box::pin(source.connect(builder)).await?,
+            None => builder.build().map_err(usage_error)?,
+        };
         Ok(Session {
-            client: builder.build().map_err(usage_error)?,
+            client,
             embedded: None,
             other_stacks_checked: OnceLock::new(),
         })

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use anneal_client::SharedToken;
+use anneal_client::{Client, ClientBuilder, SharedToken};
 use anneal_oidc::{Cluster, LoginCache, Tokens};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
@@ -44,20 +44,27 @@ impl TokenSource {
             .map(Self::Command)
     }
 
-    /// Returns a token that is renewed until the process exits, or `None` without a saved login.
-    pub(crate) async fn start(self) -> Outcome<Option<SharedToken>> {
+    /// Builds a client whose token is renewed until the process exits. Without a saved login, the
+    /// client has no token.
+    pub(crate) async fn connect(self, builder: ClientBuilder) -> Outcome<Client> {
+        let build = |builder: ClientBuilder| {
+            builder
+                .build()
+                .map_err(|error| Failure::Usage(error.to_string()))
+        };
         let Some(tokens) = self.fetch().await? else {
-            return Ok(None);
+            return build(builder);
         };
         let shared = SharedToken::new(&tokens.id_token);
         let shared =
             shared.map_err(|_| Failure::new("the OIDC token contains invalid characters"))?;
-        tokio::spawn(self.keep_renewing(tokens, shared.clone()));
-        Ok(Some(shared))
+        let client = build(builder.shared_token(shared.clone()))?;
+        tokio::spawn(self.keep_renewing(tokens, shared, client.clone()));
+        Ok(client)
     }
 
     /// Ignores failures, because the member reports an expired token.
-    async fn keep_renewing(self, mut tokens: Tokens, shared: SharedToken) {
+    async fn keep_renewing(self, mut tokens: Tokens, shared: SharedToken, client: Client) {
         loop {
             sleep(POLL_INTERVAL).await;
             if !tokens.needs_renewal() {
@@ -66,6 +73,7 @@ impl TokenSource {
             match self.fetch().await {
                 Ok(Some(new)) if new.id_token != tokens.id_token => {
                     let _ = shared.replace(&new.id_token);
+                    client.renew_open_calls().await;
                     tokens = new;
                 }
                 _ => sleep(RETRY_INTERVAL).await,

@@ -108,10 +108,8 @@ impl AuthLayer {
         if !caller.is_member {
             request.headers_mut().remove(FORWARDED_CREDENTIAL);
         }
-        let credentials = Arc::new(Authenticator::capture_credentials(
-            connection.clone(),
-            request.headers(),
-        ));
+        let credentials = Authenticator::capture_credentials(connection.clone(), request.headers());
+        let credentials = Arc::new(credentials.of(&caller));
         // A session must not create further sessions, or it could be extended indefinitely.
         if request.uri().path() == SIGN_IN && request.extensions().get::<SignedIn>().is_none() {
             request.extensions_mut().insert(Arc::clone(&credentials));

@@ -167,6 +167,7 @@ impl Connections {
             return Err(ConnectionLimitReached);
         }
         connection.is_over_limit = false;
+        credentials.renew(connection.calls.values_mut());
         connection.calls.insert(started_at, credentials);
         let accepted_at = connection.accepted_at;
         Ok(Some(OpenCall {

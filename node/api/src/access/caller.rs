@@ -93,9 +93,32 @@ pub struct CallCredentials {
     headers: HeaderMap,
     /// Renews the OIDC token of a browser that used single sign-on.
     pub oidc_session: Option<Arc<Session>>,
+    oidc_user: Option<Arc<OidcUser>>,
 }
 
 impl CallCredentials {
+    /// Records the caller that these credentials authenticated, for [`Self::renew`].
+    #[must_use]
+    pub fn of(mut self, caller: &Caller) -> Self {
+        if let AuthMethod::Oidc(user) = &caller.auth_method {
+            self.oidc_user = Some(Arc::clone(user));
+        }
+        self
+    }
+
+    /// Replaces the older OIDC tokens of the same caller in the open calls of a connection.
+    /// Otherwise, a plan that takes longer than a token's lifetime could never finish.
+    pub fn renew<'a>(self: &Arc<Self>, open_calls: impl Iterator<Item = &'a mut Arc<Self>>) {
+        let Some(user) = &self.oidc_user else {
+            return;
+        };
+        for call in open_calls {
+            if call.oidc_user.as_ref().is_some_and(|old| user.renews(old)) {
+                *call = Arc::clone(self);
+            }
+        }
+    }
+
     /// Whether the credentials were presented over TLS.
     pub(crate) fn is_secure(&self) -> bool {
         self.connection
@@ -181,6 +204,7 @@ impl Authenticator {
             connection: Some(connection),
             headers: presented.collect(),
             oidc_session: None,
+            oidc_user: None,
         }
     }
 
@@ -415,7 +439,7 @@ impl Caller {
     }
 
     /// Returns the header value that identifies the caller's credential in a forwarded request.
-    /// Returns `None` for members and for callers without a revocable or expiring credential.
+    /// Returns `None` for members and for credentials that the leader need not revalidate.
     pub fn forwarded_credential(&self) -> Option<HeaderValue> {
         let text = match &self.auth_method {
             _ if self.is_member => return None,
@@ -426,7 +450,9 @@ impl Caller {
             AuthMethod::ExternalUser(external_user) => {
                 format!("{EXTERNAL_USER} {}", external_user.identity.expires_ms)
             }
-            AuthMethod::Oidc(user) => format!("{EXTERNAL_USER} {}", user.expires_ms),
+            // Only this member sees renewals. At expiry, this member closes the caller's connection,
+            // which cancels the forwarded call.
+            AuthMethod::Oidc(_) => return None,
             AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return None,
         };
         text.parse().ok()

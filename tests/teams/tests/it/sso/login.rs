@@ -9,7 +9,7 @@ use super::issuer::{FakeIssuer, now};
 use super::{Fixture, assert_fails, http, wait_for_exit, wait_for_output};
 
 /// Long enough to start a few commands on a loaded machine.
-const SHORT_LIFETIME_SECONDS: u64 = 8;
+const SHORT_LIFETIME_SECONDS: u64 = 12;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_outlives_a_renewable_token_and_ends_with_a_static_token() {
@@ -42,6 +42,12 @@ async fn watch_outlives_a_renewable_token_and_ends_with_a_static_token() {
     wait_for_output(&expiring, "converged");
     wait_for_exit(&mut expiring, 1);
     wait_for_output(&expiring, "the OIDC token has expired");
+    let member = &fixture.cluster.members[0];
+    let closed = wait_for_output(member, "closed connections");
+    assert!(
+        closed.contains("cut=1"),
+        "renewed calls stay open: {closed}"
+    );
     person.ok(&["stack", "pause", "shop"]);
     for watch in &renewed {
         wait_for_output(watch, "paused");
@@ -76,7 +82,7 @@ async fn watch_outlives_a_renewable_token_and_ends_with_a_static_token() {
 #[tokio::test(flavor = "multi_thread")]
 async fn browser_session_is_bound_to_its_login_and_lasts_until_renewal_is_denied() {
     let issuer = FakeIssuer::start().await;
-    issuer.state().lifetime = SHORT_LIFETIME_SECONDS / 2;
+    issuer.state().lifetime = SHORT_LIFETIME_SECONDS / 3;
     let fixture = Fixture::start(1, false, &issuer.config("corp"));
     let (http, ui) = (http(), format!("http://{}/ui", fixture.cluster.endpoints()));
     let post = async |path: &str, body: Value| {

@@ -96,7 +96,7 @@ async fn every_entry_point_accepts_only_valid_tokens_with_a_matching_rule() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forwarded_change_records_the_identity() {
+async fn forwarded_calls_use_the_subject_for_history_audit_and_reviews() {
     let issuer = FakeIssuer::start().await;
     let fixture = Fixture::start(2, true, &issuer.config("corp"));
     let token = issuer.token(json!({ "email": "dev [corp:u2]\n" }));
@@ -116,6 +116,22 @@ async fn forwarded_change_records_the_identity() {
             "{output}"
         );
     }
+
+    let review = follower
+        .json(&["plan", "stack.yaml", "--request-review"])
+        .unwrap();
+    let approve = |claims| {
+        let cli = fixture.cli(
+            1 - fixture.cluster.leader(),
+            &[("ANNEAL_TOKEN", &issuer.token(claims))],
+        );
+        cli.run(&["review", "approve", review["id"].as_str().unwrap(), "--yes"])
+    };
+    assert_fails(
+        &approve(json!({ "email": "renamed@example.org" })),
+        "ask another operator",
+    );
+    assert_eq!(approve(json!({ "sub": "u2" })).code, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
