@@ -8,7 +8,7 @@ use anneal_planner::{
     submit::SubmitError,
 };
 use anneal_proto::v1;
-use anneal_provider::default_host_dir;
+use anneal_provider::{Sandbox, default_host_dir};
 
 /// Plans the configuration in the header's `local_directory` for a stack that does not exist yet.
 /// The plan can only be displayed. Blocks.
@@ -35,5 +35,7 @@ pub fn preview_without_stack(
         stack: None,
         output_reader: None,
         limits,
+        policy: &Default::default(),
+        sandbox: &Sandbox::default(),
     })
 }

@@ -71,11 +71,11 @@ pub fn write_plan(
     json.finish()
 }
 
-/// Writes the values as they were given, before conversion. Given ephemeral values are omitted.
+/// Writes the values as they were given, before conversion. Omits ephemeral values and secrets.
 fn variables(json: &mut Json<'_>, root: &Module, inputs: &InputValues) {
     let values = root.variables.iter().filter_map(|(name, variable)| {
         let value = match inputs.get(name) {
-            Some(_) if variable.ephemeral => return None,
+            Some(input) if variable.ephemeral || input.is_from_secret => return None,
             Some(input) => &input.value,
             None => variable.default.as_ref()?,
         };

@@ -35,6 +35,8 @@ pub struct InputValue {
     /// The expression in a variable definitions file. `None` if any root variable is sensitive or
     /// ephemeral, because an excerpt shows the whole line, which may set several variables.
     pub span: Option<Span>,
+    /// Whether the value comes from [`ModuleLoader::secret`](crate::ModuleLoader::secret).
+    pub is_from_secret: bool,
 }
 
 impl InputValue {
@@ -44,6 +46,7 @@ impl InputValue {
             value,
             origin: origin.into(),
             span: None,
+            is_from_secret: false,
         }
     }
 }
@@ -83,6 +86,17 @@ pub fn resolve_inputs(
     }
     warn_about_undeclared(root, &undeclared, diagnostics);
     values
+}
+
+/// Makes `variable` sensitive, and parses the secret that supplies its value.
+pub(crate) fn secret_input(variable: &mut Variable, text: &str) -> Result<InputValue, Diagnostics> {
+    variable.sensitive = true;
+    let input = parse(variable, &Assignment::Environment(text), true)?;
+    Ok(InputValue {
+        origin: format!("the secret {}", input.origin),
+        is_from_secret: true,
+        ..input
+    })
 }
 
 fn assignments<'a>(
@@ -170,6 +184,7 @@ fn parse(
             value,
             origin,
             span,
+            is_from_secret: false,
         }),
         Err(_) if is_secret => Err(Diagnostic::error(format!(
             "the value of variable `{name}` from {origin} is not a valid constant"

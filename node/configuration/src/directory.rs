@@ -21,6 +21,7 @@
 
 mod copies;
 mod head;
+mod owner;
 mod storage;
 mod tree;
 mod upkeep;
@@ -103,6 +104,7 @@ impl<'a> WorkingDirectory<'a> {
             },
             root,
             files: request.files,
+            sandbox: request.sandbox,
             executables: configuration.executables.iter().map(|it| &**it).collect(),
         };
         let pin = request.stack.and_then(|it| Pin::stored(&it.head));
@@ -197,6 +199,6 @@ mod tests {
             assert!(check_relative(path).is_err(), "{path:?}");
         }
         assert!(check_relative("app/.terraform/a..b").is_ok());
-        assert!(upkeep::directory_name("..").starts_with('+'));
+        assert!(anneal_terraform::directory_name("..").starts_with('+'));
     }
 }

@@ -135,7 +135,9 @@ impl LateInputs {
     }
 
     /// Keeps the ephemeral variables of an apply that is about to be committed.
-    pub(crate) fn keep(&self, id: &str, namespace: &str, name: &str, variables: InputValues) {
+    pub(crate) fn keep(&self, id: &str, namespace: &str, name: &str, mut variables: InputValues) {
+        // Each evaluation reads the current secrets.
+        variables.retain(|_, input| !input.is_from_secret);
         let stack = StackKey::Planned(namespace.to_owned(), name.to_owned());
         *lock(&self.apply(id, stack).variables) = variables;
     }
@@ -159,7 +161,11 @@ impl LateInputs {
         let apply = self.apply(&settings.apply, StackKey::Stored(request.stack_id));
         let mut session = lock(&apply.session);
         session.is_committed = true;
+        let (policy, sandbox) = self.stacks.isolation(request.stack_id)?;
+        session.use_secrets(sandbox.secrets());
         let evaluation = Evaluation {
+            policy: &policy,
+            sandbox: &sandbox,
             inputs: self,
             request,
             settings: &settings,

@@ -15,6 +15,7 @@ mod document;
 mod files;
 mod late;
 mod load;
+mod namespace;
 mod partial_destroy;
 mod pin;
 mod problems;
@@ -34,6 +35,7 @@ use anneal_planner::configuration::{
     ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
 };
 use anneal_planner::submit::SubmitError;
+use anneal_terraform::FileAccess;
 
 use crate::directory::WorkingDirectory;
 pub use crate::directory::{Cleanup, WorkingDirectories};
@@ -94,9 +96,16 @@ impl Configurations {
         let missing = || SubmitError::Argument("the request has no configuration".to_owned());
         let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
         let host_directory = &self.settings.host_directory;
+        request
+            .sandbox
+            .user()
+            .map_err(|failure| SubmitError::Argument(failure.message))?;
         let directory = match configuration.local_directory.is_empty() {
             true => WorkingDirectory::uploaded(host_directory, request, configuration)?,
             false if self.settings.allows_local_directory => {
+                request
+                    .policy
+                    .check_host_access("a directory on the member's host")?;
                 WorkingDirectory::local(configuration)?
             }
             false => {
@@ -104,7 +113,9 @@ impl Configurations {
                 return Err(SubmitError::Argument(reason.to_owned()));
             }
         };
+        let roots = [&*directory.plan_root, directory.apply_root.as_ref()];
         let run = run::Run {
+            files: FileAccess::new(request.sandbox.clone(), host_directory, &roots),
             request,
             configuration,
             directory: &directory,

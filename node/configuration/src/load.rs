@@ -7,6 +7,10 @@ use anneal_hcl_functions::Host;
 use anneal_hcl_host::sources::Reader;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 use anneal_proto::v1::{self, variable_source::Kind};
+use anneal_provider::Sandbox;
+use anneal_terraform::FileAccess;
+
+use crate::namespace;
 
 /// Returns the value of `terraform.workspace`.
 pub(crate) fn workspace(configuration: &v1::Configuration) -> &str {
@@ -19,6 +23,7 @@ pub(crate) fn workspace(configuration: &v1::Configuration) -> &str {
 /// Loads the root module in `root` and the modules that it calls. Returns `None` after an error.
 pub(crate) fn load(
     root: &Path,
+    files: &FileAccess,
     configuration: &v1::Configuration,
     host: &dyn Host,
     diagnostics: &mut Diagnostics,
@@ -26,7 +31,8 @@ pub(crate) fn load(
     let sources: Result<Vec<_>, _> = configuration.variables.iter().map(input_source).collect();
     let sources = sources.map_err(|error| diagnostics.push(error)).ok()?;
     let mut loader = Loader {
-        reader: Reader::new(root),
+        reader: Reader::new(root).with_access(files.clone()),
+        sandbox: files.sandbox(),
         modules: &configuration.modules,
     };
     let workspace = workspace(configuration);
@@ -47,12 +53,17 @@ fn input_source(source: &v1::VariableSource) -> Result<InputSource, Diagnostic> 
 
 struct Loader<'a> {
     reader: Reader<'a>,
+    sandbox: &'a Sandbox,
     modules: &'a [v1::InstalledModule],
 }
 
 impl ModuleLoader for Loader<'_> {
     fn read(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
         self.reader.module(directory)
+    }
+
+    fn secret(&self, variable: &str) -> Option<&str> {
+        namespace::secret(self.sandbox, variable)
     }
 
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {
@@ -66,5 +77,39 @@ impl ModuleLoader for Loader<'_> {
             directory: module.directory.clone(),
             package: module.package.clone(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use anneal_hcl_host::files::{LocalHost, Phase};
+    use anneal_provider::SandboxSettings;
+
+    use super::*;
+
+    #[test]
+    fn module_outside_the_upload_needs_host_access() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().join("configurations/c/team/stack/plan");
+        fs::create_dir_all(&root).unwrap();
+        fs::write(root.join("main.tf"), "module \"m\" { source = \"../\" }").unwrap();
+        fs::write(root.join("../main.tf"), "locals {}").unwrap();
+        for is_denied in [false, true] {
+            let mut settings = SandboxSettings::default();
+            (settings.namespace, settings.deny_host_access) = ("team".to_owned(), is_denied);
+            let files = FileAccess::new(Sandbox::new(settings), directory.path(), &[&root]);
+            let (host, mut errors) = (LocalHost::new(&root, Phase::Plan), Vec::new());
+            let loaded = load(
+                &root,
+                &files,
+                &v1::Configuration::default(),
+                &host,
+                &mut errors,
+            );
+            assert_eq!(loaded.is_none(), is_denied, "{errors:?}");
+            assert_eq!(format!("{errors:?}").contains("host-access"), is_denied);
+        }
     }
 }

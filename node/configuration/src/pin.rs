@@ -6,6 +6,7 @@ use anneal_hcl_config::Config;
 use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_value::Value;
+use anneal_terraform::FileAccess;
 
 /// Maximum length of an argument that is checked for being a path, in bytes.
 const MAX_PATH_BYTES: usize = 1024;
@@ -17,7 +18,13 @@ pub(crate) fn uses_disk(provider: &ProviderAddress) -> bool {
 
 /// Returns whether the apply may use the working directory. `root` is the root module during the
 /// plan, and `apply_top` is the top directory during the apply.
-pub(crate) fn is_needed(config: &Config, plan: &Plan, root: &Path, apply_top: &str) -> bool {
+pub(crate) fn is_needed(
+    config: &Config,
+    plan: &Plan,
+    files: &FileAccess,
+    root: &Path,
+    apply_top: &str,
+) -> bool {
     let mut blocks = config.modules().flat_map(|it| it.module.resources.values());
     let instances = plan.configs.iter();
     let instances = instances.filter(|it| it.0.resource.mode != ResourceMode::Ephemeral);
@@ -26,17 +33,19 @@ pub(crate) fn is_needed(config: &Config, plan: &Plan, root: &Path, apply_top: &s
         .chain(plan.provider_configs.values());
     blocks.any(|block| !block.provisioners.is_empty())
         || config.provider_requirements().keys().any(uses_disk)
-        || arguments.any(|value| names_file(value, root, apply_top))
+        || arguments.any(|value| names_file(value, files, root, apply_top))
 }
 
 /// A plain word that matches a directory, such as `app`, is more likely a name than a path.
-fn names_file(value: &Value, root: &Path, apply_top: &str) -> bool {
+fn names_file(value: &Value, files: &FileAccess, root: &Path, apply_top: &str) -> bool {
     let Some(text) = value.as_str() else {
-        return value.children().any(|it| names_file(it, root, apply_top));
+        return value
+            .children()
+            .any(|it| names_file(it, files, root, apply_top));
     };
     let is_relative_path = text.len() <= MAX_PATH_BYTES && !text.starts_with('/');
     let exists = || {
-        let metadata = root.join(text).metadata();
+        let metadata = files.metadata(&root.join(text));
         metadata.is_ok_and(|it| it.is_file() || text.contains('/'))
     };
     text.contains(apply_top) || (is_relative_path && exists())

@@ -3,6 +3,7 @@
 use anneal_definition::budget::{self, Exhausted};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_planner::submit::{InvalidTemplate, SubmitError};
+use anneal_policy::Violation;
 use anneal_proto::v1;
 
 /// Maximum number of problems in a response. A mistake in a block with `count` repeats for every
@@ -52,6 +53,12 @@ impl From<Diagnostics> for Failure {
 impl From<SubmitError> for Failure {
     fn from(error: SubmitError) -> Self {
         Self::Other(error)
+    }
+}
+
+impl From<Violation> for Failure {
+    fn from(violation: Violation) -> Self {
+        Self::Other(violation.into())
     }
 }
 

@@ -7,7 +7,6 @@ mod late;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::fs;
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use anneal_definition::budget;
 use anneal_hcl_config::Config;
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::providers::{LOCK_FILE, PluginOptions, PluginPool, Plugins};
+use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
 use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_planner::configuration::{
@@ -24,6 +23,7 @@ use anneal_planner::configuration::{
 };
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
+use anneal_terraform::FileAccess;
 use prost::Message as _;
 use serde_json::Value as Json;
 
@@ -37,7 +37,7 @@ use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
 use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
-use crate::{document, load, state_import};
+use crate::{document, load, namespace, state_import};
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
                                every object.\nTo read them all, pass -refresh=true.";
@@ -50,6 +50,7 @@ pub(crate) struct Run<'a> {
     pub(crate) configuration: &'a v1::Configuration,
     pub(crate) directory: &'a WorkingDirectory<'a>,
     pub(crate) host_directory: &'a Path,
+    pub(crate) files: FileAccess,
     pub(crate) pool: &'a PluginPool,
     pub(crate) late: Option<&'a LateInputs>,
     /// Whether to stop after planning, without compiling.
@@ -70,7 +71,12 @@ impl Run<'_> {
         let no_stack = StoredStack::default();
         let stored = Stored::new(self.request.stack.unwrap_or(&no_stack));
         let mut diagnostics = Diagnostics::new();
-        match self.plan(&stored, reviewed.as_ref(), &mut diagnostics) {
+        let mut result = self.plan(&stored, reviewed.as_ref(), &mut diagnostics);
+        namespace::mask(self.request.sandbox, &mut diagnostics);
+        if let Err(Failure::Invalid(errors)) = &mut result {
+            namespace::mask(self.request.sandbox, errors);
+        }
+        match result {
             Ok(mut plan) => {
                 plan.summary.warnings = to_problems(&diagnostics);
                 Ok(plan)
@@ -89,9 +95,9 @@ impl Run<'_> {
         let mut record = Record::begin(self.request, reviewed, is_directory_lost);
         let root = &self.directory.plan_root;
         let host = self.host(record.time);
-        let loaded = load::load(root, self.configuration, &host, diagnostics);
+        let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
         let loaded = loaded.ok_or_else(Diagnostics::new)?;
-        let lock_file = fs::read_to_string(root.join(LOCK_FILE)).ok();
+        let lock_file = read_lock_file(&self.files, root).ok();
         record.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
@@ -131,7 +137,8 @@ impl Run<'_> {
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
         record.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
-        let late = (changes.as_mut()).and_then(|it| self.store_late(&session, &plan, &record, it));
+        let late = (changes.as_mut())
+            .and_then(|it| self.store_late(&session, &plan, &record, &ephemeral, it));
         let sources_note = changes.as_mut().and_then(|changes| {
             let values = &mut changes.compiled.as_mut()?.parameters;
             sources.store(values, !changes.retained.is_empty())
@@ -184,6 +191,7 @@ impl Run<'_> {
 
     fn host(&self, time: i64) -> TrackingHost {
         let host = LocalHost::new(&self.directory.plan_root, Phase::Plan).with_plan_time(time);
+        let host = host.with_access(self.files.clone());
         TrackingHost::new(host.with_reported_directory(self.directory.apply_root.clone()))
     }
 
@@ -193,8 +201,11 @@ impl Run<'_> {
         config: &Config,
         host: &TrackingHost,
         stored: &Stored<'_>,
-    ) -> Result<(State, Plugins, Programs), Diagnostics> {
+    ) -> Result<(State, Plugins, Programs), Failure> {
+        let policy = self.request.policy;
+        namespace::check_config(policy, config, self.configuration.destroy)?;
         let mut options = PluginOptions {
+            files: self.files.clone(),
             host_dir: self.host_directory.to_owned(),
             ..PluginOptions::for_directory(&self.directory.plan_root)
         };
@@ -213,6 +224,7 @@ impl Run<'_> {
             }
             None => stored.state()?,
         };
+        namespace::check_state(policy, &state)?;
         let earlier = stored.programs(&state);
         let plugins = self.pool.plugins(&requirements, &earlier, &options)?;
         plugins.start_all();

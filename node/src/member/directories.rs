@@ -3,6 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use anneal_configuration::WorkingDirectories;
+use anneal_planner::configuration::StoredStacks;
 use anneal_provider::default_host_dir;
 use anneal_runtime::execute::PrepareHost;
 use anneal_statemachine::{
@@ -30,8 +31,8 @@ fn directories(replica: &Replica) -> WorkingDirectories {
 
 /// Returns the function with which engines install the files of a stack's newest revision.
 pub(super) fn prepare_host(replica: &Replica) -> PrepareHost {
-    let (directories, replica) = (directories(replica), replica.clone());
-    Arc::new(move |namespace: &str, name: &str| directories.update(&replica, namespace, name))
+    let (directories, stacks) = (directories(replica), StoredStacks::new(replica.clone()));
+    Arc::new(move |namespace: &str, name: &str| directories.update(&stacks, namespace, name))
 }
 
 /// Removes the directories of destroyed stacks until the member stops.
@@ -63,7 +64,14 @@ async fn clean_up_repeatedly(replica: &Replica) {
 /// Returns whether the cleanup must be repeated soon.
 async fn clean_up(replica: &Replica) -> io::Result<bool> {
     let directories = directories(replica);
-    let cleanup = spawn_blocking(move || directories.scan()).await??;
+    let stacks = StoredStacks::new(replica.clone());
+    let cleanup = spawn_blocking(move || {
+        if let Err(error) = directories.assign_all(&stacks) {
+            anneal_telemetry::warn!(%error, "failed to change the owner of a working directory");
+        }
+        directories.scan()
+    });
+    let cleanup = cleanup.await??;
     if cleanup.is_empty() {
         return Ok(false);
     }
@@ -71,9 +79,8 @@ async fn clean_up(replica: &Replica) -> io::Result<bool> {
     if replica.linearize().await.is_err() {
         return Ok(true);
     }
-    let replica = replica.clone();
-    spawn_blocking(move || cleanup.run(&replica, &|id| was_destroyed(&replica, StackId(id))))
-        .await?
+    let (stacks, replica) = (StoredStacks::new(replica.clone()), replica.clone());
+    spawn_blocking(move || cleanup.run(&stacks, &|id| was_destroyed(&replica, StackId(id)))).await?
 }
 
 /// Returns whether the events prove that the stack was deleted and never left an object behind. Such

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anneal_hcl_functions::{FileKind, Host};
+use anneal_terraform::FileAccess;
 
 /// Maximum size of a file that a function reads. Lambda packages, which configurations pass to
 /// `filebase64sha256`, take up to 250 MB.
@@ -30,6 +31,7 @@ pub struct LocalHost {
     /// The result of `plantimestamp`, in seconds since the Unix epoch.
     started: i64,
     reported_directory: Option<String>,
+    files: FileAccess,
 }
 
 impl LocalHost {
@@ -40,6 +42,7 @@ impl LocalHost {
             phase,
             started: unix_time(),
             reported_directory: None,
+            files: FileAccess::default(),
         }
     }
 
@@ -58,6 +61,13 @@ impl LocalHost {
         self
     }
 
+    /// Limits the files that functions can read.
+    #[must_use]
+    pub fn with_access(mut self, files: FileAccess) -> Self {
+        self.files = files;
+        self
+    }
+
     fn locate(&self, path: &str) -> PathBuf {
         let (path, reported) = (Path::new(path), self.reported_directory.as_ref());
         let relative = reported.and_then(|reported| path.strip_prefix(reported).ok());
@@ -70,14 +80,17 @@ impl Host for LocalHost {
         // The kind is checked first, because opening a named pipe blocks.
         match self.file_kind(path)? {
             None => Ok(None),
-            Some(FileKind::File) => read(&self.locate(path)).map(Some).map_err(reason),
+            Some(FileKind::File) => {
+                let file = self.files.open(&self.locate(path));
+                file.and_then(read).map(Some).map_err(reason)
+            }
             Some(FileKind::Directory) => Err("the path is a directory".into()),
             Some(FileKind::Other) => Err("the path is not a regular file".into()),
         }
     }
 
     fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String> {
-        match fs::metadata(self.locate(path)) {
+        match self.files.metadata(&self.locate(path)) {
             Ok(metadata) if metadata.is_file() => Ok(Some(FileKind::File)),
             Ok(metadata) if metadata.is_dir() => Ok(Some(FileKind::Directory)),
             Ok(_) => Ok(Some(FileKind::Other)),
@@ -87,14 +100,19 @@ impl Host for LocalHost {
     }
 
     fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
-        let entries = fs::read_dir(self.locate(path)).map_err(reason)?;
-        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-        names.collect::<io::Result<_>>().map_err(reason)
+        let entries = self.files.list(&self.locate(path)).map_err(reason)?;
+        let names = entries
+            .iter()
+            .map(|(name, _)| name.to_string_lossy().into_owned());
+        Ok(names.collect())
     }
 
     fn working_directory(&self) -> Result<String, String> {
         if let Some(reported) = &self.reported_directory {
             return Ok(reported.clone());
+        }
+        if !self.files.sandbox().allows_host_access() {
+            return utf8(self.directory.clone());
         }
         let physical = fs::canonicalize(&self.directory).map_err(reason)?;
         // Terraform keeps the symbolic links of the shell's path, and paths end up in attributes.
@@ -105,7 +123,11 @@ impl Host for LocalHost {
     }
 
     fn home_directory(&self) -> Result<String, String> {
-        utf8(std::env::home_dir().ok_or("the home directory is unknown; set HOME")?)
+        utf8(
+            self.files
+                .home()
+                .ok_or("the home directory is unknown; set HOME")?,
+        )
     }
 
     fn now(&self) -> Option<i64> {
@@ -121,8 +143,7 @@ impl Host for LocalHost {
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let file = File::open(path)?;
+fn read(file: File) -> io::Result<Vec<u8>> {
     let mut contents = Vec::new();
     if file.metadata()?.len() <= MAX_FILE_BYTES {
         // The reported size is wrong for a growing file, and for files in `/proc`.

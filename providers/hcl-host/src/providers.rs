@@ -35,7 +35,7 @@ use tokio::task::JoinSet;
 use calls::Call;
 use install::Installer;
 pub use install::{InitReport, InstalledProvider, PluginOptions, init};
-pub use lock_file::LOCK_FILE;
+pub use lock_file::{LOCK_FILE, read_lock_file};
 use plugin::Plugin;
 use pool::Processes;
 pub use pool::{PluginPool, PoolLimits};

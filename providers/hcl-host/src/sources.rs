@@ -1,11 +1,11 @@
 //! Reads directories and text files within size limits.
 
-use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
 use anneal_hcl_config::select_files;
 use anneal_hcl_syntax::{Diagnostic, MAX_SOURCE_BYTES, Source};
+use anneal_terraform::FileAccess;
 
 /// Maximum size of all files of a configuration. Syntax trees take many times the size of their
 /// sources, and the largest public modules have less than 1 MiB.
@@ -14,6 +14,7 @@ const MAX_TOTAL_BYTES: usize = 128 << 20;
 /// Reads files by their paths from the root module.
 pub struct Reader<'a> {
     root: &'a Path,
+    files: FileAccess,
     total_bytes: usize,
 }
 
@@ -21,8 +22,16 @@ impl<'a> Reader<'a> {
     pub fn new(root: &'a Path) -> Self {
         Self {
             root,
+            files: FileAccess::default(),
             total_bytes: 0,
         }
+    }
+
+    /// Limits the files that can be read.
+    #[must_use]
+    pub fn with_access(mut self, files: FileAccess) -> Self {
+        self.files = files;
+        self
     }
 
     /// Reads the configuration files of a directory.
@@ -40,10 +49,9 @@ impl<'a> Reader<'a> {
     pub fn list(&self, directory: &str) -> Result<Vec<String>, Diagnostic> {
         let list = || {
             let mut names = Vec::new();
-            for entry in fs::read_dir(self.root.join(directory))? {
-                let entry = entry?;
-                if !entry.file_type()?.is_dir() {
-                    names.push(entry.file_name().to_string_lossy().into_owned());
+            for (name, kind) in self.files.list(&self.root.join(directory))? {
+                if !kind.is_dir() {
+                    names.push(name.to_string_lossy().into_owned());
                 }
             }
             names.sort();
@@ -62,7 +70,7 @@ impl<'a> Reader<'a> {
     /// Reads a file that was found in a directory, where opening a named pipe would block forever.
     pub fn regular_file(&mut self, path: &str) -> Result<Source, Diagnostic> {
         let path = Path::new(path);
-        match fs::metadata(self.root.join(path)) {
+        match self.files.metadata(&self.root.join(path)) {
             Ok(metadata) if metadata.is_file() => self.file(path),
             Ok(_) => Err(unreadable(path, "not a regular file")),
             Err(error) => Err(unreadable(path, error)),
@@ -72,7 +80,8 @@ impl<'a> Reader<'a> {
     /// Reads a file or a pipe.
     pub fn file(&mut self, path: &Path) -> Result<Source, Diagnostic> {
         let mut bytes = Vec::new();
-        File::open(self.root.join(path))
+        self.files
+            .open(&self.root.join(path))
             .and_then(|file| {
                 file.take(MAX_SOURCE_BYTES as u64 + 1)
                     .read_to_end(&mut bytes)

@@ -8,8 +8,8 @@ mod session;
 use std::path::Path;
 use std::time::Duration;
 
-use anneal_provider::{CallContext, Failure, FailureClass, TIMED_OUT};
-use anneal_terraform::ProvisionRequest;
+use anneal_provider::{CallContext, Failure, FailureClass, Sandbox, TIMED_OUT};
+use anneal_terraform::{FileAccess, ProvisionRequest};
 
 use self::connection::Connection;
 use self::exec::RemoteExec;
@@ -31,17 +31,18 @@ pub(crate) async fn run(
     let block = provisioner.connection.as_ref();
     let block = block.ok_or_else(|| Failure::refused("a `connection` block is required"))?;
     let (connection, _) = block.evaluate::<Connection>(own)?;
+    let files = FileAccess::new(Sandbox::current(), &ctx.host_dir, &[directory]);
     let work = async {
         let arguments = &provisioner.arguments;
         let result = if provisioner.type_name == "file" {
             let (copy, is_sensitive) = arguments.evaluate::<FileCopy>(own)?;
             // The output consists of error messages, which never quote the content.
             transcript.is_sensitive = is_sensitive && !copy.has_content();
-            copy.run(&connection, directory, transcript).await
+            copy.run(&connection, &files, directory, transcript).await
         } else {
             let (exec, is_sensitive) = arguments.evaluate::<RemoteExec>(own)?;
             transcript.is_sensitive = is_sensitive;
-            exec.run(&connection, directory, transcript).await
+            exec.run(&connection, &files, directory, transcript).await
         };
         result.map_err(Failure::refused)
     };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anneal_provider::{CallContext, Companion, Failure, FailureClass};
+use anneal_provider::{CallContext, Companion, Failure, FailureClass, Sandbox};
 use anneal_terraform::{ProvisionRequest, ProvisionWhen, Provisioners};
 use async_trait::async_trait;
 use serde::Deserialize;
@@ -62,7 +62,7 @@ impl Provisioners for BuiltInProvisioners {
             let name = &provisioner.type_name;
             let mut transcript = Transcript::default();
             let result = (self.run_one(ctx, &provisioner, &request, &mut transcript)).await;
-            let output = transcript.text();
+            let output = transcript.text().map(|text| Sandbox::current().mask(&text));
             let Err(failure) = result else {
                 if let Some(output) = output {
                     ctx.remark(&format!("{name}: {output}"));

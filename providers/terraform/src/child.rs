@@ -8,6 +8,7 @@ use anneal_provider::{Companion, Seals, without_credentials};
 
 use crate::call_error::CallError;
 use crate::client::{Client, Version};
+use crate::isolation::PluginSandbox;
 use crate::supervisor::message::PluginSpec;
 use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, command};
 
@@ -36,6 +37,7 @@ impl ChildPlugin {
         name: &str,
         executable: &Path,
         directory: &Path,
+        sandbox: Option<&PluginSandbox>,
     ) -> Result<Self, StartError> {
         let spec = PluginSpec {
             executable: executable.to_owned(),
@@ -43,18 +45,20 @@ impl ChildPlugin {
             start: START_TIMEOUT,
             idle: Duration::ZERO,
             lifetime: Lifetime::default(),
-            directory: None,
+            directory: sandbox.map(|_| directory.to_owned()),
+            is_sandboxed: sandbox.is_some(),
         };
         // The connection outlives the socket file, so the directory is removed on return.
-        let sockets = socket_dir().map_err(|error| {
+        let sockets = socket_dir(sandbox.is_some()).map_err(|error| {
             let message = format!("provider {name}: cannot create a temporary directory: {error}");
             StartError::new(StartProblem::Supervisor, message)
         })?;
         let mut command = command(&companion.program, &spec, sockets.path());
-        without_credentials(&mut command)
-            .current_dir(directory)
-            .kill_on_drop(true);
-        let process = PluginProcess::spawn(&spec, command).await?;
+        without_credentials(&mut command).kill_on_drop(true);
+        if sandbox.is_none() {
+            command.current_dir(directory);
+        }
+        let process = PluginProcess::spawn(&spec, command, sandbox.map(|it| &it.process)).await?;
         let version = Version::of(process.version).expect("the handshake checks the version");
         let client = Client::new(process.channel.clone(), version, Seals::default());
         Ok(Self { process, client })
@@ -85,9 +89,11 @@ impl ChildPlugin {
 }
 
 /// Creates a directory that only this user can access, because the socket is not authenticated.
-fn socket_dir() -> std::io::Result<tempfile::TempDir> {
+fn socket_dir(is_sandboxed: bool) -> std::io::Result<tempfile::TempDir> {
     use std::os::unix::fs::PermissionsExt as _;
-    let parent = Some(std::env::temp_dir())
+    // The member's own temporary directory may be closed to the user of a namespace.
+    let parent = (!is_sandboxed)
+        .then(std::env::temp_dir)
         .filter(|dir| dir.is_absolute() && dir.as_os_str().len() <= TEMP_DIR_MAX_BYTES);
     tempfile::Builder::new()
         .prefix("anneal-")

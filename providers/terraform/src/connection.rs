@@ -21,7 +21,19 @@ pub(crate) const MESSAGE_MAX_BYTES: usize = 256 * 1024 * 1024;
 /// Connects to `socket`. The channel never reconnects, because a later listener on the socket would
 /// be a different process, so all calls fail once the connection closes.
 pub(crate) async fn connect(socket: &Path) -> io::Result<Channel> {
-    let mut stream = Some(TokioIo::new(UnixStream::connect(socket).await?));
+    connect_to_user(socket, None).await
+}
+
+/// Like [`connect`], but fails unless the listener belongs to `uid`, if given. A plugin chooses the
+/// path of its socket, and must not direct the member to a socket of another user.
+pub(crate) async fn connect_to_user(socket: &Path, uid: Option<u32>) -> io::Result<Channel> {
+    let stream = UnixStream::connect(socket).await?;
+    if let Some(uid) = uid
+        && stream.peer_cred()?.uid() != uid
+    {
+        return Err(io::Error::other("the socket belongs to another user"));
+    }
+    let mut stream = Some(TokioIo::new(stream));
     let once = tower::service_fn(move |_: Uri| {
         let stream = stream.take();
         async move { stream.ok_or_else(|| io::Error::from(io::ErrorKind::ConnectionReset)) }
@@ -116,5 +128,20 @@ impl Decoder for RawCodec {
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn socket_of_another_user_is_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join("socket");
+        let _listener = tokio::net::UnixListener::bind(&socket).unwrap();
+        let other = rustix::process::geteuid().as_raw() + 1;
+        let error = connect_to_user(&socket, Some(other)).await.unwrap_err();
+        assert_eq!(error.to_string(), "the socket belongs to another user");
     }
 }

@@ -18,6 +18,7 @@ use tonic::transport::Channel;
 use crate::client::{Client, Version};
 use crate::connection::call;
 use crate::digest::digest;
+use crate::isolation::{PluginSandbox, salt};
 use crate::supervisor::LAUNCH_SUBCOMMAND;
 use crate::supervisor::message::{PluginSpec, StartRequest, StartResponse};
 use crate::supervisor::{
@@ -102,6 +103,7 @@ pub struct Host {
     timeouts: PluginTimeouts,
     lifetime: Lifetime,
     working_directory: Option<WorkingDirectory>,
+    sandbox: Option<PluginSandbox>,
 }
 
 impl Host {
@@ -118,6 +120,7 @@ impl Host {
             timeouts: PluginTimeouts::default(),
             lifetime: Lifetime::default(),
             working_directory: None,
+            sandbox: None,
         }
     }
 
@@ -141,6 +144,12 @@ impl Host {
         }
     }
 
+    /// Sets the user and the environment of plugins. Each sandbox has its own plugin processes.
+    #[must_use]
+    pub fn in_sandbox(self, sandbox: Option<PluginSandbox>) -> Self {
+        Self { sandbox, ..self }
+    }
+
     /// Connects to a provider plugin, starting it if necessary.
     ///
     /// Callers with the same `config_digest` share a process. Each caller must
@@ -157,6 +166,8 @@ impl Host {
         config_digest: &str,
     ) -> Result<Client, StartError> {
         let supervisor = self.supervisor_dir(executable, config_digest);
+        let supervisor =
+            supervisor.map_err(|error| supervisor_error(executable, &error.to_string()))?;
         let deadline = Instant::now() + SUPERVISOR_TIMEOUT + self.timeouts.start;
         loop {
             let found = match connect_supervisor(&supervisor).await {
@@ -183,8 +194,8 @@ impl Host {
     /// Asks a plugin and its supervisor to exit once their running calls have finished. Has no
     /// effect if the plugin is not running.
     pub async fn shut_down(&self, executable: &Executable, config_digest: &str) {
-        if let Ok(channel) =
-            connect_supervisor(&self.supervisor_dir(executable, config_digest)).await
+        if let Ok(supervisor) = self.supervisor_dir(executable, config_digest)
+            && let Ok(channel) = connect_supervisor(&supervisor).await
         {
             // The request fails only if the supervisor is already shutting down.
             let _ = call(&channel, END, Request::new(Bytes::new())).await;
@@ -201,7 +212,9 @@ impl Host {
     async fn start(&self, channel: &Channel) -> Result<StartResponse, String> {
         let write_key = self.seals.write_key();
         let write_key = write_key.and_then(|key| serde_json::to_vec(&key).ok());
+        let sandbox = self.sandbox.as_ref().map(PluginSandbox::encode);
         let request = StartRequest {
+            sandbox: sandbox.unwrap_or_default().into(),
             write_key: write_key.unwrap_or_default().into(),
         };
         let request = Request::new(Bytes::from(request.encode_to_vec()));
@@ -222,6 +235,7 @@ impl Host {
             idle: self.timeouts.idle,
             lifetime: self.lifetime,
             directory: self.working_directory.as_ref().map(|it| it.path.clone()),
+            is_sandboxed: self.sandbox.is_some(),
         };
         let launch_error = |error: io::Error| supervisor_error(executable, &error.to_string());
         let spec = serde_json::to_string(&spec).map_err(|error| launch_error(error.into()))?;
@@ -243,9 +257,13 @@ impl Host {
         Err(supervisor_error(executable, stderr_text.trim_end()))
     }
 
-    /// Returns the supervisor directory for this combination of executable, configuration, environment
-    /// and working directory.
-    fn supervisor_dir(&self, executable: &Executable, config_digest: &str) -> SupervisorDir {
+    /// Returns the supervisor directory for this combination of executable, configuration,
+    /// environment, working directory and sandbox.
+    fn supervisor_dir(
+        &self,
+        executable: &Executable,
+        config_digest: &str,
+    ) -> io::Result<SupervisorDir> {
         let environment = environment_digest();
         let parts = [
             SUPERVISOR_VERSION,
@@ -256,7 +274,16 @@ impl Host {
         // Without a working directory, the name must match that of earlier releases, whose
         // supervisors may still be running calls.
         let directory = self.working_directory.iter().map(|it| it.digest.as_bytes());
-        SupervisorDir::new(&self.dir, &digest(parts.into_iter().chain(directory)))
+        let mut name = digest(parts.into_iter().chain(directory));
+        // A call that started under another name is found through the host's call records.
+        if let Some(sandbox) = &self.sandbox {
+            name = digest([
+                &salt(&self.dir)?[..],
+                name.as_bytes(),
+                sandbox.digest().as_bytes(),
+            ]);
+        }
+        Ok(SupervisorDir::new(&self.dir, &name))
     }
 }
 

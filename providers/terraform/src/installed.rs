@@ -62,6 +62,7 @@ impl InstalledPlugin {
         host_dir: &Path,
         places: &ProviderSources,
         chosen: &SelectedProvider,
+        schema_key: &str,
     ) -> Result<Self, Failure> {
         let transient = |message: String| Failure::nothing_done(FailureClass::Transient, message);
         let path = executable(places, chosen).await;
@@ -72,12 +73,12 @@ impl InstalledPlugin {
             path,
             digest: chosen.sha256.clone(),
         };
-        let schemas = match SchemaCache::open(host_dir, &chosen.sha256) {
+        let schemas = match SchemaCache::open(host_dir, schema_key) {
             Some(schemas) => schemas,
             None => {
                 let client = host.connect(&executable, NOT_CONFIGURED).await;
                 let client = client.map_err(|error| transient(error.to_string()))?;
-                let fetched = SchemaCache::fetch(&client, host_dir, &chosen.sha256).await;
+                let fetched = SchemaCache::fetch(&client, host_dir, schema_key).await;
                 fetched.map_err(|error| match &error {
                     FetchSchemasError::Call(error) => call_failure(&name, error),
                     FetchSchemasError::Provider(_) => Failure::refused(format!("{name}: {error}")),

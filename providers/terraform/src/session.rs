@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use anneal_provider::{
-    CallContext, Companion, Failure, FailureClass, PluginPeers, Seals, Values, default_host_dir,
+    CallContext, Companion, Failure, FailureClass, PluginPeers, Sandbox, Seals, Values,
+    default_host_dir,
 };
 use serde_json::Value as Json;
 use tokio::sync::OnceCell;
@@ -20,6 +21,7 @@ use crate::digest::digest;
 use crate::host::{Host, PluginTimeouts};
 use crate::install::{Error, ProviderSources, SelectedProvider};
 use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
+use crate::isolation::{PluginSandbox, schema_key};
 use crate::reserved::{self, PROGRAM};
 use crate::typed::configuration;
 use crate::value::ValueExt as _;
@@ -54,9 +56,17 @@ pub(crate) struct Session {
     is_used: AtomicBool,
     /// The [`reserved::renewed_name`] of the configuration. A newer session replaces this session.
     renewed_name: Option<String>,
+    sandbox: Option<PluginSandbox>,
 }
 
 impl Session {
+    /// Returns whether `older` has credentials that this session's credentials replace.
+    fn supersedes(&self, older: &Self) -> bool {
+        let sandboxes = self.sandbox.as_ref().zip(older.sandbox.as_ref());
+        (self.renewed_name.is_some() && self.renewed_name == older.renewed_name)
+            || sandboxes.is_some_and(|(new, old)| new.namespace == old.namespace && new != old)
+    }
+
     /// Notifies the supervisor that the result of the call for `key` is in the Raft log, so that
     /// the stored response can be discarded.
     pub(crate) async fn acknowledge(&self, key: &str) {
@@ -93,11 +103,12 @@ pub(crate) struct Sessions {
 /// A map of values that are initialized lazily, once per key.
 type LazyMap<T> = Mutex<HashMap<String, Arc<OnceCell<Arc<T>>>>>;
 
-/// The host directory and encryption keys for a call.
+/// The host directory, encryption keys and sandbox for a call.
 #[derive(Clone)]
 pub(crate) struct CallEnvironment {
     host_dir: Arc<Path>,
     seals: Seals,
+    sandbox: Sandbox,
     /// Previews use separate sessions, because they lack the keys to decrypt stored responses.
     is_preview: bool,
 }
@@ -109,6 +120,7 @@ impl CallEnvironment {
         Self {
             host_dir: Arc::from(default_host_dir()),
             seals: Seals::default(),
+            sandbox: Sandbox::current(),
             is_preview: true,
         }
     }
@@ -117,6 +129,7 @@ impl CallEnvironment {
         Self {
             host_dir: Arc::clone(&ctx.host_dir),
             seals: ctx.seals.clone(),
+            sandbox: Sandbox::current(),
             is_preview: false,
         }
     }
@@ -134,9 +147,10 @@ impl Sessions {
         }
     }
 
-    fn host(&self, place: &CallEnvironment) -> Host {
+    fn host(&self, place: &CallEnvironment) -> Result<Host, Failure> {
         let dir = Arc::clone(&place.host_dir);
-        Host::new(self.companion.clone(), dir, place.seals.clone())
+        let host = Host::new(self.companion.clone(), dir, place.seals.clone());
+        Ok(host.in_sandbox(PluginSandbox::of(&place.sandbox)?))
     }
 
     /// Sets the members from which missing plugins are downloaded.
@@ -160,20 +174,24 @@ impl Sessions {
         place: &CallEnvironment,
         chosen: &SelectedProvider,
     ) -> Result<Arc<InstalledPlugin>, Failure> {
-        let entry = cell(&self.programs, &chosen.sha256);
+        let key = schema_key(&place.sandbox, &chosen.sha256);
+        let entry = cell(&self.programs, &key);
         let found = entry
             .get_or_try_init(|| async {
                 let transient = |error: Error| {
                     Failure::nothing_done(FailureClass::Transient, error.to_string())
                 };
                 let places = self.places(&place.host_dir).map_err(transient)?;
-                let host = self.host(place);
+                let host = self.host(place)?;
                 let program =
-                    InstalledPlugin::load(&host, &place.host_dir, &places, chosen).await?;
+                    InstalledPlugin::load(&host, &place.host_dir, &places, chosen, &key).await?;
                 Ok::<_, Failure>(Arc::new(program))
             })
             .await;
-        found.cloned()
+        found.cloned().map_err(|failure| Failure {
+            message: place.sandbox.mask(&failure.message),
+            ..failure
+        })
     }
 
     /// Returns the session for a provider configuration, connecting and configuring the plugin on
@@ -189,8 +207,13 @@ impl Sessions {
         let directory = working_directory(place, config)?;
         let text = Json::Object(settings.clone()).to_string();
         let digest = digest([text.as_bytes()]);
+        let sandbox = PluginSandbox::of(&place.sandbox)?;
         let key = format!(
-            "{} {digest} {} {} {}",
+            "{} {} {digest} {} {} {}",
+            sandbox
+                .as_ref()
+                .map(PluginSandbox::digest)
+                .unwrap_or_default(),
             chosen.sha256,
             place.is_preview,
             place.host_dir.display(),
@@ -200,7 +223,7 @@ impl Sessions {
         let found = entry
             .get_or_try_init(|| async {
                 let renewed_name = reserved::renewed_name(config);
-                let mut host = self.host(place).in_directory(directory);
+                let mut host = self.host(place)?.in_directory(directory);
                 if renewed_name.is_some() {
                     host = host.with_timeouts(PluginTimeouts {
                         idle: RENEWED_IDLE_TIMEOUT,
@@ -216,14 +239,12 @@ impl Sessions {
                     acknowledge: Mutex::default(),
                     is_used: AtomicBool::new(true),
                     renewed_name: renewed_name.map(str::to_owned),
+                    sandbox,
                 });
-                if renewed_name.is_some() {
+                if renewed_name.is_some() || session.sandbox.is_some() {
                     // Running calls keep their sessions until they finish.
                     let mut all = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
-                    all.retain(|_, it| {
-                        it.get()
-                            .is_none_or(|it| it.renewed_name != session.renewed_name)
-                    });
+                    all.retain(|_, it| it.get().is_none_or(|it| !session.supersedes(it)));
                 }
                 tokio::spawn(expire_when_idle(
                     Arc::clone(&self.sessions),
@@ -243,7 +264,7 @@ impl Sessions {
         place: &CallEnvironment,
         program: &InstalledPlugin,
     ) -> Result<Client, Failure> {
-        connect(&self.host(place), program, NOT_CONFIGURED).await
+        connect(&self.host(place)?, program, NOT_CONFIGURED).await
     }
 
     /// Drops the session if `error` indicates a broken connection, so that the next call
@@ -300,7 +321,7 @@ fn working_directory(
     let Some(wanted) = reserved::directory(config) else {
         return Ok(None);
     };
-    let resolved = WorkingDirectory::resolve(&place.host_dir, wanted);
+    let resolved = WorkingDirectory::resolve_in(&place.sandbox, &place.host_dir, wanted);
     resolved.map(Some).map_err(|error| {
         let message = format!(
             "cannot use the working directory {}: {error}",

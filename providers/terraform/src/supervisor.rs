@@ -12,6 +12,7 @@ mod output;
 mod place;
 mod plugin;
 mod process;
+mod sandboxed;
 mod serve;
 mod start_error;
 

@@ -6,6 +6,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use anneal_provider::Sandbox;
+
 use crate::digest::digest;
 
 /// An existing directory in which a plugin runs.
@@ -29,6 +31,29 @@ impl WorkingDirectory {
                 .mode(0o700)
                 .create(&path)?;
         }
+        Self::existing(path)
+    }
+
+    /// Like [`Self::resolve`], but with the permissions of the sandbox's user, if any.
+    pub(crate) fn resolve_in(
+        sandbox: &Sandbox,
+        host_dir: &Path,
+        wanted: &Path,
+    ) -> io::Result<Self> {
+        let Some(user) = sandbox.user().map_err(io::Error::other)? else {
+            return Self::resolve(host_dir, wanted);
+        };
+        let resolved = sandbox.as_user(|| match Self::existing(wanted.to_owned()) {
+            // An inaccessible directory has no substitute, in which its files would seem deleted.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Self::resolve(&user.home, wanted)
+            }
+            other => other,
+        });
+        resolved.map_err(io::Error::other)?
+    }
+
+    fn existing(path: PathBuf) -> io::Result<Self> {
         let inode = fs::metadata(&path)?.ino().to_be_bytes();
         let digest = digest([path.as_os_str().as_bytes(), &inode]);
         Ok(Self { path, digest })

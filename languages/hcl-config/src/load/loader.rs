@@ -19,6 +19,12 @@ pub trait ModuleLoader {
 
     /// Receives the directory of each call whose source is a local path.
     fn record_local(&mut self, _request: &ModuleRequest<'_>, _directory: &str) {}
+
+    /// Returns the secret for a root variable that no source sets, in the format of `TF_VAR_name`.
+    /// The variable becomes sensitive.
+    fn secret(&self, _variable: &str) -> Option<&str> {
+        None
+    }
 }
 
 /// A module call with its evaluated `source` and `version`.

@@ -16,7 +16,7 @@ use static_values::StaticValues;
 use crate::address::ModulePath;
 use crate::config::{Config, ModuleNode};
 use crate::decode::decode_module;
-use crate::inputs::{InputSource, InputValues, resolve_inputs};
+use crate::inputs::{InputSource, InputValues, resolve_inputs, secret_input};
 use crate::module::{Module, ModuleCall};
 use crate::version::VersionConstraints;
 
@@ -82,11 +82,12 @@ impl Builder<'_> {
         workspace: &str,
     ) -> Option<Loaded> {
         let module = self.decode(ROOT_DIRECTORY, &ModulePath::root());
-        let module = module
+        let mut module = module
             .map_err(|error| self.diagnostics.push(error))
             .ok()??;
         self.diagnostics.extend(ignored_settings(&module));
-        let inputs = resolve_inputs(&module, sources, &mut self.diagnostics);
+        let mut inputs = resolve_inputs(&module, sources, &mut self.diagnostics);
+        self.add_secrets(&mut module, &mut inputs);
         let root = ModuleNode {
             path: ModulePath::root(),
             module,
@@ -101,6 +102,27 @@ impl Builder<'_> {
         let config = Config { modules };
         checks::check(&config, &mut self.diagnostics);
         Some(Loaded { config, inputs })
+    }
+
+    fn add_secrets(&mut self, root: &mut Arc<Module>, inputs: &mut InputValues) {
+        if root
+            .variables
+            .keys()
+            .all(|name| self.loader.secret(name).is_none())
+        {
+            return;
+        }
+        for (name, variable) in &mut Arc::make_mut(root).variables {
+            let secret = self
+                .loader
+                .secret(name)
+                .filter(|_| !inputs.contains_key(name));
+            match secret.map(|text| secret_input(variable, text)) {
+                Some(Ok(input)) => drop(inputs.insert(name.clone(), input)),
+                Some(Err(errors)) => self.diagnostics.extend(errors),
+                None => {}
+            }
+        }
     }
 
     fn decode(

@@ -1,13 +1,15 @@
 //! Builds the `plan/` copy of a stack's files, and stages its differences from `apply/`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use anneal_definition::Files;
+use anneal_provider::Sandbox;
 
 use super::head::Pin;
+use super::owner;
 use super::storage::{APPLY, Manifest, PLAN, StackKey, Storage};
 use super::tree::{self, Entry, Tree};
 
@@ -15,6 +17,7 @@ pub(super) struct Upload<'a> {
     pub(super) stack: StackKey,
     pub(super) root: Option<&'a str>,
     pub(super) files: &'a Files,
+    pub(super) sandbox: &'a Sandbox,
     pub(super) executables: BTreeSet<&'a str>,
 }
 
@@ -38,11 +41,12 @@ impl<'a> Copies<'a> {
         upload: Upload<'a>,
         pin: Option<&Pin>,
     ) -> io::Result<Self> {
+        let sandbox = upload.sandbox;
         let lock = storage.lock_plan()?;
         if let Some(pin) = pin {
-            storage.install(&pin.upload, upload.stack.id)?;
+            storage.install(&pin.upload, upload.stack.id, sandbox)?;
         }
-        let _files_lock = storage.lock_files()?;
+        let _files_lock = storage.lock_files_for(sandbox)?;
         let is_usable = pin.is_some() && storage.path(APPLY).is_dir();
         let previous = storage.manifest()?;
         let mut copies = Self {
@@ -55,7 +59,8 @@ impl<'a> Copies<'a> {
             inherited: Tree::new(),
             _lock: lock,
         };
-        copies.rebuild_plan()?;
+        owner::create(&copies.plan, sandbox)?;
+        owner::run_as(sandbox, || copies.rebuild_plan())?;
         Ok(copies)
     }
 
@@ -91,7 +96,7 @@ impl<'a> Copies<'a> {
 
     /// Updates `plan/` in place, because running plugins have their working directory there.
     fn rebuild_plan(&mut self) -> io::Result<()> {
-        fs::create_dir_all(&self.plan)?;
+        let sandbox = self.upload.sandbox;
         let survivors = self.survivors()?;
         let existing = tree::scan(&self.plan)?;
         let wanted = survivors.keys().chain(self.manifest.files.keys());
@@ -102,7 +107,8 @@ impl<'a> Copies<'a> {
         }
         for (new, (old, entry)) in &survivors {
             if existing.get(new) != Some(entry) {
-                tree::if_exists(tree::copy(&self.apply.join(old), &self.plan, new, entry))?;
+                let from = self.apply.join(old);
+                tree::if_exists(tree::copy(&from, &self.plan, new, entry, sandbox))?;
             }
             if old == new {
                 self.inherited.insert(new.clone(), entry.clone());
@@ -122,7 +128,8 @@ impl<'a> Copies<'a> {
     pub(super) fn stage(&self) -> io::Result<String> {
         let previous = self.previous.as_ref();
         let previous = previous.filter(|it| it.root == self.manifest.root);
-        let mut entries = tree::scan(&self.plan)?;
+        let sandbox = self.upload.sandbox;
+        let mut entries = owner::run_as(sandbox, || tree::scan(&self.plan))?;
         if let Some(previous) = previous {
             let uploaded = self.manifest.paths();
             entries.retain(|path, entry| match entry {
@@ -138,14 +145,14 @@ impl<'a> Copies<'a> {
             is_complete: previous.is_none(),
             ..self.manifest.clone()
         };
-        self.storage.stage(&manifest, &entries)?;
+        self.storage.stage(&manifest, &entries, sandbox)?;
         Ok(manifest.id)
     }
 
     /// Returns whether the plan left an entry of `apply/` alone, or wrote the same content again.
     fn is_inherited(&self, path: &Path, entry: &Entry) -> bool {
         let digest = |top: &Path| {
-            let file = File::open(top.join(path)).ok()?;
+            let file = tree::open(&top.join(path), self.upload.sandbox).ok()?;
             Some(blake3::Hasher::new().update_reader(file).ok()?.finalize())
         };
         match (self.inherited.get(path), entry) {

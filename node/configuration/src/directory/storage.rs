@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use anneal_provider::Sandbox;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::tree;
+use super::{owner, tree};
 
 pub(super) const PLAN: &str = "plan";
 pub(super) const APPLY: &str = "apply";
@@ -17,6 +18,11 @@ pub(super) const STAGED: &str = "staged";
 pub(super) const MANIFEST: &str = "manifest.json";
 pub(super) const DESTROYED: &str = "destroyed.json";
 pub(super) const LOCK: &str = "lock";
+
+/// The number of directories in `configurations/CLUSTER/NAMESPACE/STACK`.
+const STORAGE_LEVELS: usize = 4;
+/// The number of directories in `staged/UPLOAD`.
+const STAGED_LEVELS: usize = 2;
 
 /// Describes an upload. Every other file in `apply/` was generated.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -62,7 +68,7 @@ impl Storage {
         builder.recursive(true).mode(0o700);
         loop {
             builder.create(&self.0)?;
-            let Some(lock) = tree::if_exists(File::create(self.path(LOCK)))? else {
+            let Some(lock) = tree::if_exists(create_private(&self.path(LOCK)))? else {
                 continue;
             };
             lock.lock()?;
@@ -89,22 +95,40 @@ impl Storage {
         read_json(&self.path(MANIFEST))
     }
 
+    /// Gives `plan/` and `apply/` to the sandbox's user.
+    pub(super) fn assign(&self, sandbox: &Sandbox) -> io::Result<()> {
+        tree::if_exists(self.lock_files_for(sandbox)).map(drop)
+    }
+
+    /// Like [`Self::lock_files`], and makes the sandbox's user the owner of the copies.
+    pub(super) fn lock_files_for(&self, sandbox: &Sandbox) -> io::Result<File> {
+        let lock = self.lock_files()?;
+        owner::assign(&self.path(PLAN), sandbox)?;
+        owner::assign(&self.path(APPLY), sandbox)?;
+        owner::allow_passage(&self.0, STORAGE_LEVELS, sandbox)?;
+        Ok(lock)
+    }
+
     /// Stores the `entries` of `plan/` for [`Self::install`].
-    pub(super) fn stage(&self, manifest: &Manifest, entries: &tree::Tree) -> io::Result<()> {
-        let _lock = self.lock_files()?;
+    pub(super) fn stage(
+        &self,
+        manifest: &Manifest,
+        entries: &tree::Tree,
+        sandbox: &Sandbox,
+    ) -> io::Result<()> {
+        let _lock = self.lock_files_for(sandbox)?;
         let staged = self.path(STAGED).join(&manifest.id);
         let (plan, files) = (self.path(PLAN), staged.join("files"));
-        fs::create_dir_all(&files)?;
-        for (path, entry) in entries {
-            tree::copy(&plan.join(path), &files, path, entry)?;
-        }
+        owner::create(&files, sandbox)?;
+        owner::allow_passage(&staged, STAGED_LEVELS, sandbox)?;
+        owner::run_as(sandbox, || copy_all(&plan, &files, entries, sandbox))?;
         write_json(&staged.join(MANIFEST), manifest)
     }
 
     /// Updates `apply/` with the staged upload `id`, which a committed revision of the stack refers
     /// to. Has no effect if the upload is installed already, and can be repeated after a crash.
-    pub(super) fn install(&self, id: &str, stack: u64) -> io::Result<()> {
-        let Some(_lock) = tree::if_exists(self.lock_files())? else {
+    pub(super) fn install(&self, id: &str, stack: u64, sandbox: &Sandbox) -> io::Result<()> {
+        let Some(_lock) = tree::if_exists(self.lock_files_for(sandbox))? else {
             return Ok(());
         };
         let staged = self.path(STAGED).join(id);
@@ -114,13 +138,15 @@ impl Storage {
         let previous = self.manifest()?.unwrap_or_default();
         if previous.id != id {
             let (apply, files) = (self.path(APPLY), staged.join("files"));
-            fs::create_dir_all(&apply)?;
-            let entries = tree::scan(&files)?;
-            self.remove_obsolete(&previous, &manifest, &entries)?;
-            tree::create_directory(&apply, &manifest.root)?;
-            for (path, entry) in &entries {
-                tree::copy(&files.join(path), &apply, path, entry)?;
-            }
+            owner::create(&apply, sandbox)?;
+            owner::assign(&files, sandbox)?;
+            owner::allow_passage(&staged, STAGED_LEVELS, sandbox)?;
+            owner::run_as(sandbox, || {
+                let entries = tree::scan(&files)?;
+                self.remove_obsolete(&previous, &manifest, &entries)?;
+                tree::create_directory(&apply, &manifest.root)?;
+                copy_all(&files, &apply, &entries, sandbox)
+            })?;
             manifest.stack.id = stack;
             write_json(&self.path(MANIFEST), &manifest)?;
         }
@@ -175,6 +201,18 @@ impl Storage {
     }
 }
 
+fn copy_all(from: &Path, to: &Path, entries: &tree::Tree, sandbox: &Sandbox) -> io::Result<()> {
+    let mut entries = entries.iter();
+    entries.try_for_each(|(path, entry)| tree::copy(&from.join(path), to, path, entry, sandbox))
+}
+
+/// Creates a file that the users of namespaces can neither read nor lock.
+fn create_private(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true);
+    options.mode(0o600).open(path)
+}
+
 pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     let bytes = tree::if_exists(fs::read(path))?;
     Ok(bytes.map(|it| serde_json::from_slice(&it)).transpose()?)
@@ -182,7 +220,8 @@ pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T
 
 fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let temporary = path.with_extension("new");
-    fs::write(&temporary, serde_json::to_vec(value)?)?;
-    File::open(&temporary)?.sync_all()?;
+    let mut file = create_private(&temporary)?;
+    file.write_all(&serde_json::to_vec(value)?)?;
+    file.sync_all()?;
     fs::rename(temporary, path)
 }

@@ -2,10 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+
+use anneal_provider::Sandbox;
+
+/// The entry of the top directory that is being written. A namespace's user cannot write elsewhere.
+const TEMPORARY: &str = ".anneal-partial";
 
 /// The properties by which a changed entry is recognized.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +44,7 @@ pub(super) fn scan(top: &Path) -> io::Result<Tree> {
             tree.insert(path, entry);
         }
     }
+    tree.retain(|path, _| !path.starts_with(TEMPORARY));
     Ok(tree)
 }
 
@@ -97,7 +103,7 @@ fn replace(
     create: impl FnOnce(&Path) -> io::Result<()>,
 ) -> io::Result<()> {
     create_directory(top, path.parent().unwrap_or(Path::new("")))?;
-    let (temporary, target) = (top.with_extension("new"), top.join(path));
+    let (temporary, target) = (top.join(TEMPORARY), top.join(path));
     remove(&temporary)?;
     create(&temporary)?;
     if fs::symlink_metadata(&target).is_ok_and(|it| it.is_dir()) {
@@ -108,20 +114,41 @@ fn replace(
 
 pub(super) fn write(top: &Path, path: &Path, content: &[u8], executable: bool) -> io::Result<()> {
     replace(top, path, |file| {
-        fs::write(file, content)?;
+        let mut file = File::create_new(file)?;
+        file.write_all(content)?;
         let mode = if executable { 0o755 } else { 0o644 };
-        fs::set_permissions(file, Permissions::from_mode(mode))
+        file.set_permissions(Permissions::from_mode(mode))
     })
 }
 
+/// Opens a scanned file, which the sandbox's user may have replaced since the scan.
+pub(super) fn open(path: &Path, sandbox: &Sandbox) -> io::Result<File> {
+    let file = match sandbox.has_user() {
+        true => sandbox.open_file(path)?,
+        false => File::open(path)?,
+    };
+    match file.metadata()?.is_file() {
+        true => Ok(file),
+        false => Err(ErrorKind::NotFound.into()),
+    }
+}
+
 /// Copies an entry with its permissions and its modification time.
-pub(super) fn copy(from: &Path, to: &Path, path: &Path, entry: &Entry) -> io::Result<()> {
+pub(super) fn copy(
+    from: &Path,
+    to: &Path,
+    path: &Path,
+    entry: &Entry,
+    sandbox: &Sandbox,
+) -> io::Result<()> {
     match entry {
         Entry::Directory => create_directory(to, path),
         Entry::Link(target) => replace(to, path, |link| symlink(target, link)),
         Entry::File { modified, .. } => replace(to, path, |file| {
-            fs::copy(from, file)?;
-            File::open(file)?.set_modified(*modified)
+            let (mut from, mut file) = (open(from, sandbox)?, File::create_new(file)?);
+            io::copy(&mut from, &mut file)?;
+            file.set_permissions(from.metadata()?.permissions())?;
+            file.set_modified(*modified)
         }),
     }
 }

@@ -5,16 +5,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anneal_planner::submit::{StackReader, stored_head};
+use anneal_planner::configuration::StoredStacks;
+use anneal_planner::submit::stored_head;
+use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 
 use super::head::Pin;
 use super::storage::{
     APPLY, DESTROYED, LOCK, MANIFEST, Manifest, PLAN, STAGED, StackKey, Storage, read_json,
 };
 use super::tree;
-
-/// Maximum length of a name that is used as a directory name without change, in bytes.
-const MAX_PLAIN_NAME_BYTES: usize = 100;
 
 /// How long the files of a preview or of an uncommitted apply are kept. A commit takes seconds.
 const UNUSED_FILES_TTL: Duration = Duration::from_secs(3600);
@@ -29,7 +28,7 @@ pub struct WorkingDirectories {
 
 impl WorkingDirectories {
     pub fn new(host_directory: &Path, cluster_id: &str) -> Self {
-        let top = host_directory.join("configurations");
+        let top = host_directory.join(CONFIGURATIONS_DIR);
         let top = top.join(directory_name(cluster_id));
         Self { top }
     }
@@ -44,12 +43,17 @@ impl WorkingDirectories {
     /// # Errors
     ///
     /// Returns an error if the stack cannot be read, or the directory cannot be written.
-    pub fn update(&self, stacks: &dyn StackReader, namespace: &str, name: &str) -> io::Result<()> {
+    pub fn update(&self, stacks: &StoredStacks, namespace: &str, name: &str) -> io::Result<()> {
         let storage = self.storage(namespace, name);
         if storage.path(STAGED).exists() {
             install_committed(&storage, stacks, namespace, name)?;
         }
-        match stacks.stack(namespace, name).filter(|it| it.deleting) {
+        storage.assign(&stacks.sandbox(namespace))?;
+        match stacks
+            .reader()
+            .stack(namespace, name)
+            .filter(|it| it.deleting)
+        {
             Some(stack) => storage.mark_destroyed(&StackKey {
                 namespace: namespace.to_owned(),
                 name: name.to_owned(),
@@ -57,6 +61,23 @@ impl WorkingDirectories {
             }),
             None => Ok(()),
         }
+    }
+
+    /// Gives the directories of namespaces whose Unix user has changed to the new user. Plans and
+    /// actions do so themselves, but drift checks do not.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error after all directories have been tried.
+    pub fn assign_all(&self, stacks: &StoredStacks) -> io::Result<()> {
+        let mut result = Ok(());
+        for namespace in stacks.namespaces_with_policy() {
+            let sandbox = stacks.sandbox(&namespace);
+            for stack in subdirectories(&self.top.join(directory_name(&namespace)))? {
+                result = result.and(Storage(stack).assign(&sandbox));
+            }
+        }
+        result
     }
 
     /// Lists the directories that may contain obsolete files.
@@ -107,11 +128,7 @@ impl Cleanup {
     /// # Errors
     ///
     /// Returns the first error, after all directories have been tried.
-    pub fn run(
-        self,
-        stacks: &dyn StackReader,
-        was_destroyed: WasDestroyed<'_>,
-    ) -> io::Result<bool> {
+    pub fn run(self, stacks: &StoredStacks, was_destroyed: WasDestroyed<'_>) -> io::Result<bool> {
         let results = self.candidates.iter().map(|candidate| {
             candidate.resolve_staged(stacks)?;
             candidate.remove(stacks, was_destroyed)
@@ -127,7 +144,7 @@ impl Cleanup {
 }
 
 impl Candidate {
-    fn resolve_staged(&self, stacks: &dyn StackReader) -> io::Result<()> {
+    fn resolve_staged(&self, stacks: &StoredStacks) -> io::Result<()> {
         for staged in &self.staged {
             if let Some(Manifest { stack, .. }) = read_json(&staged.join(MANIFEST))? {
                 install_committed(&self.storage, stacks, &stack.namespace, &stack.name)?;
@@ -141,14 +158,10 @@ impl Candidate {
     }
 
     /// Removes only the entries that Anneal creates. Returns `true` if a plan is running.
-    fn remove(
-        &self,
-        stacks: &dyn StackReader,
-        was_destroyed: WasDestroyed<'_>,
-    ) -> io::Result<bool> {
+    fn remove(&self, stacks: &StoredStacks, was_destroyed: WasDestroyed<'_>) -> io::Result<bool> {
         let storage = &self.storage;
         let exists = |key: &StackKey| {
-            let current = stacks.stack(&key.namespace, &key.name);
+            let current = stacks.reader().stack(&key.namespace, &key.name);
             current.is_some_and(|it| it.id.0 == key.id)
         };
         let destroyed = self.destroyed.as_ref().filter(|it| !exists(it));
@@ -188,16 +201,18 @@ impl Candidate {
 
 fn install_committed(
     storage: &Storage,
-    stacks: &dyn StackReader,
+    stacks: &StoredStacks,
     namespace: &str,
     name: &str,
 ) -> io::Result<()> {
-    let stack = stacks.stack(namespace, name);
+    let stack = stacks.reader().stack(namespace, name);
     let Some((id, head)) = stack.and_then(|it| Some((it.id.0, it.head?))) else {
         return Ok(());
     };
-    let head = stored_head(stacks, head).map_err(io::Error::other)?;
-    Pin::stored(&head.template).map_or(Ok(()), |pin| storage.install(&pin.upload, id))
+    let head = stored_head(stacks.reader(), head).map_err(io::Error::other)?;
+    Pin::stored(&head.template).map_or(Ok(()), |pin| {
+        storage.install(&pin.upload, id, &stacks.sandbox(namespace))
+    })
 }
 
 /// Omits symbolic links.
@@ -215,12 +230,4 @@ fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
 fn is_expired(path: &Path) -> bool {
     let modified = fs::symlink_metadata(path).and_then(|it| it.modified());
     modified.is_ok_and(|it| it.elapsed().is_ok_and(|age| age > UNUSED_FILES_TTL))
-}
-
-pub(super) fn directory_name(name: &str) -> String {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
-    match (1..=MAX_PLAIN_NAME_BYTES).contains(&name.len()) && name.chars().all(is_plain) {
-        true => name.to_owned(),
-        false => format!("+{}", &blake3::hash(name.as_bytes()).to_hex()[..32]),
-    }
 }

@@ -20,7 +20,10 @@ use anneal_hcl_plan::{
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Name, Value};
 use anneal_planner::submit::SubmitError;
+use anneal_policy::Policy;
 use anneal_proto::peer::v1::LateInputRequest;
+use anneal_provider::Sandbox;
+use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 
 use super::reads::{LazyProviders, Reads};
@@ -101,6 +104,8 @@ pub(super) struct Evaluation<'a> {
     pub(super) inputs: &'a LateInputs,
     pub(super) request: &'a LateInputRequest,
     pub(super) settings: &'a LateSettings,
+    pub(super) policy: &'a Policy,
+    pub(super) sandbox: &'a Sandbox,
     /// The ephemeral variables that are in memory.
     pub(super) variables: InputValues,
 }
@@ -115,17 +120,25 @@ struct Evaluator<'a> {
 
 impl Evaluation<'_> {
     pub(super) fn run(&self, reads: &mut Reads) -> Outcome {
-        on_large_stack(&self.inputs.limits, || self.evaluate(reads))?
+        let outcome = on_large_stack(&self.inputs.limits, || self.evaluate(reads))?;
+        outcome.map_err(|error| EvaluationError {
+            message: self.sandbox.mask(&error.message),
+            ..error
+        })
     }
 
     fn evaluate(&self, reads: &mut Reads) -> Outcome {
         let settings = self.settings;
         let (stack, files) = self.inputs.stacks.read(self.request.stack_id)?;
-        let host =
-            LocalHost::new(&settings.directory, Phase::Console).with_plan_time(settings.time);
+        let root = Path::new(&settings.directory);
+        let access = FileAccess::new(self.sandbox.clone(), &self.inputs.host_directory, &[root]);
+        let host = LocalHost::new(root, Phase::Console)
+            .with_access(access.clone())
+            .with_plan_time(settings.time);
         let (mut loader, mut errors) = (
             StoredLoader {
                 files: &files,
+                sandbox: self.sandbox,
                 settings,
             },
             Vec::new(),
@@ -135,7 +148,8 @@ impl Evaluation<'_> {
         let mut loaded = loaded.ok_or(errors)?;
         loaded.inputs.extend(self.variables.clone());
         let providers = LazyProviders {
-            plugins: Arc::new(self.plugins(&loaded.config)?),
+            plugins: Arc::new(self.plugins(&loaded.config, access)?),
+            policy: self.policy,
             reads: RefCell::new(reads),
             remote_states: &settings.remote_states,
             pins: self.request.provider.is_empty(),
@@ -154,9 +168,7 @@ impl Evaluation<'_> {
                 cwd: &settings.cwd,
             },
             objects: objects(&Stored::new(&stack), &providers)?,
-            lost_variables: given
-                .filter(|it| !self.variables.contains_key(it))
-                .collect(),
+            lost_variables: given.filter(|it| !loaded.inputs.contains_key(it)).collect(),
             options: Options {
                 variables: loaded.inputs,
                 ..Options::default()
@@ -168,19 +180,26 @@ impl Evaluation<'_> {
         }
     }
 
-    fn plugins(&self, config: &Config) -> Result<Plugins, Diagnostics> {
+    fn plugins(&self, config: &Config, files: FileAccess) -> Result<Plugins, EvaluationError> {
         // Only the member that planned the revision has the working directory.
-        let directory = Some(Path::new(&self.settings.directory)).filter(|it| it.is_dir());
+        let is_directory = |path: &&Path| files.metadata(path).is_ok_and(|it| it.is_dir());
+        let directory = Some(Path::new(&self.settings.directory)).filter(is_directory);
         let options = PluginOptions {
+            files,
+            ignores_lock_file: directory.is_none(),
             host_dir: self.inputs.host_directory.clone(),
             ..PluginOptions::for_directory(directory.unwrap_or(Path::new("/")))
         };
         let requirements = config.provider_requirements();
+        for provider in requirements.keys() {
+            let checked = self.policy.check_provider(&provider.to_string());
+            checked.map_err(EvaluationError::transient)?;
+        }
         let programs = requirements.keys().map(|provider| {
             let program = self.settings.programs.get(&provider.to_string());
             (provider.clone(), program.cloned())
         });
-        (self.inputs.pool).plugins(&requirements, &programs.collect(), &options)
+        Ok((self.inputs.pool).plugins(&requirements, &programs.collect(), &options)?)
     }
 }
 

@@ -14,6 +14,9 @@ use anneal_hcl_plan::{
 };
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value, json};
+use anneal_policy::Policy;
+
+use crate::namespace;
 
 /// How long the result of a data source is reused. The shortest common tokens, those of EKS, are
 /// valid for 15 minutes.
@@ -85,6 +88,7 @@ impl Reads {
 /// The providers of an evaluation. A plugin is configured only if a result cannot be reused.
 pub(super) struct LazyProviders<'a> {
     pub(super) plugins: Arc<Plugins>,
+    pub(super) policy: &'a Policy,
     pub(super) reads: RefCell<&'a mut Reads>,
     pub(super) remote_states: &'a BTreeMap<String, String>,
     /// Whether the evaluation is for a resource, and not for a provider.
@@ -98,6 +102,9 @@ impl LazyProviders<'_> {
             let text = self.remote_states.get(&request.address.to_string());
             let value = text.and_then(|text| json::decode_typed(text, &Type::Dynamic).ok());
             return Response::ok(value.unwrap_or_else(Value::dynamic));
+        }
+        if let Err(violation) = namespace::check_type(self.policy, &request.address.resource) {
+            return Response::error(violation.to_string(), String::new());
         }
         let mut reads = self.reads.borrow_mut();
         if let Some(value) = reads.reuse(request, self.pins) {

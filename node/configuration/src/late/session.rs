@@ -24,9 +24,20 @@ pub(super) struct Session {
     providers: BTreeMap<String, (Outcome, Instant)>,
     used: Option<Instant>,
     renewed: Option<Instant>,
+    /// The namespace's secrets at the time of the last evaluation.
+    secrets: BTreeMap<String, String>,
 }
 
 impl Session {
+    /// Forgets the credentials that were derived from other secrets.
+    pub(super) fn use_secrets(&mut self, secrets: &BTreeMap<String, String>) {
+        if self.secrets != *secrets {
+            self.secrets.clone_from(secrets);
+            self.providers.clear();
+            self.reads.expire_credentials();
+        }
+    }
+
     /// Evaluates the late arguments of a resource.
     pub(super) fn resource(&mut self, evaluate: impl FnOnce(&mut Reads) -> Outcome) -> Outcome {
         let outcome = evaluate(&mut self.reads);

@@ -21,6 +21,9 @@ pub(crate) struct LateSettings {
     pub(crate) member: u64,
     /// The names of the ephemeral variables that were set.
     pub(crate) variables: BTreeSet<String>,
+    /// The subset of `variables` that the namespace's secrets supply.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) secret_variables: BTreeSet<String>,
     /// The root module on the member's host.
     pub(crate) directory: String,
     pub(crate) cwd: String,

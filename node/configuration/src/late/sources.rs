@@ -3,13 +3,16 @@
 use anneal_definition::{Files, ParameterValues};
 use anneal_hcl_config::{InputSource, ModuleLoader, ModuleLocation, ModuleRequest, select_files};
 use anneal_hcl_syntax::{Diagnostic, Source};
+use anneal_provider::Sandbox;
 use serde_json::{Map, Value as Json};
 
 use super::LateSettings;
+use crate::namespace;
 
 pub(super) struct StoredLoader<'a> {
     pub(super) files: &'a Files,
     pub(super) settings: &'a LateSettings,
+    pub(super) sandbox: &'a Sandbox,
 }
 
 impl ModuleLoader for StoredLoader<'_> {
@@ -26,6 +29,12 @@ impl ModuleLoader for StoredLoader<'_> {
             Some(Source::new(path, text))
         });
         Ok(sources.collect())
+    }
+
+    /// A secret that was added after the plan must not replace a variable's default.
+    fn secret(&self, variable: &str) -> Option<&str> {
+        let was_planned = self.settings.secret_variables.contains(variable);
+        namespace::secret(self.sandbox, variable).filter(|_| was_planned)
     }
 
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {

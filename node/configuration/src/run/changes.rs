@@ -166,7 +166,10 @@ impl Run<'_> {
             None => (None, Some(apply_root.clone())),
             Some(_) if self.keeps_directory() => (pinned, session.stored.directory()),
             // A pin stays, because deleting an object may need the directory too.
-            Some((_, top)) if pinned.is_some() || pin::is_needed(config, plan, plan_root, top) => {
+            Some((_, top))
+                if pinned.is_some()
+                    || pin::is_needed(config, plan, &self.files, plan_root, top) =>
+            {
                 (Some(self.request.host.to_owned()), Some(apply_root.clone()))
             }
             Some(_) => (None, None),

@@ -23,6 +23,7 @@ impl Run<'_> {
         session: &Session<'_>,
         plan: &Plan,
         record: &Record,
+        ephemeral: &InputValues,
         changes: &mut Changes,
     ) -> Option<LateSettings> {
         let new = &mut changes.compiled.as_mut()?.parameters;
@@ -34,11 +35,13 @@ impl Run<'_> {
         let fresh = || blake3::keyed_hash(&record.seed(), b"late inputs").to_string();
         let modules = self.configuration.modules.iter().cloned();
         let programs = session.programs.iter();
+        let from_secrets = ephemeral.iter().filter(|(_, input)| input.is_from_secret);
         let settings = LateSettings {
             apply: unfinished.map_or_else(fresh, |earlier| earlier.apply),
             continues: !plan.deferred.is_empty(),
             member: self.late.map_or(0, LateInputs::member_id),
             variables: record.ephemeral_variables.iter().cloned().collect(),
+            secret_variables: from_secrets.map(|(name, _)| name.to_string()).collect(),
             directory: self.directory.apply_root.clone(),
             cwd: session.context.cwd.to_owned(),
             workspace: session.context.workspace.to_owned(),

@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
+use anneal_policy::Policy;
 use anneal_proto::v1;
-use anneal_provider::Values;
+use anneal_provider::{Sandbox, Values};
 use bytes::Bytes;
 
 use crate::submit::{OutputReader, SubmitError};
@@ -42,6 +43,8 @@ pub struct ConfigurationRequest<'a> {
     /// `None` without a cluster.
     pub output_reader: Option<&'a dyn OutputReader>,
     pub limits: &'a Limits,
+    pub policy: &'a Policy,
+    pub sandbox: &'a Sandbox,
 }
 
 /// The use of a plan.

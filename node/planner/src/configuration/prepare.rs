@@ -17,7 +17,9 @@ use super::{
         check_deletions_are_planned, check_unfinished_deletions_are_targeted, planned_actions,
     },
     declare::Declarer,
-    planning_host, stored,
+    planning_host,
+    stacks::isolation,
+    stored,
 };
 use crate::{
     preview::{DriftMonitor, check_removals},
@@ -77,6 +79,7 @@ impl ConfigurationSources<'_> {
             return Err(SubmitError::stack_changed());
         }
         let options = stack_options(header, base.as_ref())?;
+        let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
         let mut plan = self.planner.plan(&ConfigurationRequest {
             header,
             files: &received.files,
@@ -87,6 +90,8 @@ impl ConfigurationSources<'_> {
             stack: stack.as_ref(),
             output_reader: self.compiler.output_reader.as_deref(),
             limits: &self.compiler.limits,
+            policy: &policy,
+            sandbox: &sandbox,
         })?;
         plan.summary.base_revision = stack.as_ref().map_or(0, |stack| stack.revision);
         if plan.record.is_empty() {
@@ -111,7 +116,7 @@ impl ConfigurationSources<'_> {
         if let Some((current, _)) = stored {
             check_protection(current, &header.name, &plan, deletes_stack)?;
         }
-        let difference = self.difference(&mut plan, stored, options)?;
+        let difference = sandbox.sync_scope(|| self.difference(&mut plan, stored, options))?;
         let settings = header.configuration.as_ref();
         let is_targeted = settings.is_some_and(|it| !it.targets.is_empty());
         if let Some(stack) = stack.as_ref().filter(|_| is_targeted) {

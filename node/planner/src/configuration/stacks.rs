@@ -1,13 +1,16 @@
-//! Read access to the stored stacks of configurations, for the evaluation of late inputs.
+//! Read access to the stored stacks of configurations, for late inputs and working directories.
 
 use anneal_definition::{Files, ParameterValues};
-use anneal_statemachine::id::StackId;
+use anneal_policy::Policy;
+use anneal_provider::Sandbox;
+use anneal_resource::sandbox;
+use anneal_statemachine::{StateMachine, id::StackId, record::RecordKind};
 use anneal_store::replica::Replica;
 
 use super::{StoredStack, stored};
 use crate::submit::{
-    CurrentStack, StackReader as _, SubmitError, prepare::stored_parameters,
-    replica::current_stack, stored_head,
+    CurrentStack, StackReader, SubmitError, prepare::stored_parameters, replica::current_stack,
+    stored_head,
 };
 
 /// The stacks in a member's replica.
@@ -20,6 +23,35 @@ impl StoredStacks {
 
     pub fn member_id(&self) -> u64 {
         self.0.member_id()
+    }
+
+    pub fn reader(&self) -> &dyn StackReader {
+        &self.0
+    }
+
+    pub fn sandbox(&self, namespace: &str) -> Sandbox {
+        self.0.read(|state| sandbox::of_namespace(state, namespace))
+    }
+
+    pub fn namespaces_with_policy(&self) -> Vec<String> {
+        self.0.read(|state| {
+            let policies = state.records(RecordKind::Policy, None);
+            policies.map(|(key, _)| key.namespace.to_string()).collect()
+        })
+    }
+
+    /// Returns the policy and the sandbox of a stack's namespace.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack no longer exists.
+    pub fn isolation(&self, id: u64) -> Result<(Policy, Sandbox), SubmitError> {
+        self.0.read(|state| {
+            let stack = state
+                .stack(StackId(id))
+                .ok_or_else(SubmitError::stack_changed)?;
+            Ok(isolation(state, &stack.row.namespace))
+        })
     }
 
     /// Returns the id of a stack, if the stack exists.
@@ -58,4 +90,15 @@ impl StoredStacks {
         let id = StackId(id);
         (self.0).read(|state| Some(current_stack(id, state.stack(id)?.row)))
     }
+}
+
+pub(super) fn isolation(state: &StateMachine, namespace: &str) -> (Policy, Sandbox) {
+    let namespace = match namespace {
+        "" => "default",
+        named => named,
+    };
+    (
+        Policy::of(state, namespace),
+        sandbox::of_namespace(state, namespace),
+    )
 }

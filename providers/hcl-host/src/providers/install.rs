@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_provider::{Companion, default_host_dir};
+use anneal_terraform::FileAccess;
 use anneal_terraform::install::{
     Address, Constraint, Error, ProviderSources, Requirement, SelectedProvider, resolve,
 };
@@ -35,6 +36,10 @@ pub struct PluginOptions {
     pub parallelism: usize,
     /// Whether [`init`] must leave the lock file unchanged. Every provider then needs an entry.
     pub read_only_lock_file: bool,
+    /// Whether `directory` is only a substitute for a root module on another host.
+    pub ignores_lock_file: bool,
+    /// The access to the lock file, and the sandbox of the plugins.
+    pub files: FileAccess,
 }
 
 impl PluginOptions {
@@ -47,6 +52,8 @@ impl PluginOptions {
             variables: std::env::vars_os().collect(),
             parallelism: PARALLELISM,
             read_only_lock_file: false,
+            ignores_lock_file: false,
+            files: FileAccess::default(),
         }
     }
 
@@ -174,12 +181,20 @@ impl Installer {
         let sources = sources.map_err(|error| {
             vec![Diagnostic::error("invalid CLI configuration").with_detail(explain(&error))]
         })?;
-        let all = (sources.clone())
-            .with_folder(options.directory.join("terraform.d/plugins"))
-            .with_folder(options.data_dir().join("providers"));
+        let mut all = sources.clone();
+        // An uploaded program could pose as an allowed provider, and would be installed for all
+        // namespaces.
+        if !options.files.sandbox().has_policy() {
+            all = all
+                .with_folder(options.directory.join("terraform.d/plugins"))
+                .with_folder(options.data_dir().join("providers"));
+        }
         Ok(Self {
             sources: Sources { host: sources, all },
-            lock_file: LockFile::read(&options.directory)?,
+            lock_file: match options.ignores_lock_file {
+                true => LockFile::default(),
+                false => LockFile::read(&options.files, &options.directory)?,
+            },
         })
     }
 

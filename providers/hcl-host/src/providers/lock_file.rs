@@ -10,6 +10,7 @@ use std::path::Path;
 use anneal_hcl_syntax::{
     Block, Diagnostic, Diagnostics, Expr, MAX_SOURCE_BYTES, Source, has_errors, parse_native, quote,
 };
+use anneal_terraform::FileAccess;
 use anneal_terraform::install::{Address, LockedVersion};
 
 /// The name of the dependency lock file in the root module.
@@ -31,8 +32,8 @@ pub(super) struct LockEntry {
 
 impl LockFile {
     /// Reads the lock file in `directory`. A missing file has no entries.
-    pub(super) fn read(directory: &Path) -> Result<Self, Diagnostics> {
-        match read_text(directory) {
+    pub(super) fn read(files: &FileAccess, directory: &Path) -> Result<Self, Diagnostics> {
+        match read_lock_file(files, directory) {
             Ok(text) => Self::parse(&Source::new(LOCK_FILE, text)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(vec![file_error("read", &error)]),
@@ -63,7 +64,7 @@ impl LockFile {
 
     /// Replaces the lock file atomically. The leading comment of an existing file is kept.
     pub(super) fn write(&self, directory: &Path) -> Result<(), Diagnostic> {
-        let existing = read_text(directory).unwrap_or_default();
+        let existing = read_lock_file(&FileAccess::default(), directory).unwrap_or_default();
         let comment = existing
             .split_inclusive('\n')
             .take_while(|line| line.starts_with('#'));
@@ -111,9 +112,10 @@ impl fmt::Display for LockFile {
     }
 }
 
-/// Reads a little more than the parser accepts, so that the parser rejects an oversized file.
-fn read_text(directory: &Path) -> io::Result<String> {
-    let file = std::fs::File::open(directory.join(LOCK_FILE))?;
+/// Returns the text of the lock file in `directory`. Reads a little more than the parser accepts,
+/// so that the parser rejects an oversized file.
+pub fn read_lock_file(files: &FileAccess, directory: &Path) -> io::Result<String> {
+    let file = files.open(&directory.join(LOCK_FILE))?;
     let mut text = String::new();
     file.take(MAX_SOURCE_BYTES as u64 + 1)
         .read_to_string(&mut text)?;

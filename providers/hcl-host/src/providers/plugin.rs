@@ -7,7 +7,7 @@ use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value};
 use anneal_terraform::install::{ProviderPackage, Requirement, SelectedProvider, resolve};
 use anneal_terraform::wire::Empty;
-use anneal_terraform::{ChildPlugin, SchemaCache, SchemaKind};
+use anneal_terraform::{ChildPlugin, SchemaCache, SchemaKind, schema_key};
 use tokio::sync::OnceCell;
 
 use super::install::{PluginOptions, Sources, explain};
@@ -58,12 +58,12 @@ impl Plugin {
     pub(super) async fn schemas(&self) -> Result<Arc<Schemas>, String> {
         let load = async || {
             let (host_dir, package) = (&self.options.host_dir, self.package().await?);
-            if let Some(cache) = SchemaCache::open(host_dir, &package.sha256) {
+            let key = schema_key(self.options.files.sandbox(), &package.sha256);
+            if let Some(cache) = SchemaCache::open(host_dir, &key) {
                 return Ok(Arc::new(Schemas::new(cache)));
             }
             let session = self.first().await?;
-            let cache =
-                SchemaCache::fetch(session.process.client(), host_dir, &package.sha256).await;
+            let cache = SchemaCache::fetch(session.process.client(), host_dir, &key).await;
             let cache =
                 cache.map_err(|error| format!("provider {}: {error}", self.requirement.source))?;
             let _ = session.has_sent_schemas.set(());
@@ -120,14 +120,18 @@ impl Plugin {
         let origin = Origin::new(&package.sha256, &self.options)?;
         let session = match self.processes.take(&origin, config) {
             Some(session) => session,
-            None => Arc::new(Session::new(self.start(package).await?, origin)),
+            None => Arc::new(Session::new(self.start(package, &origin).await?, origin)),
         };
         lock(&self.started).push(Arc::clone(&session));
         Ok(session)
     }
 
-    async fn start(&self, package: Arc<ProviderPackage>) -> Result<ChildPlugin, String> {
-        let options = self.options.clone();
+    async fn start(
+        &self,
+        package: Arc<ProviderPackage>,
+        origin: &Origin,
+    ) -> Result<ChildPlugin, String> {
+        let (options, sandbox) = (self.options.clone(), origin.sandbox.clone());
         let name = self.requirement.source.to_string();
         // A separate task runs on the runtime's worker thread, which outlives the calling thread.
         let process = tokio::spawn(async move {
@@ -136,7 +140,14 @@ impl Plugin {
                 directory,
                 ..
             } = &options;
-            ChildPlugin::start(companion, &name, &package.program, directory).await
+            ChildPlugin::start(
+                companion,
+                &name,
+                &package.program,
+                directory,
+                sandbox.as_ref(),
+            )
+            .await
         });
         let process = process.await.map_err(|error| error.to_string())?;
         process.map_err(|error| error.to_string())

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
+use anneal_terraform::PluginSandbox;
 use futures_util::future::join_all;
 use tokio::runtime::Runtime;
 
@@ -84,17 +85,22 @@ pub(super) struct Origin {
     /// The device and inode of the working directory, which may be recreated under the same path.
     directory: (u64, u64),
     variables: BTreeMap<OsString, OsString>,
+    pub(super) sandbox: Option<PluginSandbox>,
 }
 
 impl Origin {
     pub(super) fn new(sha256: &str, options: &PluginOptions) -> Result<Self, String> {
         let path = &options.directory;
-        let directory = std::fs::metadata(path)
+        let sandbox = options.files.sandbox();
+        let directory = sandbox
+            .as_user(|| std::fs::metadata(path))
+            .map_err(|failure| failure.message)?
             .map_err(|error| format!("cannot use the directory {}: {error}", path.display()))?;
         Ok(Self {
             sha256: sha256.to_owned(),
             directory: (directory.dev(), directory.ino()),
             variables: options.variables.clone(),
+            sandbox: PluginSandbox::of(sandbox).map_err(|failure| failure.message)?,
         })
     }
 }

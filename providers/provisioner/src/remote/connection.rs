@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anneal_provider::Sandbox;
 use russh::keys::{PublicKey, decode_secret_key};
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};
@@ -104,7 +105,8 @@ impl Connection {
                 .map_err(|_| format!("`{prefix}private_key` is not an unencrypted private key"))?,
             host_key: (host_key.transpose())
                 .map_err(|_| format!("`{prefix}host_key` is not an OpenSSH public key"))?,
-            use_agent: self.agent.unwrap_or(true),
+            // The agent holds the member's keys.
+            use_agent: self.agent.unwrap_or(true) && Sandbox::current().inherits_environment(),
         })
     }
 }

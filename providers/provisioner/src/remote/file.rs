@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anneal_terraform::FileAccess;
 use serde::Deserialize;
 use tokio::fs;
 use tokio::io::AsyncRead;
@@ -25,6 +26,7 @@ impl FileCopy {
     pub(super) async fn run(
         self,
         connection: &Connection,
+        files: &FileAccess,
         directory: &Path,
         transcript: &mut Transcript,
     ) -> Result<(), String> {
@@ -37,11 +39,11 @@ impl FileCopy {
             }
             _ => return Err("set exactly one of `source` and `content`".to_owned()),
         };
-        let path = match (source.strip_prefix("~/"), std::env::home_dir()) {
+        let path = match (source.strip_prefix("~/"), files.home()) {
             (Some(rest), Some(home)) => home.join(rest),
             _ => directory.join(&source),
         };
-        let metadata = fs::metadata(&path).await.map_err(unreadable(&path))?;
+        let metadata = files.metadata(&path).map_err(unreadable(&path))?;
         // As with rsync, a trailing slash copies the contents instead of the directory itself.
         let is_nested = (metadata.is_dir() && !source.ends_with('/') && !source.ends_with("/."))
             || (!metadata.is_dir() && destination.ends_with('/'));
@@ -49,32 +51,42 @@ impl FileCopy {
             Some(name) => format!("{destination}/{}", name.display()),
             None => destination,
         };
-        copy(&connection.open().await?, path, destination, transcript).await
+        copy(
+            &connection.open().await?,
+            files,
+            path,
+            destination,
+            transcript,
+        )
+        .await
     }
 }
 
 /// Copies a file or a directory tree. Symbolic links are followed, up to the limit of the kernel.
 async fn copy(
     session: &Session,
+    files: &FileAccess,
     source: PathBuf,
     destination: String,
     transcript: &mut Transcript,
 ) -> Result<(), String> {
     let mut pending = vec![(source, destination)];
     while let Some((source, destination)) = pending.pop() {
-        let metadata = fs::metadata(&source).await.map_err(unreadable(&source))?;
+        let metadata = files.metadata(&source).map_err(unreadable(&source))?;
         if metadata.is_file() {
-            let file = fs::File::open(&source).await.map_err(unreadable(&source))?;
-            write(session, &destination, file, transcript).await?;
+            let file = files.open(&source).map_err(unreadable(&source))?;
+            write(session, &destination, fs::File::from(file), transcript).await?;
             continue;
         }
-        let mut entries = fs::read_dir(&source).await.map_err(unreadable(&source))?;
+        let entries = files.list(&source).map_err(unreadable(&source))?;
         let command = format!("mkdir -p {}", quote(&destination));
         let created = session.pipe(&command, &[][..], transcript).await;
         created.map_err(|error| format!("the creation of {destination} {error}"))?;
-        while let Some(entry) = entries.next_entry().await.map_err(unreadable(&source))? {
-            let name = entry.file_name();
-            pending.push((entry.path(), format!("{destination}/{}", name.display())));
+        for (name, _) in entries {
+            pending.push((
+                source.join(&name),
+                format!("{destination}/{}", name.display()),
+            ));
         }
     }
     Ok(())

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anneal_provider::{
     AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
-    LookUpRequest, Observed, Plan, PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema,
-    Values,
+    LookUpRequest, Observed, Plan, PlanRequest, PropertyPath, Provider, ReadRequest, Sandbox,
+    TypeSchema, Values,
 };
 use async_trait::async_trait;
 
@@ -34,6 +34,8 @@ pub(crate) struct PluginTypes {
     program: Arc<InstalledPlugin>,
     schemas: Vec<TypeSchema>,
     types: Vec<Arc<Schema>>,
+    /// The sandbox in which `program` was loaded, and whose validation results `program` caches.
+    sandbox: Sandbox,
 }
 
 impl PluginTypes {
@@ -56,6 +58,7 @@ impl PluginTypes {
             program,
             schemas,
             types,
+            sandbox: Sandbox::current(),
         })
     }
 
@@ -78,7 +81,7 @@ impl PluginTypes {
             client_capabilities: Some(CLIENT_CAPABILITIES),
         };
         let sessions = &self.hosted.sessions;
-        let place = CallEnvironment::for_preview();
+        let place = self.sandbox.sync_scope(CallEnvironment::for_preview);
         let client = sessions.unconfigured(&place, &self.program).await?;
         let response = match is_data_source {
             true => client.validate_data_source(&request).await,
@@ -94,10 +97,12 @@ impl PluginTypes {
                 .as_ref()
                 .map(property_path)
                 .unwrap_or_default(),
-            message: format_diagnostic(&crate::wire::Diagnostic {
-                attribute: None,
-                ..diagnostic.clone()
-            }),
+            message: self
+                .sandbox
+                .mask(&format_diagnostic(&crate::wire::Diagnostic {
+                    attribute: None,
+                    ..diagnostic.clone()
+                })),
         });
         Ok(problems.collect())
     }
@@ -175,6 +180,7 @@ impl Provider for PluginTypes {
             Err(failure) => {
                 // Skipping is safe, because the properties are validated again before any change is
                 // applied.
+                let failure = self.sandbox.mask(&failure.message);
                 tracing::warn!(type_name, %failure, "skipping validation: the provider is unavailable");
                 Vec::new()
             }

@@ -38,6 +38,9 @@ pub(crate) struct PluginSpec {
     /// The plugin's working directory. If `None`, the plugin runs in `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) directory: Option<PathBuf>,
+    /// Whether the plugin must not start without [`StartRequest::sandbox`].
+    #[serde(default)]
+    pub(crate) is_sandboxed: bool,
 }
 
 /// Asks the supervisor to start the plugin if it is not already running.
@@ -46,6 +49,9 @@ pub(crate) struct StartRequest {
     /// The JSON-encoded key for encrypting stored responses. Empty if the engine has no key.
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) write_key: Bytes,
+    /// The JSON-encoded user and secrets of the namespace. Empty if the plugin has no sandbox.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) sandbox: Bytes,
 }
 
 #[derive(Clone, PartialEq, Message)]

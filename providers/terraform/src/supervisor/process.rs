@@ -11,10 +11,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use anneal_provider::ProcessSandbox;
 use bytes::Bytes;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdout};
 use tokio::sync::{Notify, watch};
 use tonic::client::Grpc;
@@ -25,8 +26,9 @@ use tonic_prost::ProstCodec;
 
 use super::message::PluginSpec;
 use super::output::PluginOutput;
+use super::sandboxed::{self, SOCKET_DIR_VARIABLE};
 use super::start_error::{StartError, StartProblem};
-use crate::connection::{call, collect, connect};
+use crate::connection::{call, collect, connect_to_user};
 use crate::supervisor::START_SUBCOMMAND;
 use crate::wire::{Empty, StdioData};
 
@@ -36,7 +38,7 @@ const MAGIC_COOKIE: (&str, &str) = (
     "TF_PLUGIN_MAGIC_COOKIE",
     "d602bf8f470bc67ca7faa0386276bbdd4330efaf76d1a219cb4d6991ca9872b2",
 );
-const VERSIONS: &str = "5,6";
+const VERSIONS: (&str, &str) = ("PLUGIN_PROTOCOL_VERSIONS", "5,6");
 /// Environment variables that are removed because they would change the plugin's transport or
 /// handshake.
 const REMOVED_VARIABLES: [&str; 4] = [
@@ -51,6 +53,8 @@ const LOG_LEVEL: &str = "warn";
 /// Prefix of the line printed instead of a handshake when the plugin cannot be executed. The errno
 /// follows.
 const EXEC_FAILED_PREFIX: &str = "anneal-not-run|";
+/// Prefix of the line printed instead of a handshake when the sandbox fails. The reason follows.
+const SANDBOX_FAILED_PREFIX: &str = "anneal-no-sandbox|";
 /// Maximum length of the handshake line, with room for a certificate.
 const HANDSHAKE_MAX_BYTES: u64 = 16 * 1024;
 /// Maximum number of characters of an invalid handshake quoted in a message.
@@ -68,7 +72,16 @@ const ELF_MACHINE: Range<usize> = 18..20;
 /// Replaces this process with the plugin. The plugin is killed when its supervisor exits, because
 /// no other process could read its responses.
 pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
-    let [supervisor, executable] = arguments else {
+    let (supervisor, executable, command) = match arguments {
+        [supervisor, executable] => (supervisor, executable, Ok(Command::new(executable))),
+        [supervisor, executable, directory] => {
+            let command = sandboxed_command(executable.as_ref(), directory.as_ref());
+            (supervisor, executable, command)
+        }
+        _ => return ExitCode::FAILURE,
+    };
+    let Ok(mut command) = command.inspect_err(|error| println!("{SANDBOX_FAILED_PREFIX}{error}"))
+    else {
         return ExitCode::FAILURE;
     };
     let supervisor = supervisor
@@ -87,7 +100,7 @@ pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
     }
     let mut tries = BUSY_TRIES;
     let error = loop {
-        let error = Command::new(executable).exec();
+        let error = command.exec();
         tries -= 1;
         if error.raw_os_error() != Some(Errno::TXTBSY.raw_os_error()) || tries == 0 {
             break error;
@@ -99,6 +112,19 @@ pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
         error.raw_os_error().unwrap_or_default()
     );
     ExitCode::FAILURE
+}
+
+/// Enters the sandbox, and restores the variables of the plugin protocol that [`command`] has set.
+fn sandboxed_command(executable: &Path, directory: &Path) -> io::Result<Command> {
+    let mut command = sandboxed::enter(executable, directory)?;
+    let names = [MAGIC_COOKIE.0, VERSIONS.0, SOCKET_DIR_VARIABLE].map(String::from);
+    for name in log_level_variables(executable).chain(names) {
+        command.envs(std::env::var_os(&name).map(|value| (name, value)));
+    }
+    for name in REMOVED_VARIABLES {
+        command.env_remove(name);
+    }
+    Ok(command)
 }
 
 /// Returns `true` if the file is neither a script nor an ELF executable for this architecture.
@@ -128,14 +154,24 @@ pub(crate) struct PluginProcess {
 impl PluginProcess {
     /// Starts a plugin that listens in the directory `sockets`. The path must be valid in both this
     /// process and the plugin.
-    pub(super) async fn start(spec: &PluginSpec, sockets: &Path) -> Result<Self, StartError> {
-        Self::spawn(spec, command(Path::new("/proc/self/exe"), spec, sockets)).await
+    pub(super) async fn start(
+        spec: &PluginSpec,
+        sockets: &Path,
+        sandbox: Option<&ProcessSandbox>,
+    ) -> Result<Self, StartError> {
+        Self::spawn(
+            spec,
+            command(Path::new("/proc/self/exe"), spec, sockets),
+            sandbox,
+        )
+        .await
     }
 
     /// Runs a [`command`] and completes the handshake.
     pub(crate) async fn spawn(
         spec: &PluginSpec,
         mut command: tokio::process::Command,
+        sandbox: Option<&ProcessSandbox>,
     ) -> Result<Self, StartError> {
         let name = &spec.name;
         let spawn_error = |error: io::Error| {
@@ -143,6 +179,12 @@ impl PluginProcess {
             StartError::new(StartProblem::Supervisor, message)
         };
         let mut child = command.spawn().map_err(spawn_error)?;
+        if let Some(mut stdin) = child.stdin.take() {
+            let settings = serde_json::to_vec(&sandbox).unwrap_or_default();
+            // The child reports missing or incomplete settings instead of a handshake.
+            tokio::spawn(async move { stdin.write_all(&settings).await });
+        }
+        let uid = sandbox.and_then(|it| Some(it.user.as_ref()?.uid));
         let printed = PluginOutput::default();
         if let Some(stderr) = child.stderr.take() {
             tokio::spawn(capture_pipe(stderr, printed.clone()));
@@ -151,7 +193,7 @@ impl PluginProcess {
         let child = MonitoredChild::new(child);
         let connected = tokio::time::timeout(
             spec.start,
-            connect_after_handshake(spec, stdout, &child, &printed),
+            connect_after_handshake(spec, uid, stdout, &child, &printed),
         );
         let connected = connected.await.unwrap_or_else(|_| {
             let message = format!(
@@ -257,8 +299,8 @@ pub(crate) fn command(
         .arg(std::process::id().to_string())
         .arg(&spec.executable)
         .env(MAGIC_COOKIE.0, MAGIC_COOKIE.1)
-        .env("PLUGIN_PROTOCOL_VERSIONS", VERSIONS)
-        .env("PLUGIN_UNIX_SOCKET_DIR", sockets)
+        .env(VERSIONS.0, VERSIONS.1)
+        .env(SOCKET_DIR_VARIABLE, sockets)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
@@ -270,7 +312,11 @@ pub(crate) fn command(
             command.env(name, LOG_LEVEL);
         }
     }
-    if let Some(directory) = &spec.directory {
+    if spec.is_sandboxed {
+        // Only the namespace's user may resolve the path, which can contain that user's links.
+        let directory = spec.directory.as_deref().unwrap_or(Path::new("/"));
+        command.arg(directory).stdin(Stdio::piped());
+    } else if let Some(directory) = &spec.directory {
         command.current_dir(directory).env("PWD", directory);
     }
     command
@@ -288,6 +334,7 @@ fn log_level_variables(executable: &Path) -> impl Iterator<Item = String> {
 /// Reads the plugin's handshake line and connects to the advertised socket.
 async fn connect_after_handshake(
     spec: &PluginSpec,
+    uid: Option<u32>,
     stdout: ChildStdout,
     child: &MonitoredChild,
     printed: &PluginOutput,
@@ -302,6 +349,10 @@ async fn connect_after_handshake(
     if let Some(errno) = line.strip_prefix(EXEC_FAILED_PREFIX) {
         let errno = errno.parse().unwrap_or_default();
         return Err(StartError::exec_failed(name, &spec.executable, errno));
+    }
+    if let Some(reason) = line.strip_prefix(SANDBOX_FAILED_PREFIX) {
+        let message = format!("provider {name}: cannot isolate the plugin: {reason}");
+        return Err(StartError::new(StartProblem::Supervisor, message));
     }
     if line.is_empty() {
         let exit = child.wait().await;
@@ -322,7 +373,7 @@ async fn connect_after_handshake(
         );
         StartError::new(StartProblem::Crashed, message)
     };
-    let channel = connect(Path::new(socket)).await;
+    let channel = connect_to_user(Path::new(socket), uid).await;
     let channel = channel.map_err(|error| broken(error.to_string()))?;
     tokio::spawn(capture_grpc_stdio(channel.clone(), printed.clone()));
     Ok((version, channel))

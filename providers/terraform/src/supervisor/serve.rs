@@ -6,10 +6,11 @@ use std::fs;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use anneal_provider::ProcessSandbox;
 use bytes::Bytes;
 use prost::Message;
 use tokio::net::UnixListener;
@@ -91,6 +92,7 @@ pub(super) async fn serve(
         sockets: ShortPath::to(&place.provider(), true)?,
         calls: CallStore::open(place.clone())?,
         spec,
+        sandbox: OnceLock::new(),
         process: Mutex::default(),
         retiring: Arc::new(Semaphore::new(RETIRING_MAX)),
         configured: Mutex::default(),
@@ -145,6 +147,8 @@ struct AcceptedConfig {
 
 struct Supervisor {
     spec: PluginSpec,
+    /// Set by the first engine. An engine with another sandbox uses another supervisor.
+    sandbox: OnceLock<ProcessSandbox>,
     /// The directory in which the plugin creates its socket.
     sockets: ShortPath,
     /// The plugin process that receives new calls.
@@ -187,7 +191,8 @@ impl Supervisor {
 
     /// Starts a plugin process and replays the configuration that the previous process accepted.
     async fn start_plugin(&self) -> Result<Arc<Plugin>, StartError> {
-        let process = PluginProcess::start(&self.spec, &self.sockets.path).await?;
+        let process =
+            PluginProcess::start(&self.spec, &self.sockets.path, self.sandbox.get()).await?;
         if let Some(configured) = &*self.configured.lock().await {
             let request = configured.request.clone();
             let answer = process.call(&configured.path, request).await;
@@ -336,6 +341,10 @@ impl Supervisor {
                 Status::invalid_argument(format!("cannot parse the encryption key: {error}"))
             })?),
         };
+        // Without valid settings, a sandboxed plugin fails to start.
+        if let Ok(sandbox) = serde_json::from_slice(&request.sandbox) {
+            self.sandbox.get_or_init(|| sandbox);
+        }
         if write_key.is_some() {
             self.calls.seal_with(write_key);
         }

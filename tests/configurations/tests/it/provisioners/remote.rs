@@ -7,7 +7,7 @@ use std::process::Command;
 use std::thread;
 
 use anneal_test_configurations::Project;
-use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, wait_for_path};
+use anneal_test_support::{Daemon, Launch, MemberProcess, TEST_TIMEOUT, eventually, wait_for_path};
 
 use super::events;
 
@@ -172,8 +172,8 @@ fn remote_errors_name_their_cause() {
 }
 
 #[test]
-fn agent_logs_in_through_a_bastion() {
-    let project = project(
+fn agent_logs_in_through_a_bastion_unless_host_access_is_denied() {
+    let mut project = project(
         r#"
   provisioner "remote-exec" {
     inline = ["touch ${local.remote}/done"]
@@ -205,6 +205,18 @@ fn agent_logs_in_through_a_bastion() {
             .count(),
         2
     );
+
+    let mut variables = project.variables();
+    variables.push(("SSH_AUTH_SOCK".into(), socket.display().to_string()));
+    let member = MemberProcess::start(Launch {
+        variables,
+        ..Launch::new(project.path("../member"))
+    });
+    project.member.insert(member).wait_until_serving();
+    project.ok(&["namespace", "set", "default", "--host-access=deny"]);
+    project.edit("bastion_host ", "timeout = \"3s\"\nbastion_host ");
+    let error = project.fails(&["apply", "--yes", "--start-empty"]);
+    assert!(error.contains("rejected the credentials"), "{error}");
 }
 
 #[test]

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use anneal_provider::Seals;
+use anneal_provider::{Sandbox, SandboxSettings, Seals};
 use anneal_seal::Master;
 use anneal_terraform::wire::{ApplyResourceChangeResponse, ReadResourceRequest};
-use anneal_terraform::{CallError, Client, Outcome};
+use anneal_terraform::{CallError, Client, Outcome, PluginSandbox};
 use anneal_test_support::eventually_async;
 use serde_json::{Value as Json, json};
 
@@ -38,6 +38,37 @@ fn expect_lost(result: Result<ApplyResourceChangeResponse, CallError>) -> String
         }) => message,
         other => panic!("expected a lost call, got {other:?}"),
     }
+}
+
+#[tokio::test]
+async fn namespace_gets_its_own_process_and_finds_calls_from_before_its_isolation() {
+    let fixture = PluginFixture::new().await;
+    let (provider, file) = (fixture.provider(&[]), fixture.file("hold"));
+    let shared = fixture.connect(&fixture.host(), &provider).await;
+    let codec = SchemaCodec::fetch(&shared).await;
+    let creation = codec.plan_create(&shared, &blocked_config(&file)).await;
+    let caller = shared.clone();
+    let call = tokio::spawn(async move { caller.apply("key", &creation).await });
+    wait_until_running(&shared, "key").await;
+
+    let mut clients = Vec::new();
+    for namespace in ["red", "blue", "red"] {
+        let mut settings = SandboxSettings::default();
+        settings.namespace = namespace.to_owned();
+        let sandbox = PluginSandbox::of(&Sandbox::new(settings)).unwrap();
+        clients.push(
+            fixture
+                .connect(&fixture.host().in_sandbox(sandbox), &provider)
+                .await,
+        );
+    }
+    assert_eq!(fixture.supervisors().len(), 3);
+    assert_eq!(clients[0].outcome("key").await, Ok(Outcome::Runs));
+    fs::remove_file(&file).unwrap();
+    let expected = Outcome::Answered(Ok(call.await.unwrap().unwrap()));
+    assert_eq!(clients[0].wait_for_outcome("key").await, Ok(expected));
+    drop((shared, clients));
+    fixture.finish().await;
 }
 
 #[tokio::test]

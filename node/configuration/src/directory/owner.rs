@@ -1,0 +1,75 @@
+//! Gives the copies of a stack's files to the Unix user of the stack's namespace.
+//!
+//! The user owns each copy, but none of the directories above. The member reads and writes a copy
+//! only with the user's permissions, so a symbolic link in the copy gains the user nothing.
+
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
+use std::path::Path;
+
+use anneal_provider::Sandbox;
+use rustix::fs::{AtFlags, Gid, Mode, OFlags, ResolveFlags, Uid, chownat, openat2};
+use rustix::io::Errno;
+
+use super::tree;
+
+const PRIVATE: u32 = 0o700;
+/// Lets all users pass through a directory without listing it.
+const TRAVERSABLE: u32 = 0o711;
+
+/// Runs `work` with the permissions of the sandbox's user.
+pub(super) fn run_as<T>(sandbox: &Sandbox, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    sandbox.as_user(work).map_err(io::Error::other)?
+}
+
+/// Creates the top directory of a copy if necessary, and assigns the copy.
+pub(super) fn create(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(PRIVATE)
+        .create(top)?;
+    assign(top, sandbox)
+}
+
+/// Lets the sandbox's user pass through `path` and its ancestors, `levels` directories in total.
+pub(super) fn allow_passage(path: &Path, levels: usize, sandbox: &Sandbox) -> io::Result<()> {
+    for directory in path.ancestors().take(levels).filter(|_| sandbox.has_user()) {
+        if fs::metadata(directory)?.mode() & 0o777 != TRAVERSABLE {
+            fs::set_permissions(directory, Permissions::from_mode(TRAVERSABLE))?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives a copy to the sandbox's user, or back to the member. The top directory changes last, so an
+/// interrupted transfer is resumed.
+pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
+    let Some(directory) = tree::if_exists(File::open(top))? else {
+        return Ok(());
+    };
+    let member = fs::metadata(top.parent().unwrap_or(top))?;
+    let user = sandbox.user().map_err(io::Error::other)?;
+    let (uid, gid) = user.map_or((member.uid(), member.gid()), |it| (it.uid, it.gid));
+    let previous = directory.metadata()?.uid();
+    if previous == uid {
+        return Ok(());
+    }
+    directory.set_permissions(Permissions::from_mode(PRIVATE))?;
+    let (uid, gid) = (Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
+    for path in tree::scan(top)?.into_keys().chain([".".into()]) {
+        // The previous owner may still be replacing entries with links.
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
+        let entry = match openat2(&directory, &path, flags, Mode::empty(), resolve) {
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::XDEV) => continue,
+            opened => File::from(opened?),
+        };
+        let metadata = entry.metadata()?;
+        // A file with several hard links may also exist outside the copy.
+        if metadata.uid() == previous && (metadata.is_dir() || metadata.nlink() == 1) {
+            chownat(&entry, "", uid, gid, AtFlags::EMPTY_PATH)?;
+        }
+    }
+    Ok(())
+}

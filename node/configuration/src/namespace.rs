@@ -1,0 +1,83 @@
+//! Applies the policy and the secrets of a namespace to a configuration.
+
+use anneal_hcl_config::address::{ResourceAddress, ResourceMode};
+use anneal_hcl_config::{Config, Provisioner, ProvisionerWhen};
+use anneal_hcl_plan::State;
+use anneal_hcl_syntax::{Diagnostic, Span};
+use anneal_policy::{Policy, Violation};
+use anneal_provider::Sandbox;
+
+/// Returns the secret that supplies a root variable.
+pub(crate) fn secret<'a>(sandbox: &'a Sandbox, variable: &str) -> Option<&'a str> {
+    let secret = sandbox.secrets().get(&format!("TF_VAR_{variable}"));
+    secret.map(String::as_str)
+}
+
+/// Masks the secrets that a provider has quoted.
+pub(crate) fn mask(sandbox: &Sandbox, diagnostics: &mut [Diagnostic]) {
+    for diagnostic in diagnostics {
+        diagnostic.summary = sandbox.mask(&diagnostic.summary).into();
+        diagnostic.detail = sandbox.mask(&diagnostic.detail).into();
+    }
+}
+
+/// Checks the providers, types and provisioners of all modules. Blocks without instances count too,
+/// because expanding a block may already need a plugin.
+pub(crate) fn check_config(
+    policy: &Policy,
+    config: &Config,
+    is_destroy: bool,
+) -> Result<(), Violation> {
+    if !policy.has_allow_lists() {
+        return Ok(());
+    }
+    for provider in config.provider_requirements().keys() {
+        policy.check_provider(&provider.to_string())?;
+    }
+    let may_run = |it: &&Provisioner| !is_destroy || it.when == ProvisionerWhen::Destroy;
+    for module in config.modules().map(|node| &node.module) {
+        for block in module.resources.values() {
+            check_type(policy, &block.address).map_err(at(&block.span))?;
+        }
+        let declared = module.resources.values().flat_map(|it| &it.provisioners);
+        let removed = module.removed.iter().flat_map(|it| &it.provisioners);
+        for block in declared.chain(removed).filter(may_run) {
+            policy
+                .check_provisioner(&block.type_name)
+                .map_err(at(&block.span))?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks the objects that a plan refreshes, whether or not the configuration still declares them.
+pub(crate) fn check_state(policy: &Policy, state: &State) -> Result<(), Violation> {
+    if !policy.has_allow_lists() {
+        return Ok(());
+    }
+    for (address, object) in &state.resources {
+        let in_object = |it: Violation| it.in_object(&address.to_string());
+        let provider = object.provider.config.provider.to_string();
+        policy.check_provider(&provider).map_err(in_object)?;
+        if address.resource.mode == ResourceMode::Managed {
+            check_type(policy, &address.resource).map_err(in_object)?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn check_type(policy: &Policy, address: &ResourceAddress) -> Result<(), Violation> {
+    let prefix = match address.mode {
+        ResourceMode::Managed => "",
+        ResourceMode::Data => "data.",
+        ResourceMode::Ephemeral => "ephemeral.",
+    };
+    policy.check_type(&format!("{prefix}{}", address.type_name))
+}
+
+fn at(span: &Span) -> impl Fn(Violation) -> Violation {
+    move |mut violation| {
+        violation.subject = format!("{} at {span}", violation.subject);
+        violation
+    }
+}

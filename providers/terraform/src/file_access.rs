@@ -1,0 +1,195 @@
+//! Reads the files that a configuration names, within the limits of its namespace.
+
+use std::ffi::OsString;
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind};
+use std::os::fd::{AsFd as _, AsRawFd as _};
+use std::path::{Component, Path, PathBuf};
+
+use anneal_provider::Sandbox;
+use rustix::fs::{CWD, Mode, OFlags, PROC_SUPER_MAGIC, ResolveFlags, fstatfs, openat2};
+use rustix::io::Errno;
+
+/// The subdirectory of the host directory that holds the working directories of stacks.
+pub const CONFIGURATIONS_DIR: &str = "configurations";
+/// The depth of a working directory in [`CONFIGURATIONS_DIR`]: `CLUSTER/NAMESPACE/STACK/apply`.
+const WORKING_DIRECTORY_DEPTH: usize = 4;
+/// Attempts to resolve a path with `..`, which any concurrent rename on the host can interrupt.
+const RESOLVE_TRIES: usize = 32;
+/// Maximum length of a name that is used as a directory name without change, in bytes.
+const MAX_PLAIN_NAME_BYTES: usize = 100;
+
+/// Returns the name of the directory for a cluster, a namespace or a stack.
+pub fn directory_name(name: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
+    match (1..=MAX_PLAIN_NAME_BYTES).contains(&name.len()) && name.chars().all(is_plain) {
+        true => name.to_owned(),
+        false => format!("+{}", &blake3::hash(name.as_bytes()).to_hex()[..32]),
+    }
+}
+
+/// Read access with the permissions of a namespace's user. If the policy denies host access, only
+/// the stack's working directory is readable. The default value has the permissions of this process.
+///
+/// The kernel enforces both limits while it resolves a path, so symbolic links cannot bypass them.
+#[derive(Clone, Debug, Default)]
+pub struct FileAccess {
+    sandbox: Sandbox,
+    /// The top directories of the uploaded files.
+    tops: Vec<PathBuf>,
+}
+
+impl FileAccess {
+    /// Creates the access for a stack whose root module has a copy in each of `roots`.
+    pub fn new(sandbox: Sandbox, host_dir: &Path, roots: &[&Path]) -> Self {
+        let top = |root: &&Path| {
+            let all = std::path::absolute(host_dir).ok()?.join(CONFIGURATIONS_DIR);
+            let names = root.strip_prefix(&all).ok()?.components();
+            let names = names.take(WORKING_DIRECTORY_DEPTH);
+            let top: PathBuf = names
+                .filter(|it| matches!(it, Component::Normal(_)))
+                .collect();
+            let is_own = *top.iter().nth(1)? == *directory_name(sandbox.namespace()?);
+            (is_own && top.iter().count() == WORKING_DIRECTORY_DEPTH).then(|| all.join(top))
+        };
+        let tops = roots.iter().filter_map(top).collect();
+        Self { sandbox, tops }
+    }
+
+    /// Returns the sandbox of the namespace.
+    pub fn sandbox(&self) -> &Sandbox {
+        &self.sandbox
+    }
+
+    /// Returns the directory that `~` expands to.
+    pub fn home(&self) -> Option<PathBuf> {
+        let user = self.sandbox.user().ok()?;
+        user.map(|it| it.home.clone()).or_else(std::env::home_dir)
+    }
+
+    /// Like [`fs::metadata`].
+    pub fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        match self.sandbox.allows_host_access() {
+            true => fs::metadata(path),
+            false => self.resolve(path, OFlags::PATH)?.metadata(),
+        }
+    }
+
+    /// Like [`File::open`]. An isolated namespace can open only regular files.
+    pub fn open(&self, path: &Path) -> io::Result<File> {
+        if self.sandbox.allows_host_access() {
+            return File::open(path);
+        }
+        let file = self.resolve(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)?;
+        match file.metadata()?.is_file() {
+            true => Ok(file),
+            false => Err(io::Error::other("the path is not a regular file")),
+        }
+    }
+
+    /// Returns the name and the type of each entry of a directory.
+    pub fn list(&self, path: &Path) -> io::Result<Vec<(OsString, fs::FileType)>> {
+        let entries = if self.sandbox.allows_host_access() {
+            fs::read_dir(path)?
+        } else {
+            let directory = self.resolve(path, OFlags::RDONLY | OFlags::DIRECTORY)?;
+            fs::read_dir(format!("/proc/self/fd/{}", directory.as_raw_fd()))?
+        };
+        let describe = |entry: fs::DirEntry| Ok((entry.file_name(), entry.file_type()?));
+        entries.map(|entry| describe(entry?)).collect()
+    }
+
+    fn resolve(&self, path: &Path, flags: OFlags) -> io::Result<File> {
+        // A thread of the member can follow `/proc/self/fd/N` whatever its credentials are.
+        let mut resolve = ResolveFlags::NO_MAGICLINKS;
+        let (mut top, mut path) = (None, path.to_owned());
+        if self.sandbox.is_confined() {
+            let mut tops = self.tops.iter();
+            let found = tops.find_map(|top| Some((top, path.strip_prefix(top).ok()?)));
+            let (directory, inner) = found.ok_or_else(|| self.outside())?;
+            (top, path) = (Some(File::open(directory)?), Path::new(".").join(inner));
+            resolve |= ResolveFlags::BENEATH;
+        }
+        let start = top.as_ref().map_or(CWD, |it| it.as_fd());
+        let open = || {
+            openat2(
+                start,
+                &path,
+                flags | OFlags::CLOEXEC,
+                Mode::empty(),
+                resolve,
+            )
+        };
+        let opened = self.sandbox.as_user(|| {
+            let mut tries = std::iter::repeat_with(open).take(RESOLVE_TRIES);
+            tries
+                .find(|it| !matches!(it, Err(Errno::AGAIN)))
+                .unwrap_or(Err(Errno::AGAIN))
+        });
+        match opened.map_err(|failure| io::Error::other(failure.message))? {
+            Ok(file) if fstatfs(&file)?.f_type != PROC_SUPER_MAGIC => Ok(file.into()),
+            Ok(_) => Err(Errno::ACCESS.into()),
+            Err(Errno::XDEV) => Err(self.outside()),
+            Err(Errno::NOSYS) => Err(io::Error::other("isolation requires Linux 5.6 or later")),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn outside(&self) -> io::Error {
+        let message = format!(
+            "the policy of namespace {} forbids files outside the uploaded configuration (rule \
+             host-access); move the file into the configuration's directory",
+            self.sandbox.namespace().unwrap_or_default()
+        );
+        io::Error::new(ErrorKind::PermissionDenied, message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use anneal_provider::SandboxSettings;
+
+    use super::*;
+
+    #[test]
+    fn confined_namespace_reads_only_its_working_directory() {
+        let host = tempfile::tempdir().unwrap();
+        let root = host.path().join("configurations/c/team/stack/apply/app");
+        fs::create_dir_all(&root).unwrap();
+        let outside = root.join("../../outside");
+        fs::write(root.join("../inside"), "").unwrap();
+        fs::write(&outside, "").unwrap();
+        symlink("../inside", root.join("near")).unwrap();
+        symlink("../../outside", root.join("far")).unwrap();
+        symlink(host.path(), root.join("absolute")).unwrap();
+        let mut settings = SandboxSettings::default();
+        settings.deny_host_access = true;
+        settings.namespace = "other".to_owned();
+        let foreign = FileAccess::new(Sandbox::new(settings.clone()), host.path(), &[&root]);
+        foreign.open(&root.join("near")).unwrap_err();
+        settings.namespace = "team".to_owned();
+        let files = FileAccess::new(Sandbox::new(settings), host.path(), &[&root]);
+
+        files.open(&root.join("near")).unwrap();
+        assert_eq!(files.list(&root.join("..")).unwrap().len(), 2);
+        for path in [
+            outside,
+            root.join("far"),
+            root.join("absolute"),
+            host.path().into(),
+        ] {
+            for error in [
+                files.open(&path).err(),
+                files.metadata(&path).err(),
+                files.list(&path).err(),
+            ] {
+                assert!(
+                    error.unwrap().to_string().contains("host-access"),
+                    "{path:?}"
+                );
+            }
+        }
+    }
+}

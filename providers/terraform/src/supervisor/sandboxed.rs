@@ -1,0 +1,56 @@
+//! Switches to a namespace's user and environment just before a plugin is executed.
+//!
+//! The supervisor keeps the member's identity, because it writes the call records of the host.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::IntoRawFd as _;
+use std::os::unix::fs::lchown;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anneal_provider::ProcessSandbox;
+use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::process::{Gid, Uid};
+use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
+
+/// The variable that names the directory for the plugin's socket.
+pub(super) const SOCKET_DIR_VARIABLE: &str = "PLUGIN_UNIX_SOCKET_DIR";
+
+/// Reads a [`ProcessSandbox`] from stdin, gives up all privileges, and returns the command for the
+/// plugin. The process must have a single thread.
+pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> {
+    // A parser error could quote a secret.
+    let sandbox: ProcessSandbox = serde_json::from_reader(io::stdin().lock())
+        .map_err(|_| io::Error::other("the sandbox settings are malformed"))?;
+    sandbox.restrict_children()?;
+    let mut command = Command::new(executable);
+    if let Some(user) = &sandbox.user {
+        let sockets = std::env::var_os(SOCKET_DIR_VARIABLE).ok_or(io::ErrorKind::InvalidInput)?;
+        lchown(
+            Path::new(&sockets).join("."),
+            Some(user.uid),
+            Some(user.gid),
+        )?;
+        let file = File::open(executable)?;
+        // `Command` would switch too late: a switch clears the parent-death signal.
+        let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
+        set_thread_groups(&[])?;
+        set_thread_res_gid(gid, gid, gid)?;
+        set_thread_res_uid(uid, uid, uid)?;
+        if !executable.exists() {
+            // The user cannot enter the plugin's directory, such as a mirror in root's home.
+            fcntl_setfd(&file, FdFlags::empty())?;
+            command = Command::new(format!("/proc/self/fd/{}", file.into_raw_fd()));
+        }
+    }
+    std::env::set_current_dir(directory).map_err(|error| {
+        io::Error::other(format!("cannot enter {}: {error}", directory.display()))
+    })?;
+    sandbox.configure(&mut command);
+    command
+        .current_dir(".")
+        .env("PWD", directory)
+        .stdin(Stdio::null());
+    Ok(command)
+}

@@ -1,0 +1,276 @@
+//! Isolation of Terraform plugins, provisioners, file functions and working directories.
+
+mod fixture;
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use anneal_test_support::{TEST_TIMEOUT, eventually, write_executable};
+
+use self::fixture::{Fixture, is_root, package};
+
+const THING: &str = r#"
+provider "rehearsal" { endpoint = "@ENDPOINT@" }
+resource "rehearsal_thing" "a" { name = "a" }
+output "directory" { value = path.cwd }
+"#;
+
+const TEMPLATE: &str = r#"
+heat_template_version: 2021-04-16
+providers:
+  rehearsal: {source: registry.opentofu.org/hashicorp/rehearsal, config: {endpoint: "@ENDPOINT@"}}
+resources:
+  a: {type: rehearsal_thing, properties: {name: hot}}
+"#;
+
+fn provisioner(kind: &str, body: &str) -> String {
+    format!(
+        "resource \"terraform_data\" \"{kind}\" {{\nprovisioner \"{kind}\" {{\n{body}\n}}\n}}\n"
+    )
+}
+
+fn local_exec(command: &str) -> String {
+    provisioner("local-exec", &format!("command = {command:?}"))
+}
+
+fn output(expression: &str) -> String {
+    format!("output \"result\" {{ value = {expression} }}\n")
+}
+
+/// Returns a configuration whose output ends with the file's content, as a plugin reads it.
+fn data_source(path: &str) -> String {
+    let result = output("nonsensitive(sensitive(data.rehearsal_login.a.token))");
+    format!("data \"rehearsal_login\" \"a\" {{ file = {path:?} }}\n{result}")
+}
+
+/// Returns configurations for which the member itself reads `path`, before contacting `ssh`.
+fn readers(path: &str, ssh: &TcpListener) -> [String; 5] {
+    let port = ssh.local_addr().unwrap().port();
+    let connection =
+        format!("connection {{\nhost = \"127.0.0.1\"\nport = {port}\ntimeout = \"1s\"\n}}");
+    let state = format!("backend = \"local\"\nconfig = {{ path = {path:?} }}");
+    [
+        output(&format!("file({path:?})")),
+        output(&format!("templatefile({path:?}, {{}})")),
+        format!("data \"terraform_remote_state\" \"a\" {{\n{state}\n}}"),
+        provisioner(
+            "file",
+            &format!("source = {path:?}\ndestination = \"x\"\n{connection}"),
+        ),
+        provisioner("remote-exec", &format!("script = {path:?}\n{connection}")),
+    ]
+}
+
+#[test]
+fn team_cannot_read_the_file_or_the_credential_of_another_team() {
+    if !is_root() {
+        return;
+    }
+    let cluster = Fixture::start(3);
+    let read = |directory: &str, name| fs::read_to_string(Path::new(directory).join(name)).unwrap();
+    cluster.project.write("hot.yaml", TEMPLATE);
+    for (team, uid) in [("red", "61201"), ("blue", "61202")] {
+        cluster.set_policy(team, &["--user", uid]);
+        cluster.set_secret(team, "TOKEN", &format!("{team}-token"));
+        cluster.team(team).ok(&["up", "hot.yaml"]);
+        assert_eq!(cluster.take_starts(), [format!("{uid}:{team}-token:")]);
+    }
+
+    let plant = local_exec("printf $TOKEN > planted; chmod 644 planted") + THING;
+    cluster.apply("red", &plant);
+    let red = cluster.output("red", "directory");
+    let planted = format!("{red}/planted");
+    cluster.apply("red", &(plant.clone() + &data_source(&planted)));
+    assert!(cluster.output("red", "result").ends_with(":red-token"));
+    cluster.apply("red", &(plant + &output(&format!("file({planted:?})"))));
+    assert_eq!(cluster.output("red", "result"), "red-token");
+    assert_eq!(cluster.take_starts(), ["61201:red-token:"]);
+
+    let probe = local_exec(&format!(
+        "(env; cat {planted}) > seen 2>&1; ln -s {planted} link"
+    ));
+    cluster.apply("blue", &(probe + THING + &data_source(&planted)));
+    assert_eq!(
+        cluster.output("blue", "result"),
+        format!("login:{planted}:")
+    );
+    let seen = read(&cluster.output("blue", "directory"), "seen");
+    assert!(
+        seen.contains("blue-token") && seen.contains("denied"),
+        "{seen}"
+    );
+    assert!(
+        !seen.contains("red-token") && !seen.contains("member-token"),
+        "{seen}"
+    );
+    assert_eq!(cluster.take_starts(), ["61202:blue-token:"]);
+
+    let ssh = TcpListener::bind("127.0.0.1:0").unwrap();
+    let others = ["file(\"link\")", "file(\"/proc/self/status\")"].map(output);
+    for source in others.into_iter().chain(readers(&planted, &ssh)) {
+        cluster.rejects("blue", &(source + THING), "ermission denied");
+    }
+    let listing = output(&format!("try(join(\",\", fileset({red:?}, \"*\")), \"\")")) + THING;
+    for (team, is_listed) in [("red", true), ("blue", false)] {
+        cluster.apply(team, &listing);
+        assert_eq!(
+            cluster.output(team, "result").contains("planted"),
+            is_listed
+        );
+        cluster.team(team).ok(&["destroy", "--yes"]);
+    }
+}
+
+#[test]
+fn changing_the_user_keeps_objects_and_generated_files() {
+    if !is_root() {
+        return;
+    }
+    let cluster = Fixture::start(1);
+    let outside = cluster.project.path("../outside/file");
+    cluster.project.write("../outside/file", "");
+    let command = format!(
+        "umask 077; mkdir out; echo kept > out/file; ln -s {0} link; ln {0} hard",
+        outside.display()
+    );
+    let source = local_exec(&command) + THING;
+    cluster.apply("red", &source);
+    assert_eq!(cluster.take_starts(), ["0::member-token"]);
+    let generated = cluster.output("red", "directory") + "/out/file";
+    for (flag, uid) in [
+        ("--user=61203", 61203),
+        ("--user=61204", 61204),
+        ("--clear=user", 0),
+    ] {
+        cluster.set_policy("red", &[flag]);
+        eventually("the file has a new owner", TEST_TIMEOUT, || {
+            let owner = fs::metadata(&generated).unwrap().uid();
+            (owner == uid).then_some(()).ok_or(owner.to_string())
+        });
+        let result = output(&format!("\"{uid} ${{file(\"out/file\")}}\""));
+        cluster.apply("red", &(result + &source));
+        assert_eq!(cluster.output("red", "result"), format!("{uid} kept\n"));
+        assert_eq!(fs::metadata(&outside).unwrap().uid(), 0);
+    }
+    assert_eq!(cluster.project.cloud.take_changes(), ["create a"]);
+}
+
+#[test]
+fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() {
+    let cluster = Fixture::start(1);
+    let project = &cluster.project;
+    cluster.set_policy("red", &["--preset=restricted"]);
+    cluster.rejects("red", THING, "rule `providers`");
+    cluster.set_policy("red", &["--allow-provider=hashicorp/rehearsal"]);
+    project.write("child/main.tf", &local_exec("true"));
+    let call = format!("{THING}module \"child\" {{ source = \"./child\" }}");
+    cluster.rejects("red", &call, "local-exec at child/main.tf:2");
+    cluster.set_policy("blue", &["--allow-type=rehearsal_thing"]);
+    cluster.rejects("blue", &data_source("x"), "the type data.rehearsal_login");
+    assert_eq!(cluster.take_starts(), [""; 0]);
+
+    // An uploaded plugin with a newer version would otherwise be preferred.
+    let uploaded = format!("terraform.d/plugins/{}", package("2.0.0"));
+    project.write(&uploaded, "");
+    write_executable(project.path(&uploaded), "#!/bin/sh\nexit 1\n");
+    project.write("data/a.txt", "uploaded");
+    let inside = output(r#"file("${path.cwd}/${one(fileset(path.cwd, "data/*"))}")"#);
+    cluster.apply("red", &(inside + THING));
+    assert_eq!(cluster.output("red", "result"), "uploaded");
+
+    cluster.set_policy(
+        "red",
+        &[
+            "--allow-provisioner=file",
+            "--allow-provisioner=remote-exec",
+        ],
+    );
+    let ssh = TcpListener::bind("127.0.0.1:0").unwrap();
+    for source in readers(project.path("../mode").to_str().unwrap(), &ssh) {
+        cluster.rejects("red", &(source + THING), "host-access");
+    }
+
+    // A template cannot attach provisioners through the property that configurations use.
+    project.write(
+        "hot.yaml",
+        &TEMPLATE.replace("name: hot", "name: hot, $terraform: {}"),
+    );
+    let output = cluster.team("red").run(&["up", "hot.yaml"]);
+    assert!(
+        output.code != 0 && output.err.contains("$terraform"),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn rotating_a_secret_restarts_plugins_and_changes_no_object() {
+    let cluster = Fixture::start(1);
+    let (red, uid) = (cluster.team("red"), rustix::process::geteuid().as_raw());
+    cluster.set_secret("red", "TOKEN", "first");
+    cluster.apply("red", THING);
+    assert_eq!(cluster.take_starts(), [format!("{uid}:first:member-token")]);
+    cluster.apply("blue", THING);
+    assert_eq!(cluster.take_starts(), [format!("{uid}::member-token")]);
+    cluster.project.cloud.take_changes();
+
+    cluster.set_secret("red", "TOKEN", "second");
+    for command in [
+        &["plan", "-refresh=true", "-detailed-exitcode"],
+        &["stack", "check", "app"],
+    ] {
+        red.ok(command);
+        assert_eq!(
+            cluster.take_starts(),
+            [format!("{uid}:second:member-token")]
+        );
+    }
+    assert_eq!(cluster.project.cloud.take_changes(), [""; 0]);
+
+    cluster.set_secret("red", "CRASH", "quoted-secret");
+    cluster.rejects("red", THING, "rejected ******");
+    cluster.project.write("hot.yaml", TEMPLATE);
+    cluster.set_secret("green", "CRASH", "quoted-secret");
+    let output = cluster.team("green").run(&["up", "hot.yaml"]);
+    assert!(output.err.contains("rejected ******"), "{output:?}");
+}
+
+#[test]
+fn secret_supplies_a_sensitive_variable_unless_the_submission_does() {
+    let cluster = Fixture::start(1);
+    let red = cluster.team("red");
+    let source = r#"
+        variable "label" { default = "default" }
+        variable "password" { ephemeral = true }
+        provider "rehearsal" { endpoint = "@ENDPOINT@" }
+        resource "rehearsal_thing" "a" {
+          name     = "a"
+          password = var.password
+        }
+        output "length" { value = rehearsal_thing.a.password_length }
+        output "label" { value = "${issensitive(var.label)} ${length(nonsensitive(var.label))}" }"#;
+    cluster.set_secret("red", "TF_VAR_password", "hunter2");
+    cluster.set_secret("red", "TF_VAR_label", "classified");
+    cluster.rejects("blue", source, "password");
+    let plan = red.ok(&["plan", "-o", "terraform-json"]).out;
+    assert!(
+        !plan.contains("hunter2") && !plan.contains("classified"),
+        "{plan}"
+    );
+    red.ok(&["apply", "--yes", "--drift=heal"]);
+    assert_eq!(cluster.output("red", "length"), "7");
+    assert_eq!(cluster.output("red", "label"), "true 10");
+
+    cluster.set_secret("red", "TF_VAR_password", "rotated-password");
+    red.ok(&["plan", "-refresh=true", "-detailed-exitcode"]);
+    // A repair has no plan, so only the late evaluation can supply the new value.
+    cluster.project.cloud.remove("a");
+    red.run(&["stack", "check", "app"]);
+    eventually("the repair uses the new password", TEST_TIMEOUT, || {
+        let length = red.run(&["output", "-raw", "length"]).out;
+        (length == "16").then_some(()).ok_or(length)
+    });
+    red.ok(&["apply", "--yes", "-var", "label=own"]);
+    assert_eq!(cluster.output("red", "label"), "false 3");
+}
