@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 
 use crate::duration::{self, FOREVER};
 use crate::limits::TemplateLimits;
+pub(crate) use crate::output::OutputFormat;
 
 /// Global options, accepted before or after the command name.
 #[derive(Debug, Clone, Args)]
@@ -120,16 +121,6 @@ pub(crate) enum OutputChoice {
     Json,
     // Only for the plan of a Terraform configuration.
     TerraformJson,
-}
-
-/// The output formats that every command supports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OutputFormat {
-    /// Human-readable text and tables.
-    Table,
-    /// JSON: an array for a listing, an object for a single item, and one object per line for a
-    /// stream.
-    Json,
 }
 
 /// The `--timeout` flag of commands that send requests and have no stack timeout.

@@ -4,7 +4,6 @@
 //! This crate converts arguments into API requests and responses into text. All decisions about
 //! stacks are taken in other crates.
 
-mod address;
 mod author;
 mod certificates;
 mod cli;
@@ -12,20 +11,17 @@ mod client_error;
 mod command;
 mod confirm;
 mod context;
-mod duration;
 mod embedded;
 mod encryption_key;
-mod exit;
 mod follow;
 mod interrupt;
 mod limits;
-mod log;
 mod member_error;
 mod memory;
 mod open_files;
-mod output;
 mod providers;
 mod run;
+mod sign_on;
 mod size;
 mod submission;
 mod suggestions;
@@ -37,6 +33,8 @@ mod traces;
 
 use std::io::Write as _;
 use std::process::ExitCode;
+
+use anneal_output::{self as output, address, duration, exit, log};
 
 fn main() -> ExitCode {
     open_files::restore();

@@ -123,7 +123,7 @@ impl Heat {
             .unwrap_or_else(|| anneal_provider::default_host_dir().join("moves"))
             .join(project.id()?);
         let migration = Migration::new(project, &session.client, ctx.namespace(), &directory);
-        let mut migration = migration.await?;
+        let mut migration = migration.await.map_err(migration_failure)?;
         let plans = session.unless_interrupted(self.plan(&mut migration));
         let plans = plans.await??;
         let target = match self {
@@ -162,7 +162,14 @@ impl Heat {
 
     async fn plan(&self, migration: &mut Migration<'_>) -> Outcome<Vec<Plan>> {
         let import = match self {
-            Self::Export(export) => return Ok(vec![migration.plan_export(&export.stack).await?]),
+            Self::Export(export) => {
+                return Ok(vec![
+                    migration
+                        .plan_export(&export.stack)
+                        .await
+                        .map_err(migration_failure)?,
+                ]);
+            }
             Self::Import(import) => import,
         };
         migration.accept_changes = import.accept_changes;
@@ -173,8 +180,16 @@ impl Heat {
             migration.environments.push(text);
         }
         Ok(match &import.stack {
-            Some(name) => vec![migration.plan_import(name).await?],
-            None => migration.plan_project_import().await?,
+            Some(name) => vec![
+                migration
+                    .plan_import(name)
+                    .await
+                    .map_err(migration_failure)?,
+            ],
+            None => migration
+                .plan_project_import()
+                .await
+                .map_err(migration_failure)?,
         })
     }
 }
@@ -199,13 +214,11 @@ fn conclude(ctx: &CliContext, reports: &[Report]) -> Outcome {
     Err(Failure::Silent(FAILURE))
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        match error {
-            Error::Anneal(error) => failure(error),
-            Error::Cloud { message, .. } => Self::new(message),
-            Error::Refused { message, hint } => Self::with_hint(message, hint),
-        }
+fn migration_failure(error: Error) -> Failure {
+    match error {
+        Error::Anneal(error) => failure(error),
+        Error::Cloud { message, .. } => Failure::new(message),
+        Error::Refused { message, hint } => Failure::with_hint(message, hint),
     }
 }
 

@@ -6,7 +6,6 @@ use anneal_migration::{Error, Plan, Progress};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::exit::Failure;
 use crate::output::{self, Out, plan, text};
 
 /// The state of a stack's move when the command ends.
@@ -63,7 +62,7 @@ impl Report {
     pub(super) fn finish(&mut self, moved: Result<(), Error>, backup_file: Option<PathBuf>) {
         self.backup_file = backup_file.map(|path| path.display().to_string());
         self.error = moved.err().map(|error| {
-            let message = Failure::from(error).to_string();
+            let message = super::migration_failure(error).to_string();
             message.trim_start_matches("error: ").to_owned()
         });
         self.status = match self.error {

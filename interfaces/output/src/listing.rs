@@ -5,11 +5,11 @@
 use serde::Serialize;
 
 use super::{JsonArray, Out, columns};
-use crate::cli::OutputFormat;
+use crate::OutputFormat;
 use crate::exit::Outcome;
 
 /// A listing that is being written.
-pub(crate) struct Listing {
+pub struct Listing {
     out: Out,
     kind: ListingState,
 }
@@ -25,7 +25,7 @@ enum ListingState {
 
 impl Listing {
     /// Starts a listing in the given format. `header` is used only for tables.
-    pub(crate) fn open(format: OutputFormat, header: &'static [&'static str]) -> Self {
+    pub fn open(format: OutputFormat, header: &'static [&'static str]) -> Self {
         let out = Out::new();
         let kind = match format {
             OutputFormat::Json => ListingState::Json(JsonArray::new()),
@@ -39,7 +39,7 @@ impl Listing {
     }
 
     /// Writes a page of items, converting each item with `row` or `json`.
-    pub(crate) fn page<T, J: Serialize>(
+    pub fn page<T, J: Serialize>(
         &mut self,
         page: Vec<T>,
         row: impl Fn(&T) -> Vec<String>,
@@ -67,7 +67,7 @@ impl Listing {
     }
 
     /// Finishes the listing. For an empty table, prints the message `none` instead.
-    pub(crate) fn close(mut self, none: &str) -> Outcome {
+    pub fn close(mut self, none: &str) -> Outcome {
         match self.kind {
             ListingState::Json(array) => array.close(&mut self.out)?,
             ListingState::Table { empty: true, .. } => self.out.line(none)?,

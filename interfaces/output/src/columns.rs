@@ -19,7 +19,7 @@ const REASON_COLUMN: (&str, usize) = ("reason", 400);
 
 /// The columns of a listing, carried across pages so that a long listing stays aligned.
 #[derive(Debug, Default)]
-pub(crate) struct ColumnWidths {
+pub struct ColumnWidths {
     names: Vec<String>,
     /// Widths in characters.
     widths: Vec<u16>,
@@ -27,16 +27,12 @@ pub(crate) struct ColumnWidths {
 
 /// Renders a page of a listing. Pass `header` for the first page only. Lines are wrapped only on a
 /// terminal.
-pub(crate) fn page(
-    header: Option<&[&str]>,
-    rows: Vec<Vec<String>>,
-    widths: &mut ColumnWidths,
-) -> String {
+pub fn page(header: Option<&[&str]>, rows: Vec<Vec<String>>, widths: &mut ColumnWidths) -> String {
     page_with_width(header, rows, widths, terminal_columns())
 }
 
 /// Renders a complete table, or the message `none` if `rows` is empty.
-pub(crate) fn listing(header: &[&str], rows: Vec<Vec<String>>, none: &str) -> String {
+pub fn listing(header: &[&str], rows: Vec<Vec<String>>, none: &str) -> String {
     if rows.is_empty() {
         return format!("{none}\n");
     }
@@ -44,7 +40,7 @@ pub(crate) fn listing(header: &[&str], rows: Vec<Vec<String>>, none: &str) -> St
 }
 
 /// Indents `text` by `margin` spaces and wraps the lines to the terminal width.
-pub(crate) fn paragraph(text: &str, margin: usize) -> String {
+pub fn paragraph(text: &str, margin: usize) -> String {
     let width = terminal_columns().map_or(usize::MAX, |columns| columns.saturating_sub(margin));
     let indent = " ".repeat(margin);
     let lines = wrap_words(text, width).into_iter();
@@ -53,7 +49,7 @@ pub(crate) fn paragraph(text: &str, margin: usize) -> String {
 
 /// Sanitizes `text` and wraps its lines to the terminal width. Lines after the first are indented
 /// by `margin` spaces, and the caller indents the first line by at most as much.
-pub(crate) fn fit_to_terminal(text: &str, margin: usize) -> String {
+pub fn fit_to_terminal(text: &str, margin: usize) -> String {
     fit_to_width(text, margin, terminal_columns())
 }
 

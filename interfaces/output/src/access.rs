@@ -7,10 +7,10 @@ use super::table::block;
 use super::text;
 
 /// Column headers of the token table.
-pub(crate) const TOKEN_COLUMNS: &[&str] = &["id", "name", "roles", "expires", "created by"];
+pub const TOKEN_COLUMNS: &[&str] = &["id", "name", "roles", "expires", "created by"];
 
 /// Formats a token as a table row.
-pub(crate) fn token_row(token: &v1::Token) -> Vec<String> {
+pub fn token_row(token: &v1::Token) -> Vec<String> {
     vec![
         token.id.clone(),
         token.name.clone(),
@@ -21,11 +21,10 @@ pub(crate) fn token_row(token: &v1::Token) -> Vec<String> {
 }
 
 /// Column headers of the revoked certificate table.
-pub(crate) const REVOKED_COLUMNS: &[&str] =
-    &["name", "revoked", "expires", "revoked by", "fingerprint"];
+pub const REVOKED_COLUMNS: &[&str] = &["name", "revoked", "expires", "revoked by", "fingerprint"];
 
 /// Formats a revoked certificate as a table row.
-pub(crate) fn revoked_row(certificate: &v1::RevokedCertificate) -> Vec<String> {
+pub fn revoked_row(certificate: &v1::RevokedCertificate) -> Vec<String> {
     let end = match certificate.not_after_ms {
         0 => "unknown".to_owned(),
         end => text::time(end),
@@ -41,7 +40,7 @@ pub(crate) fn revoked_row(certificate: &v1::RevokedCertificate) -> Vec<String> {
 
 /// Formats grants as a list such as `operator/web, viewer`. A role without a namespace applies to
 /// all namespaces.
-pub(crate) fn grants(grants: &[v1::Grant]) -> String {
+pub fn grants(grants: &[v1::Grant]) -> String {
     let format_grant = |grant: &v1::Grant| match &grant.namespace {
         Some(namespace) => format!("{}/{namespace}", grant.role),
         None => grant.role.clone(),
@@ -58,7 +57,7 @@ fn format_expiry(expires_ms: u64) -> String {
 }
 
 /// Formats the caller's identity and roles.
-pub(crate) fn whoami(reply: &v1::WhoAmIReply) -> String {
+pub fn whoami(reply: &v1::WhoAmIReply) -> String {
     let identity = match reply.known_by.as_str() {
         "user" => format!("local user {} on the member's machine", reply.name),
         "nothing" => "anonymous (this member does not authenticate callers)".to_owned(),
@@ -76,7 +75,7 @@ pub(crate) fn whoami(reply: &v1::WhoAmIReply) -> String {
 
 /// JSON representation of a role grant.
 #[derive(Debug, Serialize)]
-pub(crate) struct Grant {
+pub struct Grant {
     role: String,
     /// Null if the role applies to all namespaces and to the cluster itself.
     namespace: Option<String>,
@@ -101,7 +100,7 @@ fn time(time_ms: u64) -> Option<String> {
 
 /// JSON representation of a token, without its secret.
 #[derive(Debug, Serialize)]
-pub(crate) struct Token {
+pub struct Token {
     id: String,
     name: String,
     grants: Vec<Grant>,
@@ -125,7 +124,7 @@ impl From<v1::Token> for Token {
 
 /// JSON output for a newly created token, including its secret.
 #[derive(Debug, Serialize)]
-pub(crate) struct CreatedToken {
+pub struct CreatedToken {
     id: String,
     token: String,
     name: String,
@@ -133,7 +132,7 @@ pub(crate) struct CreatedToken {
 }
 
 impl CreatedToken {
-    pub(crate) fn new(token: &NewToken, name: &str, grants: Vec<v1::Grant>) -> Self {
+    pub fn new(token: &NewToken, name: &str, grants: Vec<v1::Grant>) -> Self {
         Self {
             id: token.id.clone(),
             token: token.text().to_owned(),
@@ -145,13 +144,13 @@ impl CreatedToken {
 
 /// JSON output that confirms the revocation of a token or certificate.
 #[derive(Debug, Serialize)]
-pub(crate) struct Revocation {
+pub struct Revocation {
     id: String,
     revoked: bool,
 }
 
 impl Revocation {
-    pub(crate) fn new(id: &str) -> Self {
+    pub fn new(id: &str) -> Self {
         Self {
             id: id.to_owned(),
             revoked: true,
@@ -161,7 +160,7 @@ impl Revocation {
 
 /// JSON representation of the caller's identity and roles.
 #[derive(Debug, Serialize)]
-pub(crate) struct WhoAmI {
+pub struct WhoAmI {
     known_by: String,
     name: String,
     id: String,
@@ -185,7 +184,7 @@ impl From<v1::WhoAmIReply> for WhoAmI {
 
 /// JSON representation of a revoked certificate.
 #[derive(Debug, Serialize)]
-pub(crate) struct Revoked {
+pub struct Revoked {
     fingerprint: String,
     name: String,
     revoked: Option<String>,

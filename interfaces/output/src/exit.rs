@@ -6,26 +6,26 @@ use std::fmt;
 use std::io;
 
 /// General failure: rejected request, missing object, invalid input or unavailable cluster.
-pub(crate) const FAILURE: u8 = 1;
+pub const FAILURE: u8 = 1;
 /// Invalid command-line arguments.
-pub(crate) const USAGE: u8 = 2;
+pub const USAGE: u8 = 2;
 /// `anneal plan --detailed-exitcode` found changes. The value is the same as in Terraform.
-pub(crate) const PLAN_HAS_CHANGES: u8 = 2;
+pub const PLAN_HAS_CHANGES: u8 = 2;
 /// The stack ended in the `failed` status.
-pub(crate) const STACK_FAILED: u8 = 3;
+pub const STACK_FAILED: u8 = 3;
 /// The wait timed out or was interrupted.
-pub(crate) const GAVE_UP: u8 = 4;
+pub const GAVE_UP: u8 = 4;
 /// Another revision superseded the awaited revision.
-pub(crate) const SUPERSEDED: u8 = 5;
+pub const SUPERSEDED: u8 = 5;
 /// Drift was detected, and `--detailed-exitcode` or `--report-only` was given.
-pub(crate) const DRIFT_DETECTED: u8 = 6;
+pub const DRIFT_DETECTED: u8 = 6;
 
 /// The member is no longer part of its cluster. Restarting the member does not help.
-pub(crate) const EXCLUDED: u8 = 7;
+pub const EXCLUDED: u8 = 7;
 
 /// The reason why a command failed.
 #[derive(Debug)]
-pub(crate) enum Failure {
+pub enum Failure {
     /// A rejected request, missing object, invalid input or unavailable cluster.
     General {
         message: String,
@@ -49,11 +49,11 @@ pub(crate) enum Failure {
 }
 
 /// The result of a command.
-pub(crate) type Outcome<T = ()> = Result<T, Failure>;
+pub type Outcome<T = ()> = Result<T, Failure>;
 
 impl Failure {
     /// Creates a general failure without a hint.
-    pub(crate) fn new(message: impl Into<String>) -> Self {
+    pub fn new(message: impl Into<String>) -> Self {
         Self::General {
             message: message.into(),
             hint: String::new(),
@@ -61,7 +61,7 @@ impl Failure {
     }
 
     /// Creates a general failure with a suggested next step.
-    pub(crate) fn with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub fn with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self::General {
             message: message.into(),
             hint: hint.into(),
@@ -69,7 +69,7 @@ impl Failure {
     }
 
     /// Returns the process exit code.
-    pub(crate) fn code(&self) -> u8 {
+    pub fn code(&self) -> u8 {
         match self {
             Self::General { .. } => FAILURE,
             Self::Usage(_) => USAGE,
@@ -86,7 +86,7 @@ impl Failure {
     }
 
     /// Returns `true` if no error message should be printed.
-    pub(crate) fn is_silent(&self) -> bool {
+    pub fn is_silent(&self) -> bool {
         match self {
             Self::Silent(_) => true,
             Self::Output(error) => error.kind() == io::ErrorKind::BrokenPipe,
@@ -117,7 +117,7 @@ impl fmt::Display for Failure {
 }
 
 /// Returns the failure for `-o terraform-json` where that format does not exist.
-pub(crate) fn unsupported_terraform_json() -> Failure {
+pub fn unsupported_terraform_json() -> Failure {
     Failure::Usage(
         "-o terraform-json applies only to `anneal plan` on a directory of .tf files; use -o json"
             .into(),

@@ -64,7 +64,7 @@ impl Effect {
 
 /// Formats a whole plan. Resources that need no attention are only counted. `name_origin` is the
 /// source of the stack name, unless the operator typed the name.
-pub(crate) fn render(
+pub fn render(
     stack: &StackName,
     name_origin: Option<&str>,
     summary: &v1::PreviewSummary,
@@ -90,7 +90,7 @@ pub(crate) fn render(
 }
 
 /// Returns `true` if applying the plan would change an object or the stored stack.
-pub(crate) fn has_changes(summary: &v1::PreviewSummary) -> bool {
+pub fn has_changes(summary: &v1::PreviewSummary) -> bool {
     // Members of earlier releases report only the counts.
     let actions = summary.create + summary.update + summary.replace + summary.delete;
     summary.has_changes || actions + summary.take_back + summary.import > 0
@@ -104,7 +104,7 @@ fn needs_attention(resource: &v1::PreviewResource) -> bool {
 }
 
 /// Formats the line that names a resource and its action.
-pub(crate) fn heading(resource: &v1::PreviewResource) -> String {
+pub fn heading(resource: &v1::PreviewResource) -> String {
     let effect = Effect::of(resource);
     let action = match effect {
         Effect::MayReplace => "may be replaced".to_owned(),
@@ -118,7 +118,7 @@ pub(crate) fn heading(resource: &v1::PreviewResource) -> String {
 }
 
 /// Formats the reasons for a resource's action and the property values, as indented lines.
-pub(crate) fn details(resource: &v1::PreviewResource) -> String {
+pub fn details(resource: &v1::PreviewResource) -> String {
     let remarks = remarks(resource).into_iter();
     let mut details: String = remarks
         .map(|remark| paragraph(&format!("# {remark}"), DETAIL_MARGIN))
@@ -239,7 +239,7 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
 }
 
 /// Formats the number of resources with each effect. Rare effects appear only if they occur.
-pub(crate) fn summary_line(resources: &[v1::PreviewResource]) -> String {
+pub fn summary_line(resources: &[v1::PreviewResource]) -> String {
     let count = |effect| {
         resources
             .iter()

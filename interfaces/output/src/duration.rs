@@ -6,10 +6,10 @@ use std::time::Duration;
 const MAX_SECONDS: f64 = 100.0 * 365.25 * 86_400.0;
 
 /// An effectively infinite duration that can still be added to an `Instant` without overflow.
-pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 86_400);
+pub const FOREVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Parses a duration. The error message lists the accepted forms.
-pub(crate) fn parse(text: &str) -> Result<Duration, String> {
+pub fn parse(text: &str) -> Result<Duration, String> {
     let seconds = parse_seconds(text.trim())
         .ok_or_else(|| "expected a duration such as 30s, 5m, 1h30m or 500ms".to_string())?;
     if seconds > MAX_SECONDS {
@@ -19,7 +19,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
 }
 
 /// Formats a duration compactly for messages.
-pub(crate) fn show(duration: Duration) -> String {
+pub fn show(duration: Duration) -> String {
     humantime::format_duration(duration).to_string()
 }
 

@@ -11,7 +11,7 @@ use super::json::MASK;
 const CELL_CHARACTERS: usize = 120;
 
 /// Formats a timestamp as RFC 3339 in UTC, with milliseconds.
-pub(crate) fn time(time_ms: u64) -> String {
+pub fn time(time_ms: u64) -> String {
     // The formatter supports years up to 9999. A later timestamp is corrupt, so print the raw
     // number.
     const YEAR_10000_MS: u64 = 253_402_300_800_000;
@@ -22,7 +22,7 @@ pub(crate) fn time(time_ms: u64) -> String {
 }
 
 /// Formats a duration in its two largest units, such as `35 s`, `2 min 5 s` or `1 h 20 min`.
-pub(crate) fn span(duration: Duration) -> String {
+pub fn span(duration: Duration) -> String {
     let seconds = duration.as_secs();
     match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
         (0, 0, seconds) => format!("{seconds} s"),
@@ -33,7 +33,7 @@ pub(crate) fn span(duration: Duration) -> String {
 
 /// Formats a JSON value for display: strings without quotes, other values as JSON, and secrets
 /// masked.
-pub(crate) fn value(json: &str, masked: bool) -> String {
+pub fn value(json: &str, masked: bool) -> String {
     if masked {
         return MASK.into();
     }
@@ -44,7 +44,7 @@ pub(crate) fn value(json: &str, masked: bool) -> String {
 }
 
 /// Returns the display name of an action. The API's `observe` action is shown as `probe`.
-pub(crate) fn action(word: &str) -> &str {
+pub fn action(word: &str) -> &str {
     match word {
         "observe" => "probe",
         other => other,
@@ -53,7 +53,7 @@ pub(crate) fn action(word: &str) -> &str {
 
 /// Returns the display name of an event kind or a preview action. JSON output keeps the original
 /// names for compatibility.
-pub(crate) fn display_name(name: &str) -> String {
+pub fn display_name(name: &str) -> String {
     match name {
         "take_back" => "reuse".to_owned(),
         "taken_back" => "reused".to_owned(),
@@ -63,18 +63,18 @@ pub(crate) fn display_name(name: &str) -> String {
 }
 
 /// Sanitizes `text` and joins its lines into a single line.
-pub(crate) fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     printable(text.trim_end()).replace(char::is_control, " ")
 }
 
 /// Sanitizes `text`, joins its lines and truncates the result to fit a table cell.
-pub(crate) fn cell(text: &str) -> String {
+pub fn cell(text: &str) -> String {
     truncated(text, CELL_CHARACTERS)
 }
 
 /// Sanitizes `text`, joins its lines and truncates the result to `limit` characters. The cut is
 /// made between words unless that would lose most of the text.
-pub(crate) fn truncated(text: &str, limit: usize) -> String {
+pub fn truncated(text: &str, limit: usize) -> String {
     let line = one_line(text);
     if line.chars().count() <= limit {
         return line;
@@ -89,7 +89,7 @@ pub(crate) fn truncated(text: &str, limit: usize) -> String {
 
 /// Returns `true` for characters that a terminal interprets or hides: control characters other than
 /// newline and tab, bidirectional controls and zero-width characters.
-pub(crate) fn is_unsafe_char(c: char) -> bool {
+pub fn is_unsafe_char(c: char) -> bool {
     match c {
         '\n' | '\t' => false,
         '\u{ad}' | '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}' => true,
@@ -105,7 +105,7 @@ fn is_joiner(c: char) -> bool {
 }
 
 /// Makes untrusted text safe to print by replacing control and invisible characters with U+FFFD.
-pub(crate) fn printable(text: &str) -> Cow<'_, str> {
+pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(|c| is_unsafe_char(c) || is_joiner(c)) {
         return text.into();
     }
@@ -123,7 +123,7 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
 }
 
 /// Indents every line after the first, so that a multi-line message stays aligned.
-pub(crate) fn indented(text: &str, by: usize) -> String {
+pub fn indented(text: &str, by: usize) -> String {
     let margin = " ".repeat(by);
     let mut result = String::with_capacity(text.len());
     for (number, line) in printable(text).trim_end().lines().enumerate() {
@@ -139,7 +139,7 @@ pub(crate) fn indented(text: &str, by: usize) -> String {
 }
 
 /// Formats the non-zero phase counts, such as `3 settled, 1 in flight (4 total)`.
-pub(crate) fn counts(counts: &v1::Counts) -> String {
+pub fn counts(counts: &v1::Counts) -> String {
     let parts: Vec<String> = [
         (counts.settled, "settled"),
         (counts.in_flight, "in flight"),
@@ -163,7 +163,7 @@ pub(crate) fn counts(counts: &v1::Counts) -> String {
 }
 
 /// Formats a count with a singular or plural noun, such as `1 resource` or `2 resources`.
-pub(crate) fn pluralize(count: u64, word: &str) -> String {
+pub fn pluralize(count: u64, word: &str) -> String {
     if count == 1 {
         format!("1 {word}")
     } else {
@@ -172,7 +172,7 @@ pub(crate) fn pluralize(count: u64, word: &str) -> String {
 }
 
 /// Formats the arguments that select `stack` in a suggested command.
-pub(crate) fn stack_arguments(stack: &StackName) -> String {
+pub fn stack_arguments(stack: &StackName) -> String {
     match stack.namespace.as_str() {
         "default" => stack.name.clone(),
         namespace => format!("{} --namespace {namespace}", stack.name),

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::text;
 
 /// Formats an alarm with its full text.
-pub(crate) fn alarm(alarm: &v1::Alarm) -> String {
+pub fn alarm(alarm: &v1::Alarm) -> String {
     format!(
         "{}, raised by member {} at {}\n    {}\n",
         text::printable(&alarm.name),
@@ -18,7 +18,7 @@ pub(crate) fn alarm(alarm: &v1::Alarm) -> String {
 
 /// Describes the unreachable members, whose alarms are unknown. Returns `None` if all members are
 /// reachable.
-pub(crate) fn describe_unreachable(status: &v1::ClusterStatus) -> Option<String> {
+pub fn describe_unreachable(status: &v1::ClusterStatus) -> Option<String> {
     let ids = status.releases.iter().filter(|member| !member.reachable);
     let ids: Vec<String> = ids.map(|member| member.id.to_string()).collect();
     match ids.as_slice() {
@@ -29,10 +29,10 @@ pub(crate) fn describe_unreachable(status: &v1::ClusterStatus) -> Option<String>
 }
 
 /// Column headers of the audit log table.
-pub(crate) const AUDIT_COLUMNS: &[&str] = &["time", "author", "action", "stack", "details"];
+pub const AUDIT_COLUMNS: &[&str] = &["time", "author", "action", "stack", "details"];
 
 /// Formats an audit log entry as a table row.
-pub(crate) fn audit_row(entry: &v1::AuditEntry) -> Vec<String> {
+pub fn audit_row(entry: &v1::AuditEntry) -> Vec<String> {
     let stack = match entry.namespace.as_str() {
         "" | "default" => entry.stack.clone(),
         namespace => format!("{namespace}/{}", entry.stack),
@@ -48,7 +48,7 @@ pub(crate) fn audit_row(entry: &v1::AuditEntry) -> Vec<String> {
 
 /// JSON representation of an alarm.
 #[derive(Debug, Serialize)]
-pub(crate) struct Alarm {
+pub struct Alarm {
     member: u64,
     name: String,
     since: String,
@@ -68,7 +68,7 @@ impl From<v1::Alarm> for Alarm {
 
 /// JSON representation of an audit log entry.
 #[derive(Debug, Serialize)]
-pub(crate) struct AuditRecord {
+pub struct AuditRecord {
     time: String,
     by: String,
     action: String,

@@ -14,11 +14,11 @@ use super::held::HeldAction;
 use super::{monitoring, text};
 
 /// Placeholder for a masked value.
-pub(crate) const MASK: &str = "******";
+pub const MASK: &str = "******";
 
 /// Number of resources in each phase.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Counts {
+pub struct Counts {
     waiting: u64,
     ready: u64,
     in_flight: u64,
@@ -46,7 +46,7 @@ impl From<v1::Counts> for Counts {
 
 /// JSON representation of a stack.
 #[derive(Debug, Serialize)]
-pub(crate) struct Stack {
+pub struct Stack {
     name: String,
     namespace: String,
     id: u64,
@@ -91,7 +91,7 @@ impl From<v1::ChangedSource> for ChangedSource {
 
 impl Stack {
     /// Converts a stack, masking hidden outputs unless `show_secrets` is set.
-    pub(crate) fn new(stack: v1::Stack, show_secrets: bool) -> Self {
+    pub fn new(stack: v1::Stack, show_secrets: bool) -> Self {
         Self {
             name: stack.name,
             namespace: stack.namespace,
@@ -126,7 +126,7 @@ fn output_errors(outputs: &[v1::Output]) -> BTreeMap<String, String> {
 }
 
 /// Maps output names to values. An output without a value is null.
-pub(crate) fn outputs(outputs: Vec<v1::Output>, show_secrets: bool) -> Map<String, Value> {
+pub fn outputs(outputs: Vec<v1::Output>, show_secrets: bool) -> Map<String, Value> {
     outputs
         .into_iter()
         .map(|output| {
@@ -138,7 +138,7 @@ pub(crate) fn outputs(outputs: Vec<v1::Output>, show_secrets: bool) -> Map<Strin
 
 /// JSON representation of a resource in a listing.
 #[derive(Debug, Serialize)]
-pub(crate) struct Resource {
+pub struct Resource {
     name: String,
     #[serde(rename = "type")]
     kind: String,
@@ -158,7 +158,7 @@ pub(crate) struct Resource {
 
 impl Resource {
     /// Converts a resource, masking hidden attributes unless `show_secrets` is set.
-    pub(crate) fn new(resource: v1::Resource, show_secrets: bool) -> Self {
+    pub fn new(resource: v1::Resource, show_secrets: bool) -> Self {
         Self {
             name: resource.name,
             kind: resource.r#type,
@@ -186,7 +186,7 @@ impl Resource {
 
 /// JSON output of `resource show`: a resource with its deposed instances.
 #[derive(Debug, Serialize)]
-pub(crate) struct ResourceDetail {
+pub struct ResourceDetail {
     #[serde(flatten)]
     resource: Resource,
     deposed: Vec<Deposed>,
@@ -194,7 +194,7 @@ pub(crate) struct ResourceDetail {
 
 /// A replaced instance that is waiting to be deleted.
 #[derive(Debug, Serialize)]
-pub(crate) struct Deposed {
+pub struct Deposed {
     instance: u64,
     physical_id: Option<String>,
     observed: String,
@@ -205,7 +205,7 @@ pub(crate) struct Deposed {
 
 impl ResourceDetail {
     /// Converts a resource, including its deposed instances.
-    pub(crate) fn new(mut resource: v1::Resource, show_secrets: bool) -> Self {
+    pub fn new(mut resource: v1::Resource, show_secrets: bool) -> Self {
         let deposed = std::mem::take(&mut resource.deposed);
         Self {
             resource: Resource::new(resource, show_secrets),
@@ -225,7 +225,7 @@ impl ResourceDetail {
 
 /// JSON representation of a stack event.
 #[derive(Debug, Serialize)]
-pub(crate) struct Event {
+pub struct Event {
     index: u64,
     time: String,
     stack: String,
@@ -256,7 +256,7 @@ impl From<v1::Event> for Event {
 
 /// JSON representation of an engine.
 #[derive(Debug, Serialize)]
-pub(crate) struct Engine {
+pub struct Engine {
     member_id: u64,
     incarnation: u64,
     address: String,
@@ -286,7 +286,7 @@ impl From<v1::Engine> for Engine {
 
 /// JSON representation of a cluster member.
 #[derive(Debug, Serialize)]
-pub(crate) struct Member {
+pub struct Member {
     id: u64,
     address: String,
     role: String,
@@ -308,7 +308,7 @@ impl From<v1::Member> for Member {
 
 /// The cluster's status as seen by the responding member.
 #[derive(Debug, Serialize)]
-pub(crate) struct ClusterStatus {
+pub struct ClusterStatus {
     cluster_id: String,
     leader: Option<u64>,
     term: u64,
@@ -382,7 +382,7 @@ impl From<v1::ClusterStatus> for ClusterStatus {
 
 /// An error or warning in a submitted document.
 #[derive(Debug, Serialize)]
-pub(crate) struct Problem {
+pub struct Problem {
     severity: String,
     file: String,
     line: u32,
@@ -411,7 +411,7 @@ impl From<v1::Problem> for Problem {
 
 /// JSON output of a drift check.
 #[derive(Debug, Serialize)]
-pub(crate) struct Check {
+pub struct Check {
     read: u64,
     index: u64,
     drifts: Vec<Drift>,
@@ -421,7 +421,7 @@ pub(crate) struct Check {
 }
 
 impl Check {
-    pub(crate) fn with_held(self, actions: Vec<v1::HeldAction>) -> Self {
+    pub fn with_held(self, actions: Vec<v1::HeldAction>) -> Self {
         let held = actions.into_iter().map(Into::into).collect();
         Self { held, ..self }
     }
@@ -429,7 +429,7 @@ impl Check {
 
 /// A resource that differs from its declaration.
 #[derive(Debug, Serialize)]
-pub(crate) struct Drift {
+pub struct Drift {
     resource: String,
     vanished: bool,
     differences: Vec<Difference>,
@@ -437,7 +437,7 @@ pub(crate) struct Drift {
 
 /// A property that differs from its declared value.
 #[derive(Debug, Serialize)]
-pub(crate) struct Difference {
+pub struct Difference {
     path: String,
     desired: Value,
     found: Value,
@@ -445,7 +445,7 @@ pub(crate) struct Difference {
 
 /// A resource that could not be read during a drift check.
 #[derive(Debug, Serialize)]
-pub(crate) struct CheckFailure {
+pub struct CheckFailure {
     resource: String,
     message: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -492,7 +492,7 @@ impl From<v1::Drift> for Drift {
 
 /// A node of the dependency graph, with its outgoing edges.
 #[derive(Debug, Serialize)]
-pub(crate) struct GraphNode {
+pub struct GraphNode {
     name: String,
     #[serde(rename = "type")]
     kind: String,
@@ -513,7 +513,7 @@ impl From<v1::GraphNode> for GraphNode {
 
 /// The reasons why a stack or resource is blocked.
 #[derive(Debug, Serialize)]
-pub(crate) struct Explanation {
+pub struct Explanation {
     status: String,
     reasons: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -534,7 +534,7 @@ impl From<v1::ExplainReply> for Explanation {
 
 /// JSON representation of a resource type.
 #[derive(Debug, Serialize)]
-pub(crate) struct ProviderType {
+pub struct ProviderType {
     #[serde(rename = "type")]
     kind: String,
     provider: String,

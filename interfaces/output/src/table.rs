@@ -10,7 +10,7 @@ use super::text::{self, value};
 use crate::address::{is_reserved, with_addresses};
 
 /// Formats `name: value` lines with aligned values, omitting empty values.
-pub(crate) fn block(pairs: &[(&str, String)]) -> String {
+pub fn block(pairs: &[(&str, String)]) -> String {
     let shown: Vec<_> = pairs
         .iter()
         .filter(|(_, value)| !value.is_empty())
@@ -29,11 +29,10 @@ pub(crate) fn block(pairs: &[(&str, String)]) -> String {
 }
 
 /// Column headers of the stack table.
-pub(crate) const STACK_COLUMNS: &[&str] =
-    &["name", "status", "revision", "settled", "total", "reason"];
+pub const STACK_COLUMNS: &[&str] = &["name", "status", "revision", "settled", "total", "reason"];
 
 /// Formats a stack as a table row.
-pub(crate) fn stack_row(stack: &v1::Stack) -> Vec<String> {
+pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
     let counts = stack.counts.unwrap_or_default();
     let reason = match (stack.reason.is_empty(), changed_sources(stack)) {
         (_, changed) if changed.is_empty() => stack.reason.clone(),
@@ -85,14 +84,14 @@ fn next_step(stack: &v1::Stack) -> String {
 }
 
 /// Formats a stack as a table row, with its name qualified by the namespace.
-pub(crate) fn qualified_stack_row(stack: &v1::Stack) -> Vec<String> {
+pub fn qualified_stack_row(stack: &v1::Stack) -> Vec<String> {
     let mut row = stack_row(stack);
     row[0] = format!("{}/{}", stack.namespace, stack.name);
     row
 }
 
 /// Formats the details of a stack.
-pub(crate) fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
+pub fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
     let mut block = block(&[
         ("name", stack.name.clone()),
         ("namespace", stack.namespace.clone()),
@@ -183,7 +182,7 @@ fn drift(policy: v1::DriftPolicy) -> &'static str {
 }
 
 /// Formats a stack's outputs as a table, masking secrets unless `show_secrets` is set.
-pub(crate) fn outputs(outputs: &[v1::Output], show_secrets: bool) -> String {
+pub fn outputs(outputs: &[v1::Output], show_secrets: bool) -> String {
     let rows = outputs
         .iter()
         .map(|output| {
@@ -198,7 +197,7 @@ pub(crate) fn outputs(outputs: &[v1::Output], show_secrets: bool) -> String {
 }
 
 /// Formats an output's value, or the reason why the output has no value.
-pub(crate) fn output_value(output: &v1::Output, show_secrets: bool) -> String {
+pub fn output_value(output: &v1::Output, show_secrets: bool) -> String {
     if output.error.is_empty() {
         value(
             &output.json,
@@ -210,10 +209,10 @@ pub(crate) fn output_value(output: &v1::Output, show_secrets: bool) -> String {
 }
 
 /// Column headers of the resource table.
-pub(crate) const RESOURCE_COLUMNS: &[&str] = &["name", "type", "phase", "physical id", "reason"];
+pub const RESOURCE_COLUMNS: &[&str] = &["name", "type", "phase", "physical id", "reason"];
 
 /// Formats a resource as a table row.
-pub(crate) fn resource_row(resource: &v1::Resource) -> Vec<String> {
+pub fn resource_row(resource: &v1::Resource) -> Vec<String> {
     vec![
         with_addresses(&resource.name).into(),
         resource.r#type.clone(),
@@ -232,7 +231,7 @@ fn phase(resource: &v1::Resource) -> String {
 }
 
 /// Formats the details of a resource.
-pub(crate) fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
+pub fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
     let number = |number: u64| {
         if number == 0 {
             String::new()
@@ -313,7 +312,7 @@ fn desired(revision: u64) -> String {
 }
 
 /// Formats an event as a log line.
-pub(crate) fn event(event: &v1::Event) -> String {
+pub fn event(event: &v1::Event) -> String {
     let subject = if event.resource.is_empty() {
         event.stack.clone()
     } else {
@@ -323,7 +322,7 @@ pub(crate) fn event(event: &v1::Event) -> String {
 }
 
 /// Formats an event without the stack prefix, for output that concerns a single stack.
-pub(crate) fn event_without_stack(event: &v1::Event) -> String {
+pub fn event_without_stack(event: &v1::Event) -> String {
     let subject = if event.resource.is_empty() {
         &event.stack
     } else {
@@ -343,11 +342,10 @@ fn event_about(event: &v1::Event, subject: &str) -> String {
 }
 
 /// Column headers of the member table.
-pub(crate) const MEMBER_COLUMNS: &[&str] =
-    &["id", "address", "role", "last log", "applied", "reachable"];
+pub const MEMBER_COLUMNS: &[&str] = &["id", "address", "role", "last log", "applied", "reachable"];
 
 /// Formats a member as a table row.
-pub(crate) fn member_row(member: &v1::Member) -> Vec<String> {
+pub fn member_row(member: &v1::Member) -> Vec<String> {
     // Operators compare these indexes before a recovery, so an unreachable member must not appear
     // to have an empty log.
     let index = |index: u64| match (index, member.reachable) {
@@ -365,11 +363,10 @@ pub(crate) fn member_row(member: &v1::Member) -> Vec<String> {
 }
 
 /// Column headers of the engine table.
-pub(crate) const ENGINE_COLUMNS: &[&str] =
-    &["member", "address", "lease", "busy", "host", "labels"];
+pub const ENGINE_COLUMNS: &[&str] = &["member", "address", "lease", "busy", "host", "labels"];
 
 /// Formats an engine as a table row.
-pub(crate) fn engine_row(engine: &v1::Engine) -> Vec<String> {
+pub fn engine_row(engine: &v1::Engine) -> Vec<String> {
     vec![
         engine.member_id.to_string(),
         engine.address.clone(),
@@ -384,7 +381,7 @@ pub(crate) fn engine_row(engine: &v1::Engine) -> Vec<String> {
 }
 
 /// Formats the cluster's status as seen by the responding member.
-pub(crate) fn cluster(status: &v1::ClusterStatus) -> String {
+pub fn cluster(status: &v1::ClusterStatus) -> String {
     block(&[
         ("cluster", status.cluster_id.clone()),
         (
@@ -485,7 +482,7 @@ fn releases(members: &[v1::MemberRelease]) -> String {
 }
 
 /// Formats the result of a drift check.
-pub(crate) fn check(reply: &v1::CheckReply) -> String {
+pub fn check(reply: &v1::CheckReply) -> String {
     let mut text = String::new();
     for drift in &reply.drifts {
         if drift.vanished {
@@ -517,13 +514,13 @@ pub(crate) fn check(reply: &v1::CheckReply) -> String {
 }
 
 /// Formats the differences between a resource's actual and declared properties.
-pub(crate) fn differences(drift: &v1::Drift) -> Vec<String> {
+pub fn differences(drift: &v1::Drift) -> Vec<String> {
     let lines = drift.differences.iter().flat_map(difference::of_drift);
     lines.collect()
 }
 
 /// Formats the reasons why a stack or resource is blocked.
-pub(crate) fn explanation(subject: &str, reply: &v1::ExplainReply) -> String {
+pub fn explanation(subject: &str, reply: &v1::ExplainReply) -> String {
     let mut text = format!("{}: {}\n", with_addresses(subject), reply.status);
     for reason in &reply.reasons {
         text.push_str(&format!(

@@ -28,7 +28,7 @@ const MAX_CACHED_ERRORS: usize = 1_000;
 const MAX_RESOURCES_FOR_POLLING: u64 = 1_000;
 
 /// The progress display in use.
-pub(crate) enum Progress {
+pub enum Progress {
     /// A progress bar on a terminal.
     Bar(Box<BarDisplay>),
     /// Plain lines, for output that is not a terminal.
@@ -40,7 +40,7 @@ pub(crate) enum Progress {
 impl Progress {
     /// Creates a display on standard output. Without a terminal, a status line is printed every
     /// `interval`, because CI systems may kill silent jobs.
-    pub(crate) fn on_stdout(interval: Option<Duration>) -> Self {
+    pub fn on_stdout(interval: Option<Duration>) -> Self {
         if is_interactive() {
             Self::Bar(Box::new(BarDisplay::new()))
         } else {
@@ -50,7 +50,7 @@ impl Progress {
 
     /// Creates a display that prints a status line to standard error every `interval`, leaving
     /// standard output to the command's result.
-    pub(crate) fn on_stderr(interval: Option<Duration>) -> Self {
+    pub fn on_stderr(interval: Option<Duration>) -> Self {
         match interval {
             Some(interval) => Self::Lines(Box::new(LineDisplay {
                 status_only: true,
@@ -61,7 +61,7 @@ impl Progress {
     }
 
     /// Displays an event.
-    pub(crate) fn event(&mut self, event: &v1::Event) -> Outcome {
+    pub fn event(&mut self, event: &v1::Event) -> Outcome {
         match self {
             Self::Bar(bar) => {
                 bar.event(event);
@@ -88,7 +88,7 @@ impl Progress {
     }
 
     /// Updates the display with the stack's current state.
-    pub(crate) fn stack(&mut self, stack: &v1::Stack) -> Outcome {
+    pub fn stack(&mut self, stack: &v1::Stack) -> Outcome {
         match self {
             Self::Bar(bar) => {
                 bar.stack(stack);
@@ -103,7 +103,7 @@ impl Progress {
     }
 
     /// Returns `true` if the display needs periodic updates of the running actions.
-    pub(crate) fn needs_polling(&self) -> bool {
+    pub fn needs_polling(&self) -> bool {
         match self {
             Self::Bar(bar) => bar.counts.in_flight > 0,
             Self::Lines(lines) => lines.interval.is_some(),
@@ -112,7 +112,7 @@ impl Progress {
     }
 
     /// Returns `true` if the stack is small enough to poll its resources for running actions.
-    pub(crate) fn can_list_running(&self) -> bool {
+    pub fn can_list_running(&self) -> bool {
         let total = match self {
             Self::Bar(bar) => bar.counts.total,
             Self::Lines(lines) => lines.total,
@@ -123,7 +123,7 @@ impl Progress {
 
     /// Updates the running and retrying resources. `None` means that the current list is
     /// unavailable.
-    pub(crate) fn running(&mut self, resources: Option<Vec<v1::Resource>>) -> Outcome {
+    pub fn running(&mut self, resources: Option<Vec<v1::Resource>>) -> Outcome {
         match self {
             Self::Bar(bar) => {
                 if let Some(resources) = resources {
@@ -141,7 +141,7 @@ impl Progress {
     }
 
     /// Prints a notice to standard error without disturbing the progress bar.
-    pub(crate) fn notice(&self, text: &str) {
+    pub fn notice(&self, text: &str) {
         match self {
             Self::Bar(bar) => bar.bar.suspend(|| note(text)),
             _ => note(text),
@@ -149,7 +149,7 @@ impl Progress {
     }
 
     /// Clears the progress bar before the result is printed.
-    pub(crate) fn finish(self) {
+    pub fn finish(self) {
         if let Self::Bar(bar) = self {
             bar.bar.finish_and_clear();
         }
@@ -157,7 +157,7 @@ impl Progress {
 }
 
 /// Progress display for a terminal.
-pub(crate) struct BarDisplay {
+pub struct BarDisplay {
     bar: ProgressBar,
     running: RunningActions,
     reasons: LastErrors,
@@ -222,7 +222,7 @@ fn println_quietly(line: &str) {
 }
 
 /// Progress display for output that is not a terminal.
-pub(crate) struct LineDisplay {
+pub struct LineDisplay {
     /// Whether to print only status lines, on standard error.
     status_only: bool,
     last: Option<v1::Counts>,
@@ -305,7 +305,7 @@ impl LineDisplay {
 
 /// Awaits a slow response, printing `description` and the elapsed time to standard error every
 /// `interval`.
-pub(crate) async fn with_wait_notice<T>(
+pub async fn with_wait_notice<T>(
     description: &str,
     interval: Option<Duration>,
     response: impl Future<Output = T>,

@@ -13,17 +13,17 @@ const FORMAT_VARIABLE: &str = "ANNEAL_LOG_FORMAT";
 const DEFAULT_SERVE_FILTER: &str = "info,openraft=error,h2=warn,tower=warn";
 /// Log target for a member's startup and shutdown messages. This target is enabled regardless of
 /// the filter.
-pub(crate) const LIFECYCLE_TARGET: &str = "anneal::said";
+pub const LIFECYCLE_TARGET: &str = "anneal::said";
 
 static JSON_ONLY: AtomicBool = AtomicBool::new(false);
 
 /// Returns `true` if this process is a member whose output must consist only of JSON lines.
-pub(crate) fn is_json_only() -> bool {
+pub fn is_json_only() -> bool {
     JSON_ONLY.load(Ordering::Relaxed)
 }
 
 /// Initializes logging for `anneal serve`, where logging is always enabled.
-pub(crate) fn init_for_serve() {
+pub fn init_for_serve() {
     let given = std::env::var(FILTER_VARIABLE).unwrap_or_default();
     let filter = if given.is_empty() {
         DEFAULT_SERVE_FILTER
@@ -36,7 +36,7 @@ pub(crate) fn init_for_serve() {
 
 /// Initializes logging for other commands only if `ANNEAL_LOG` is set, so that logs do not clutter
 /// their output.
-pub(crate) fn init_if_enabled() {
+pub fn init_if_enabled() {
     match std::env::var(FILTER_VARIABLE) {
         Ok(given) if !given.is_empty() => init(&given),
         _ => {}

@@ -9,7 +9,7 @@ use super::{plan, text};
 
 /// JSON output of a plan.
 #[derive(Debug, Serialize)]
-pub(crate) struct Plan {
+pub struct Plan {
     plan_id: String,
     base_revision: u64,
     create: u64,
@@ -34,7 +34,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// Combines a plan's summary and resources.
-    pub(crate) fn new(
+    pub fn new(
         stack: &StackName,
         summary: v1::PreviewSummary,
         resources: Vec<v1::PreviewResource>,

@@ -11,7 +11,7 @@ use crate::address::with_addresses;
 use crate::exit::Outcome;
 
 /// Writes the graph. Edges point from a resource to its dependencies.
-pub(crate) fn write(out: &mut Out, stack: &str, nodes: &[v1::GraphNode]) -> Outcome {
+pub fn write(out: &mut Out, stack: &str, nodes: &[v1::GraphNode]) -> Outcome {
     out.line(&format!("digraph {} {{", quoted(stack)))?;
     out.line("  rankdir=LR;")?;
     out.line("  node [shape=box, style=filled, fontname=\"sans-serif\"];")?;

@@ -14,18 +14,18 @@ const BEFORE_CARET: usize = 60;
 
 /// The source text of the submitted documents, keyed by the document name that appears in problems.
 #[derive(Debug, Default)]
-pub(crate) struct Sources(BTreeMap<String, String>);
+pub struct Sources(BTreeMap<String, String>);
 
 impl Sources {
     /// Registers the source text of a document.
-    pub(crate) fn add(&mut self, name: &str, text: &[u8]) {
+    pub fn add(&mut self, name: &str, text: &[u8]) {
         self.0
             .insert(name.to_string(), String::from_utf8_lossy(text).into_owned());
     }
 }
 
 /// Formats all problems with their source excerpts.
-pub(crate) fn show(problems: &[v1::Problem], sources: &Sources) -> String {
+pub fn show(problems: &[v1::Problem], sources: &Sources) -> String {
     let mut text = String::new();
     for problem in problems {
         text.push_str(&format_problem(problem, sources));
@@ -34,7 +34,7 @@ pub(crate) fn show(problems: &[v1::Problem], sources: &Sources) -> String {
 }
 
 /// Formats the problem counts, such as `2 errors, 1 warning` or `150 errors, the first 100 listed`.
-pub(crate) fn summarize(problems: &[v1::Problem], unlisted: usize) -> String {
+pub fn summarize(problems: &[v1::Problem], unlisted: usize) -> String {
     let warnings = problems.iter().filter(|it| is_warning(it)).count() as u64;
     let listed = problems.len() as u64 - warnings;
     let count = super::text::pluralize;
@@ -51,7 +51,7 @@ pub(crate) fn summarize(problems: &[v1::Problem], unlisted: usize) -> String {
 
 /// Formats the problem counts, prefixed with the document's name if all problems are in the same
 /// document.
-pub(crate) fn summarize_with_source(problems: &[v1::Problem], unlisted: usize) -> String {
+pub fn summarize_with_source(problems: &[v1::Problem], unlisted: usize) -> String {
     let sum = summarize(problems, unlisted);
     let source = problems.first().map_or("", |first| &first.source);
     let is_single_source = problems.iter().all(|problem| problem.source == source);
@@ -62,7 +62,7 @@ pub(crate) fn summarize_with_source(problems: &[v1::Problem], unlisted: usize) -
 }
 
 /// Returns a final entry for JSON output that counts the omitted errors, if any.
-pub(crate) fn unlisted(more: usize) -> Option<v1::Problem> {
+pub fn unlisted(more: usize) -> Option<v1::Problem> {
     (more > 0).then(|| v1::Problem {
         severity: "error".into(),
         message: format!(

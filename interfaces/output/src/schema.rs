@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::columns;
 
 /// Renders a type's description, properties and attributes.
-pub(crate) fn show(schema: &Value) -> String {
+pub fn show(schema: &Value) -> String {
     let mut text = format!("{}\n", string_field(schema, "name"));
     text.push_str(&columns::paragraph(string_field(schema, "description"), 2));
     // Only Terraform types have a version. Their schemas repeat each property as an attribute and

@@ -15,7 +15,7 @@ const RESOLVABLE_DELETION_CODES: [&str; 5] = [
 ];
 
 /// Whether a `created` event is about an imported object.
-pub(crate) fn is_import(event: &v1::Event) -> bool {
+pub fn is_import(event: &v1::Event) -> bool {
     match event.code.as_str() {
         "" => event.text.starts_with("taken over"),
         code => code == codes::IMPORTED,
@@ -23,7 +23,7 @@ pub(crate) fn is_import(event: &v1::Event) -> bool {
 }
 
 /// Whether the provider added a remark to a successful create or update.
-pub(crate) fn has_remark(event: &v1::Event) -> bool {
+pub fn has_remark(event: &v1::Event) -> bool {
     match event.code.as_str() {
         "" => event.text.starts_with("done; "),
         code => code == codes::APPLIED && event.argument("remark").is_some(),
@@ -31,7 +31,7 @@ pub(crate) fn has_remark(event: &v1::Event) -> bool {
 }
 
 /// Returns whether a failed resource's reason text already says that it failed.
-pub(crate) fn reason_states_failure(resource: &v1::Resource) -> bool {
+pub fn reason_states_failure(resource: &v1::Resource) -> bool {
     resource.phase == "failed"
         && match resource.reason_details.first() {
             None => resource.reason.starts_with("failed"),
@@ -41,7 +41,7 @@ pub(crate) fn reason_states_failure(resource: &v1::Resource) -> bool {
 
 /// Returns whether deleting the resource or one of its replaced instances is blocked in a way that
 /// `anneal resource resolve` can end. A held deletion, or one that waits for a dependent, is not.
-pub(crate) fn cannot_be_deleted(resource: &v1::Resource) -> bool {
+pub fn cannot_be_deleted(resource: &v1::Resource) -> bool {
     let is_resolvable = |details: &[v1::CodedMessage]| {
         let mut codes = details.iter().map(|it| it.code.as_str());
         codes.any(|code| RESOLVABLE_DELETION_CODES.contains(&code))
@@ -53,7 +53,7 @@ pub(crate) fn cannot_be_deleted(resource: &v1::Resource) -> bool {
 }
 
 /// Returns a stack's reason without the parts that list failed or held resources.
-pub(crate) fn reason_without_resources(stack: &v1::Stack) -> String {
+pub fn reason_without_resources(stack: &v1::Stack) -> String {
     let parts: Vec<&str> = if stack.reason_details.is_empty() {
         let is_list = |part: &&str| part.starts_with("failed: ") || part.starts_with("on hold, ");
         stack.reason.split("; ").filter(|it| !is_list(it)).collect()

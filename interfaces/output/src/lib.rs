@@ -1,26 +1,31 @@
 //! Formats command output as JSON or as human-readable tables and text.
 //!
-//! This module depends on the client API's message types, but not on how they are fetched.
+//! This crate depends on the client API's message types, but not on how they are fetched.
 
-pub(crate) mod access;
-pub(crate) mod classify;
+pub mod access;
+pub mod address;
+pub mod classify;
 mod coded;
-pub(crate) mod columns;
+pub mod columns;
 mod difference;
-pub(crate) mod dot;
-pub(crate) mod held;
-pub(crate) mod history;
-pub(crate) mod json;
-pub(crate) mod listing;
-pub(crate) mod monitoring;
-pub(crate) mod plan;
-pub(crate) mod plan_json;
-pub(crate) mod problems;
-pub(crate) mod progress;
+pub mod dot;
+pub mod duration;
+pub mod exit;
+pub mod held;
+pub mod history;
+pub mod json;
+pub mod listing;
+pub mod log;
+pub mod monitoring;
+pub mod plan;
+pub mod plan_json;
+pub mod problems;
+pub mod progress;
+pub mod review;
 mod running;
-pub(crate) mod schema;
-pub(crate) mod table;
-pub(crate) mod text;
+pub mod schema;
+pub mod table;
+pub mod text;
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
@@ -29,24 +34,39 @@ use serde::Serialize;
 
 use crate::address::with_addresses;
 use crate::exit::{Failure, Outcome};
-use crate::log;
+
+/// The output formats that every command supports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OutputFormat {
+    /// Human-readable text and tables.
+    Table,
+    /// JSON: an array for a listing, an object for a single item, and one object per line for a
+    /// stream.
+    Json,
+}
 
 /// Buffered standard output. Writes return errors instead of panicking on a closed pipe.
-pub(crate) struct Out(BufWriter<io::Stdout>);
+pub struct Out(BufWriter<io::Stdout>);
+
+impl Default for Out {
+    fn default() -> Self {
+        Self::new()
+    }
+}
 
 impl Out {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(BufWriter::new(io::stdout()))
     }
 
     /// Writes a line of text, replacing characters that are unsafe for a terminal.
-    pub(crate) fn line(&mut self, text: &str) -> Outcome {
+    pub fn line(&mut self, text: &str) -> Outcome {
         writeln!(self.0, "{}", text::printable(text))?;
         Ok(())
     }
 
     /// Writes text, replacing characters that are unsafe for a terminal.
-    pub(crate) fn text(&mut self, text: &str) -> Outcome {
+    pub fn text(&mut self, text: &str) -> Outcome {
         self.bytes(text::printable(text).as_bytes())
     }
 
@@ -66,20 +86,20 @@ impl Out {
     }
 
     /// Writes raw bytes without sanitizing them.
-    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Outcome {
+    pub fn bytes(&mut self, bytes: &[u8]) -> Outcome {
         self.0.write_all(bytes)?;
         Ok(())
     }
 
     /// Writes a value as pretty-printed JSON, followed by a newline.
-    pub(crate) fn json<T: Serialize>(&mut self, value: &T) -> Outcome {
+    pub fn json<T: Serialize>(&mut self, value: &T) -> Outcome {
         self.write_escaped_json(&serde_json::to_string_pretty(value).map_err(json_failure)?)?;
         writeln!(self.0)?;
         Ok(())
     }
 
     /// Writes a stack as JSON.
-    pub(crate) fn stack(&mut self, stack: v1::Stack, show_secrets: bool) -> Outcome {
+    pub fn stack(&mut self, stack: v1::Stack, show_secrets: bool) -> Outcome {
         // Missing outputs are expected until the stack has converged.
         if stack.status == "converged" {
             note_missing_outputs(&stack.outputs);
@@ -88,26 +108,26 @@ impl Out {
     }
 
     /// Writes outputs as a JSON object that maps names to values.
-    pub(crate) fn outputs(&mut self, outputs: Vec<v1::Output>, show_secrets: bool) -> Outcome {
+    pub fn outputs(&mut self, outputs: Vec<v1::Output>, show_secrets: bool) -> Outcome {
         note_missing_outputs(&outputs);
         self.json(&json::outputs(outputs, show_secrets))
     }
 
     /// Writes a value as a single line of JSON, and flushes so that stream consumers receive the
     /// line immediately.
-    pub(crate) fn json_line<T: Serialize>(&mut self, value: &T) -> Outcome {
+    pub fn json_line<T: Serialize>(&mut self, value: &T) -> Outcome {
         self.write_escaped_json(&serde_json::to_string(value).map_err(json_failure)?)?;
         writeln!(self.0)?;
         self.flush()
     }
 
-    pub(crate) fn flush(&mut self) -> Outcome {
+    pub fn flush(&mut self) -> Outcome {
         self.0.flush()?;
         Ok(())
     }
 
     /// Flushes the buffer and reports any error, which dropping the writer would discard.
-    pub(crate) fn finish(mut self) -> Outcome {
+    pub fn finish(mut self) -> Outcome {
         self.flush()
     }
 }
@@ -122,32 +142,38 @@ fn json_failure(error: serde_json::Error) -> Failure {
 }
 
 /// Writes a JSON array incrementally, so that a listing of any length uses little memory.
-pub(crate) struct JsonArray {
+pub struct JsonArray {
     empty: bool,
+}
+
+impl Default for JsonArray {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl JsonArray {
     /// Creates an array writer. The opening bracket is deferred, so that a failure on the first
     /// page leaves no partial output.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self { empty: true }
     }
 
     /// Appends an element.
-    pub(crate) fn push<T: Serialize>(&mut self, out: &mut Out, value: &T) -> Outcome {
+    pub fn push<T: Serialize>(&mut self, out: &mut Out, value: &T) -> Outcome {
         out.text(if self.empty { "[\n" } else { ",\n" })?;
         self.empty = false;
         out.write_escaped_json(&serde_json::to_string(value).map_err(json_failure)?)
     }
 
     /// Writes the closing bracket, or `[]` if the array is empty.
-    pub(crate) fn close(self, out: &mut Out) -> Outcome {
+    pub fn close(self, out: &mut Out) -> Outcome {
         out.line(if self.empty { "[]" } else { "\n]" })
     }
 }
 
 /// Prints a failure to standard error. Write errors are ignored.
-pub(crate) fn print_failure(failure: &Failure) {
+pub fn print_failure(failure: &Failure) {
     match log::is_json_only() {
         true => tracing::error!(target: log::LIFECYCLE_TARGET, "{failure}"),
         false => note(&with_addresses(&failure.to_string())),
@@ -165,7 +191,7 @@ fn note_missing_outputs(outputs: &[v1::Output]) {
 }
 
 /// Prints a diagnostic line to standard error, or to the log if the member logs JSON.
-pub(crate) fn note(text: &str) {
+pub fn note(text: &str) {
     match log::is_json_only() {
         true => tracing::info!(target: log::LIFECYCLE_TARGET, "{text}"),
         false => drop(writeln!(io::stderr(), "{}", text::printable(text))),
@@ -173,6 +199,6 @@ pub(crate) fn note(text: &str) {
 }
 
 /// Returns `true` if standard output is an interactive terminal.
-pub(crate) fn is_interactive() -> bool {
+pub fn is_interactive() -> bool {
     io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }

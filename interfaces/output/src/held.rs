@@ -18,7 +18,7 @@ fn destroys(action: &v1::HeldAction) -> bool {
 }
 
 /// Formats each action with its object and reason, followed by the objects that would be destroyed.
-pub(crate) fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
+pub fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
     let count = text::pluralize(actions.len() as u64, "action");
     let mut rendered = format!("Stack {stack} has {count} held for approval:\n\n");
     for action in actions {
@@ -53,7 +53,7 @@ pub(crate) fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
 
 /// JSON representation of a held action.
 #[derive(Debug, Serialize)]
-pub(crate) struct HeldAction {
+pub struct HeldAction {
     resource: String,
     #[serde(rename = "type")]
     kind: String,

@@ -10,7 +10,7 @@ use anneal_client::{Client, Error, Read, ResourceName, StackName};
 use anneal_hcl_config::address::InstanceAddress;
 
 /// Returns `true` for the properties and attributes that Anneal adds for its own use.
-pub(crate) fn is_reserved(name: &str) -> bool {
+pub fn is_reserved(name: &str) -> bool {
     matches!(name, "$terraform" | "$types")
 }
 
@@ -36,7 +36,7 @@ fn word_length(text: &str) -> usize {
 }
 
 /// Replaces each encoded name in `text` with its address. Members quote names in their messages.
-pub(crate) fn with_addresses(text: &str) -> Cow<'_, str> {
+pub fn with_addresses(text: &str) -> Cow<'_, str> {
     if !text.contains("module.") && !text.contains("[\"") {
         return text.into();
     }
@@ -56,7 +56,7 @@ pub(crate) fn with_addresses(text: &str) -> Cow<'_, str> {
 }
 
 /// Formats a resource name as an argument of a suggested shell command.
-pub(crate) fn shell_argument(name: &str) -> String {
+pub fn shell_argument(name: &str) -> String {
     match InstanceAddress::from_resource_name(name) {
         Some(address) if name.contains('[') => {
             format!("'{}'", address.to_string().replace('\'', r"'\''"))
@@ -67,7 +67,7 @@ pub(crate) fn shell_argument(name: &str) -> String {
 
 /// Returns `true` if `argument` is the address of the resource `name`, or of a module that contains
 /// the resource.
-pub(crate) fn is_within(name: &str, argument: &str) -> bool {
+pub fn is_within(name: &str, argument: &str) -> bool {
     let address = InstanceAddress::from_resource_name(name).map(|it| it.to_string());
     let rest = address.as_deref().and_then(|it| it.strip_prefix(argument));
     let is_module = name.contains('/') && argument.starts_with("module.");
@@ -84,7 +84,7 @@ fn encode(argument: &str) -> Option<String> {
 }
 
 /// Returns the resource that a command-line argument selects, either by name or by address.
-pub(crate) async fn select(client: &Client, stack: StackName, argument: &str) -> ResourceName {
+pub async fn select(client: &Client, stack: StackName, argument: &str) -> ResourceName {
     let literal = ResourceName::new(stack, argument);
     let Some(name) = encode(argument).filter(|name| name != argument) else {
         return literal;

@@ -6,10 +6,10 @@ use serde::Serialize;
 use super::text;
 
 /// Column headers of the revision table.
-pub(crate) const REVISION_COLUMNS: &[&str] = &["revision", "time", "author", "change", "status"];
+pub const REVISION_COLUMNS: &[&str] = &["revision", "time", "author", "change", "status"];
 
 /// Formats a revision as a table row.
-pub(crate) fn row(revision: &v1::Revision) -> Vec<String> {
+pub fn row(revision: &v1::Revision) -> Vec<String> {
     let change = match revision.change.as_str() {
         "rollback" => format!("rollback to revision {}", revision.rollback_to),
         other => other.to_owned(),
@@ -31,7 +31,7 @@ pub(crate) fn row(revision: &v1::Revision) -> Vec<String> {
 
 /// JSON representation of a revision.
 #[derive(Debug, Serialize)]
-pub(crate) struct Revision {
+pub struct Revision {
     revision: u64,
     time: String,
     by: Option<String>,
