@@ -31,6 +31,11 @@ pub trait Catalog {
         Vec::new()
     }
 
+    /// Returns the value that the namespace's secrets provide for the parameter `name`.
+    fn secret_parameter(&self, _name: &str) -> Option<String> {
+        None
+    }
+
     /// Returns the existing stack that `reference` names, or `None` if the template is only being
     /// validated without a cluster.
     fn source_stack(&self, _reference: &str) -> Result<Option<Rc<SourceStack>>, String> {

@@ -22,8 +22,8 @@ use anneal_definition::nested::{DeployedGroups, HEAT_FORM, NESTED, NestedView};
 use anneal_definition::order::sort_topologically;
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::{
-    Compiled, CompiledOutput, CompiledResource, Head, Input, Moved, ParameterValue,
-    ParameterValues, Position, Problem, ProblemCode, Problems,
+    Compiled, CompiledOutput, CompiledResource, Head, Input, Moved, ParameterValue, Position,
+    Problem, ProblemCode, Problems,
 };
 
 use self::condition::Conditions;
@@ -138,7 +138,7 @@ fn compile_into(
         &mut parameters,
         &sections,
         &mut environment,
-        input.previous,
+        input,
         &mut reporter,
     );
     let mut custom_checks = parameters.take_custom_checks();
@@ -340,7 +340,7 @@ fn add_parameters(
     parameters: &mut Parameters,
     sections: &Sections<'_>,
     environment: &mut Environment,
-    previous: Option<&ParameterValues>,
+    input: &Input<'_>,
     reporter: &mut Reporter<'_>,
 ) {
     let declared = sections
@@ -353,12 +353,34 @@ fn add_parameters(
     let (source, collector) = (reporter.source, &mut *reporter.collector);
     environment.remove_undeclared(&declared, collector);
     environment.merge_values(&declared, collector);
+    // A secret never overrides another value. Otherwise, adding a secret would change a stack
+    // whenever the cluster recompiles the stack, for example to scale a group.
+    for declaration in declared
+        .iter()
+        .filter(|it| it.hidden && it.default.is_none())
+    {
+        let name = &declaration.name;
+        if !environment.defaults.contains_key(name)
+            && let Some(secret) = input.catalog.secret_parameter(name)
+        {
+            let supplied = SuppliedValue {
+                value: secret.into(),
+                source,
+                position: None,
+                misread: Vec::new(),
+            };
+            environment
+                .parameters
+                .entry(name.clone())
+                .or_insert(supplied);
+        }
+    }
     parameter::resolve_into(
         parameters,
         &declared,
         &environment.parameters,
         &environment.defaults,
-        previous,
+        input.previous,
         source,
         collector,
     );

@@ -7,6 +7,7 @@
 use std::sync::LazyLock;
 
 use anneal_proto::v1;
+use anneal_resource::credentials;
 use anneal_statemachine::id::InstanceId;
 use tonic::Status;
 
@@ -35,7 +36,14 @@ impl Redactor {
                 })
             })
         });
-        loaded.newest_generator > Some(instance) || (predates_history && loaded.secrets.len() > 0)
+        let predates_rotation = self.replica.read(|state| {
+            let namespace = &state.stack(self.stack)?.row.namespace;
+            let created_ms = u64::from(state.instance(instance)?.row.created_s) * 1000;
+            Some(created_ms <= credentials::last_rotation_ms(state, namespace)?)
+        });
+        predates_rotation == Some(true)
+            || loaded.newest_generator > Some(instance)
+            || (predates_history && loaded.secrets.len() > 0)
     }
 
     /// Restricts a request for the log of `instance` to whole lines after a signed cursor.

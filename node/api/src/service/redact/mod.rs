@@ -5,8 +5,8 @@
 //!
 //! * Values that are marked as sensitive are replaced.
 //! * Unmarked text (messages, ids, logs, files) is searched for any secret that it could contain:
-//!   the stack's hidden parameters, the hidden parameters of the enclosing nested templates, and
-//!   the sensitive attributes of the resource and its dependencies.
+//!   the namespace's secrets, the hidden parameters of the stack and of the enclosing nested
+//!   templates, and the sensitive attributes of the resource and its dependencies.
 //!
 //! The work per response is bounded by the limits below, not by the size of the stack.
 
@@ -15,6 +15,7 @@ mod external_types;
 mod held;
 mod logs;
 mod messages;
+mod plans;
 mod responses;
 mod secret_set;
 mod source;
@@ -30,6 +31,7 @@ use anneal_planner::submit::{
     SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
 };
 use anneal_provider::Registry;
+use anneal_resource::credentials;
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
@@ -148,9 +150,15 @@ impl Redactor {
             self.load_parameters(*parameters);
         }
         // If the stack was deleted in the meantime, its parameters may have been missing.
-        let exists = self.replica.read(|state| state.stack(self.stack).is_some());
+        let credentials = self.replica.read(|state| {
+            let namespace = &state.stack(self.stack)?.row.namespace;
+            Some(credentials::of_namespace(state, namespace))
+        });
         let mut loaded = self.loaded.borrow_mut();
-        loaded.has_parameters |= history.is_some() && exists;
+        loaded.has_parameters |= history.is_some() && credentials.is_some();
+        for (_, value) in credentials.iter().flatten() {
+            loaded.secrets.add(value);
+        }
         loaded.batch = batch;
     }
 

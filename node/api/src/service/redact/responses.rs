@@ -66,7 +66,7 @@ impl Redactor {
     }
 
     /// Like [`Self::value`], but for serialized JSON.
-    fn json(&self, json: &mut String) -> bool {
+    pub(super) fn json(&self, json: &mut String) -> bool {
         let Ok(mut value) = serde_json::from_str(json) else {
             self.text(json);
             return false;

@@ -1,0 +1,136 @@
+//! `anneal secret` manages the write-only credentials of a namespace.
+
+use std::io::{self, IsTerminal, Read};
+use std::time::Duration;
+
+use anneal_client::{RequestId, v1};
+use clap::{Args, Subcommand};
+use console::Term;
+use serde_json::json;
+
+use crate::cli::{OutputFormat, RequestTimeout};
+use crate::client_error::failure;
+use crate::context::CliContext;
+use crate::embedded::Purpose;
+use crate::exit::{Failure, Outcome};
+use crate::output::listing::Listing;
+use crate::output::{Out, text};
+
+/// Bounds the read of an endless input. Members reject far smaller values, so a truncated value is
+/// never stored.
+const MAX_INPUT_BYTES: u64 = 1 << 20;
+
+/// Subcommands of `anneal secret`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Secret {
+    /// Create or rotate a secret, reading its value from standard input
+    #[command(
+        after_help = "The namespace's providers and commands receive each secret as an \
+        environment variable. TF_VAR_name also sets a Terraform variable, and PARAM_name sets a \
+        template's hidden parameter that has no default.\n\nExample:\n  anneal secret set \
+        AWS_SECRET_ACCESS_KEY --namespace web < key.txt"
+    )]
+    Set(SecretName),
+    /// List the names of the namespace's secrets
+    List(RequestTimeout),
+    /// Delete a secret
+    Delete(SecretName),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SecretName {
+    /// Name of the secret and of its environment variable
+    name: String,
+
+    #[command(flatten)]
+    limit: RequestTimeout,
+}
+
+impl Secret {
+    /// Returns the request timeout, if `--timeout` was given.
+    pub(crate) fn call_timeout(&self) -> Option<Duration> {
+        match self {
+            Self::Set(secret) | Self::Delete(secret) => secret.limit.timeout,
+            Self::List(limit) => limit.timeout,
+        }
+    }
+
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        match self {
+            Self::Set(secret) => set(ctx, &secret.name).await,
+            Self::List(_) => list(ctx).await,
+            Self::Delete(secret) => delete(ctx, &secret.name).await,
+        }
+    }
+}
+
+async fn set(ctx: &CliContext, name: &str) -> Outcome {
+    if name.contains('=') {
+        let advice = "pass the value on standard input, because other users can see command \
+                      lines: anneal secret set NAME < FILE";
+        return Err(Failure::Usage(advice.into()));
+    }
+    let value = read_value()
+        .map_err(|error| Failure::Usage(format!("cannot read the secret's value: {error}")))?;
+    ctx.with_session(Purpose::RequestOnly, async |client| {
+        let request = RequestId::fresh();
+        let reply = client.set_secret(&request, ctx.namespace(), name, &value);
+        report(ctx, name, &reply.await.map_err(failure)?, "set")
+    })
+    .await
+}
+
+async fn delete(ctx: &CliContext, name: &str) -> Outcome {
+    ctx.with_session(Purpose::RequestOnly, async |client| {
+        let request = RequestId::fresh();
+        let reply = client.delete_secret(&request, ctx.namespace(), name);
+        report(ctx, name, &reply.await.map_err(failure)?, "deleted")
+    })
+    .await
+}
+
+async fn list(ctx: &CliContext) -> Outcome {
+    ctx.with_session(Purpose::RequestOnly, async |client| {
+        let secrets = client.list_secrets(ctx.namespace()).await;
+        let mut listing = Listing::open(ctx.format(), &["name", "updated"]);
+        listing.page(
+            secrets.map_err(failure)?,
+            |secret| vec![secret.name.clone(), text::time(secret.updated_ms)],
+            |secret| json!({"name": secret.name, "updated_ms": secret.updated_ms}),
+        )?;
+        listing.close("no secrets")
+    })
+    .await
+}
+
+/// Prompts without echo on a terminal. Otherwise reads standard input, without the byte order mark
+/// and the final line break that editors add.
+fn read_value() -> io::Result<String> {
+    if io::stdin().is_terminal() {
+        let terminal = Term::stderr();
+        terminal.write_str("Value (not shown): ")?;
+        return terminal.read_secure_line();
+    }
+    let input = io::read_to_string(io::stdin().take(MAX_INPUT_BYTES))?;
+    let input = input.strip_prefix('\u{feff}').unwrap_or(&input);
+    let line = input.strip_suffix("\r\n").or(input.strip_suffix('\n'));
+    Ok(line.unwrap_or(input).to_owned())
+}
+
+fn report(ctx: &CliContext, name: &str, reply: &v1::ChangeReply, action: &str) -> Outcome {
+    let (namespace, mut out) = (ctx.namespace(), Out::new());
+    match ctx.format() {
+        OutputFormat::Table => {
+            let result = if reply.changed {
+                action
+            } else {
+                "does not exist"
+            };
+            out.line(&format!("secret {name} {result} in namespace {namespace}"))?;
+        }
+        OutputFormat::Json => {
+            out.json(&json!({"namespace": namespace, "name": name, "changed": reply.changed}))?;
+        }
+    }
+    out.finish()
+}

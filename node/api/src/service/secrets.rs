@@ -1,0 +1,209 @@
+//! The `Secrets` service: write-only credentials of a namespace.
+
+use anneal_planner::submit::{SubmitError, namespace, request_id};
+use anneal_proto::v1::{self, secrets_client::SecretsClient, secrets_server::Secrets};
+use anneal_resource::credentials::{self, ROTATION_MARKER};
+use anneal_statemachine::{
+    StateMachine,
+    command::CommandKind,
+    record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
+};
+use bytes::Bytes;
+use tonic::{Code, Request, Response, Status};
+
+use super::{
+    Api,
+    forward::{CallRoute, route_call},
+    reads::begin_read,
+    stacks::on_leader,
+};
+use crate::{
+    access::permit::authorize,
+    status::{status, to_status},
+};
+
+const MAX_NAME_BYTES: usize = 128;
+/// Large enough for a certificate chain, and below Linux's limit for an environment variable.
+const MAX_VALUE_BYTES: usize = 64 * 1024;
+/// Limit on all names and values of a namespace, which must fit into a process's environment.
+const MAX_NAMESPACE_BYTES: usize = 256 * 1024;
+/// Variables that Anneal sets itself, or that control how programs are found and loaded.
+const RESERVED_NAMES: [&str; 6] = ["BASH_ENV", "ENV", "GCONV_PATH", "HOME", "PATH", "TMPDIR"];
+const RESERVED_PREFIXES: [&str; 4] = ["ANNEAL_", "LD_", "PLUGIN_", "TF_PLUGIN_"];
+
+#[tonic::async_trait]
+impl Secrets for Api {
+    async fn set(
+        &self,
+        request: Request<v1::SetSecretRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = on_leader!(self, request, SecretsClient, set);
+        let key = secret_key(&message.namespace, &message.name)?;
+        check_value(&message.value)?;
+        self.require_encryption().await?;
+        begin_read(&self.replica, false).await?;
+        self.replica
+            .read(|state| check_capacity(state, &key, &message.value))?;
+        self.write_secret(&message.request_id, key, Some(message.value.into()))
+            .await
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteSecretRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = on_leader!(self, request, SecretsClient, delete);
+        let key = secret_key(&message.namespace, &message.name)?;
+        begin_read(&self.replica, false).await?;
+        self.write_secret(&message.request_id, key, None).await
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListSecretsRequest>,
+    ) -> Result<Response<v1::ListSecretsReply>, Status> {
+        let message = authorize(request)?;
+        let namespace = namespace(&message.namespace).map_err(to_status)?;
+        begin_read(&self.replica, false).await?;
+        let secrets = self.replica.read(|state| {
+            credentials::records(state, namespace)
+                .map(|(name, record)| v1::SecretInfo {
+                    name: name.to_owned(),
+                    updated_ms: record.updated_ms,
+                })
+                .collect()
+        });
+        Ok(Response::new(v1::ListSecretsReply { secrets }))
+    }
+}
+
+impl Api {
+    /// Rejects the request if a member would store a secret in plain text. Unreachable members are
+    /// skipped, so that a leaked credential can be rotated during an outage.
+    async fn require_encryption(&self) -> Result<(), Status> {
+        let membership = self.replica.membership();
+        for (id, node) in membership.nodes() {
+            let progress = self.replica.progress_of(*id, &node.address).await;
+            if progress.is_some_and(|progress| progress.encryption.unwrap_or(0) == 0) {
+                let message = format!(
+                    "cannot store a secret, because member {id} does not encrypt its data: start \
+                     every member with --encryption-key-file or ANNEAL_ENCRYPTION_KEY"
+                );
+                return Err(status(
+                    Code::FailedPrecondition,
+                    "encryption_required",
+                    &message,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores `value`, or deletes the secret if `value` is `None`.
+    async fn write_secret(
+        &self,
+        request: &str,
+        key: RecordKey,
+        value: Option<Bytes>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let request = Some(request_id(request).map_err(to_status)?);
+        let stored = self
+            .replica
+            .read(|state| state.record(key.kind, &key.namespace, &key.name).cloned());
+        let action = match (&value, &stored) {
+            (Some(_), _) => "set_secret",
+            (None, Some(_)) => "delete_secret",
+            (None, None) => return Ok(Response::new(v1::ChangeReply::default())),
+        };
+        let audit = Some(RecordAudit {
+            action: action.into(),
+            namespace: key.namespace.clone(),
+            target: key.name.clone(),
+            ..RecordAudit::default()
+        });
+        let expected_version = Some(stored.as_ref().map_or(0, |record| record.version));
+        let mut writes = Vec::new();
+        if stored.is_some_and(|record| Some(record.value) != value) {
+            let name = ROTATION_MARKER.into();
+            writes.push(RecordWrite {
+                key: RecordKey {
+                    name,
+                    ..key.clone()
+                },
+                value: Some(Bytes::new()),
+                expected_version: None,
+            });
+        }
+        writes.push(RecordWrite {
+            key,
+            value,
+            expected_version,
+        });
+        self.commit(CommandKind::WriteRecords {
+            request,
+            writes,
+            audit,
+        })
+        .await
+    }
+}
+
+fn invalid_argument(message: String) -> Status {
+    to_status(SubmitError::Argument(message))
+}
+
+fn secret_key(namespace_name: &str, name: &str) -> Result<RecordKey, Status> {
+    let is_identifier = name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if !is_identifier || name.len() > MAX_NAME_BYTES {
+        // The name is not repeated, because it may be a value that was passed by mistake.
+        return Err(invalid_argument(format!(
+            "invalid secret name: use up to {MAX_NAME_BYTES} letters, digits and underscores, and \
+             do not start with a digit"
+        )));
+    }
+    let has_prefix = |prefix: &&str| name.starts_with(prefix);
+    if RESERVED_NAMES.contains(&name) || RESERVED_PREFIXES.iter().any(has_prefix) {
+        return Err(invalid_argument(format!(
+            "the environment variable {name} is reserved: choose another name for the secret"
+        )));
+    }
+    Ok(RecordKey {
+        kind: RecordKind::Secret,
+        namespace: namespace(namespace_name).map_err(to_status)?.into(),
+        name: name.into(),
+    })
+}
+
+fn check_value(value: &str) -> Result<(), Status> {
+    let problem = if value.is_empty() {
+        "is empty: to remove a secret, run `anneal secret delete`".to_owned()
+    } else if value.len() > MAX_VALUE_BYTES {
+        format!("exceeds the limit of {} KiB", MAX_VALUE_BYTES / 1024)
+    } else if value.contains('\0') {
+        "contains a NUL byte: save text as UTF-8, and encode binary data as base64".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(invalid_argument(format!("the secret's value {problem}")))
+}
+
+fn check_capacity(state: &StateMachine, key: &RecordKey, value: &str) -> Result<(), Status> {
+    let other_bytes: usize = credentials::records(state, &key.namespace)
+        .filter(|(name, _)| **name != *key.name)
+        .map(|(name, record)| name.len() + record.value.len())
+        .sum();
+    if other_bytes + key.name.len() + value.len() <= MAX_NAMESPACE_BYTES {
+        return Ok(());
+    }
+    let message = format!(
+        "the secrets of namespace {} would exceed {} KiB: delete unused secrets",
+        key.namespace,
+        MAX_NAMESPACE_BYTES / 1024
+    );
+    Err(status(
+        Code::ResourceExhausted,
+        "too_many_secrets",
+        &message,
+    ))
+}

@@ -1,0 +1,9 @@
+//! End-to-end tests of several teams that share a cluster.
+
+mod plugins;
+mod policy;
+mod review;
+mod sandbox;
+mod secrets;
+mod sso;
+mod webhooks;

@@ -1,0 +1,112 @@
+//! Tests for `anneal secret`, and for secrets as template parameters.
+
+use std::fs::{self, File};
+use std::process::{Command, Output};
+
+use anneal_tests::Cluster;
+
+const TEMPLATE: &str = "\
+heat_template_version: 2021-04-16
+parameters:
+  password: {type: string, hidden: true}
+  region: {type: string, hidden: true, default: north}
+resources:
+  database:
+    type: OS::Heat::Value
+    properties: {value: {list_join: ['@', [{get_param: password}, {get_param: region}]]}}
+outputs:
+  address: {value: {get_attr: [database, value]}}
+";
+
+fn set(cluster: &Cluster, name: &str, value: &str) -> Output {
+    let path = cluster.dir().join("value");
+    fs::write(&path, value).unwrap();
+    let mut command = cluster.anneal().command(&["secret", "set", name]);
+    command.stdin(File::open(&path).unwrap()).output().unwrap()
+}
+
+fn assert_fails(output: &Output, reason: &str) {
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && error.contains(reason),
+        "{error}"
+    );
+}
+
+#[test]
+fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() {
+    let mut cluster = Cluster::start_secure(Vec::new(), 1, &[]);
+    let anneal = cluster.anneal();
+    fs::write(cluster.dir().join("db.yaml"), TEMPLATE).unwrap();
+    assert!(
+        set(&cluster, "PARAM_password", "\u{feff}first-value\r\n")
+            .status
+            .success()
+    );
+    assert!(set(&cluster, "PARAM_region", "south").status.success());
+    cluster.members[0].kill();
+    cluster.members[0].restart();
+    cluster.wait_for_voters(1);
+
+    let address = || {
+        anneal
+            .json(&["stack", "outputs", "db", "--show-secrets"])
+            .unwrap()["address"]
+            .clone()
+    };
+    anneal.ok(&["up", "db.yaml"]);
+    assert_eq!(address(), "first-value@north");
+    let mut elsewhere = anneal.command(&["up", "db.yaml", "--namespace", "shop"]);
+    assert_fails(&elsewhere.output().unwrap(), "missing parameter value");
+
+    // Only a new submission of the template picks up the rotated value.
+    assert!(
+        set(&cluster, "PARAM_password", "second-value")
+            .status
+            .success()
+    );
+    anneal.ok(&["stack", "check", "db"]);
+    assert_eq!(address(), "first-value@north");
+    anneal.ok(&["up", "db.yaml"]);
+    assert_eq!(address(), "second-value@north");
+
+    for listing in [["secret", "list"], ["cluster", "audit"]] {
+        let text = anneal.json(&listing).unwrap().to_string();
+        assert!(
+            text.contains("PARAM_password") && !text.contains("-value"),
+            "{text}"
+        );
+    }
+    let mut search = Command::new("grep");
+    search
+        .args(["-rqE", "first-value|second-value"])
+        .arg(cluster.members[0].data_dir());
+    assert!(!search.status().unwrap().success());
+
+    let delete = || {
+        anneal
+            .json(&["secret", "delete", "PARAM_password"])
+            .unwrap()["changed"]
+            .clone()
+    };
+    assert_eq!([delete(), delete()], [true, false]);
+    assert_eq!(address(), "second-value@north");
+}
+
+#[test]
+fn invalid_secrets_and_unencrypted_clusters_are_rejected() {
+    let cluster = Cluster::start(1, &[]);
+    let too_long = "x".repeat(65 * 1024);
+    for (name, value, reason) in [
+        ("TOKEN", "value", "--encryption-key-file"),
+        ("TOKEN=value", "", "standard input"),
+        ("my-token", "value", "invalid secret name"),
+        ("", "value", "invalid secret name"),
+        ("LD_PRELOAD", "value", "reserved"),
+        ("TOKEN", "\n", "is empty"),
+        ("TOKEN", "a\0b", "NUL"),
+        ("TOKEN", &too_long, "64 KiB"),
+    ] {
+        assert_fails(&set(&cluster, name, value), reason);
+    }
+}
