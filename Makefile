@@ -42,7 +42,7 @@ COST_release = A release build takes about 12 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -79,6 +79,16 @@ test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by na
 	@scripts/setup.sh chromium chromium-driver git openssh-server
 	$(call first-build,debug)
 	@CARGO="$(CARGO)" scripts/test.sh "$$CRATE" "$$ONLY"
+
+IDENTITY_PROVIDER = $(CARGO_TARGET_DIR)/identity-provider
+
+test-sso: ## Sign in with the CLI and Chromium at a real identity provider on loopback (needs npm)
+	@command -v npm >/dev/null || scripts/setup.sh npm
+	@scripts/setup.sh chromium chromium-driver
+	@npm install --prefix "$(IDENTITY_PROVIDER)" --ignore-scripts --no-audit --no-fund oidc-provider@8.8.1
+	@cp tests/teams/identity-provider/server.mjs "$(IDENTITY_PROVIDER)"
+	@IDENTITY_PROVIDER="$(abspath $(IDENTITY_PROVIDER))/server.mjs" \
+		$(CARGO) test --locked --all-features -p anneal-test-teams -p anneal-test-features --test it sso:: -- --include-ignored
 
 openstack-cloud:
 	@[ -n "$$OS_CLOUD$$OS_AUTH_URL$(FAKE)" ] || { echo "No OpenStack cloud is configured. Set OS_CLOUD to an entry in clouds.yaml, or source an openrc file."; exit 1; }

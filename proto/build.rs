@@ -4,7 +4,7 @@
 use std::{env, fs, path::PathBuf};
 
 /// All protocol definition files, relative to `proto/`.
-const FILES: [&str; 11] = [
+const FILES: &[&str] = &[
     "admission.proto",
     "api.proto",
     "backup.proto",
@@ -14,7 +14,12 @@ const FILES: [&str; 11] = [
     "peer.proto",
     "programs.proto",
     "engine.proto",
+    "secret.proto",
     "stored.proto",
+    "namespace.proto",
+    "review.proto",
+    "webhook.proto",
+    "sign_on.proto",
     "worker.proto",
 ];
 

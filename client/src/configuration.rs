@@ -59,7 +59,7 @@ impl ConfigurationRequest {
         }
     }
 
-    fn documents(&self) -> Vec<(Kind, Text)> {
+    pub(crate) fn documents(&self) -> Vec<(Kind, Text)> {
         let files = self.files.iter().map(|file| (Kind::File, file.clone()));
         let state = self.terraform_state.clone();
         let state = state.map(|state| (Kind::TerraformState, state));

@@ -51,14 +51,18 @@ mod error;
 mod events;
 mod follow;
 mod name;
+mod namespaces;
 mod pages;
 mod resources;
+mod reviews;
+mod secrets;
 mod signals;
 mod stacks;
 mod submission;
 mod submit;
 mod token;
 mod watch;
+mod webhooks;
 pub mod worker;
 
 pub use anneal_proto::{codes, v1};
@@ -72,7 +76,7 @@ pub use name::{Read, RequestId, ResourceName, StackName};
 pub use pages::Pages;
 pub use stacks::Preview;
 pub use submission::{PlanOptions, Submission, SubmitOptions, Text, chunks};
-pub use token::{NewToken, TokenError};
+pub use token::{NewToken, SharedToken, TokenError};
 pub use watch::{Cursor, From, Watch, WatchItem};
 
 /// Alias for [`SubmitOptions`], kept for compatibility with earlier releases.

@@ -16,7 +16,7 @@ pub use member::{Config, Member};
 
 /// Authentication and authorization of callers.
 pub mod access {
-    pub use anneal_api::access::{calls, external_user};
+    pub use anneal_api::access::{calls, external_user, oidc};
     pub use anneal_store::network::certificate;
 }
 

@@ -10,6 +10,8 @@ use std::fmt;
 pub enum Role {
     /// Read-only access.
     Viewer,
+    /// Can also validate and plan changes, and request their review.
+    Planner,
     /// Can also modify stacks.
     Operator,
     /// Can also manage access control and the cluster.
@@ -18,12 +20,13 @@ pub enum Role {
 
 impl Role {
     /// All roles, from least to most privileged.
-    pub const ALL: [Role; 3] = [Role::Viewer, Role::Operator, Role::Admin];
+    pub const ALL: [Role; 4] = [Role::Viewer, Role::Planner, Role::Operator, Role::Admin];
 
     /// Returns the role's name, as entered by users and shown in listings.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Viewer => "viewer",
+            Role::Planner => "planner",
             Role::Operator => "operator",
             Role::Admin => "admin",
         }
@@ -71,6 +74,22 @@ pub struct Token {
     /// revoked.
     pub expires_ms: Option<u64>,
     pub created_by: Option<Text>,
+    /// The identity that the token counts as in reviews. `None` if the token has its own identity.
+    pub owner: Option<Text>,
+}
+
+impl Token {
+    /// Whether the token has an owner or the planner role, which earlier releases cannot store.
+    pub(crate) const fn uses_reviews(&self) -> bool {
+        let mut grants: &[Grant] = &self.grants;
+        while let [grant, rest @ ..] = grants {
+            if matches!(grant.role, Role::Planner) {
+                return true;
+            }
+            grants = rest;
+        }
+        self.owner.is_some()
+    }
 }
 
 /// A record of a revoked certificate.

@@ -240,6 +240,7 @@ impl CommandKind {
             | Self::FeatureLevel { .. }
             | Self::AllocateMemberId { .. } => 0,
             Self::Import { .. } => Feature::Imports.since(),
+            Self::CreateToken { token, .. } if token.uses_reviews() => Feature::Namespaces.since(),
             Self::CreateToken { .. }
             | Self::RevokeToken { .. }
             | Self::RevokeCertificate { .. } => Feature::AccessControl.since(),

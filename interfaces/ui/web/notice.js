@@ -57,7 +57,8 @@ export function errorView(error) {
   const code = error instanceof CallError ? error.code : 0;
   // `main.js` handles this event by showing the sign-in page.
   if (code === Code.UNKNOWN_CALLER) dispatchEvent(new Event("signed-out"));
-  const advice = code === Code.FORBIDDEN && "Ask an administrator for a token with the required role.";
+  const isPolicy = error instanceof CallError && error.reason === "policy_violation";
+  const advice = code === Code.FORBIDDEN && !isPolicy && "Ask an administrator for a token with the required role.";
   return el(
     "div",
     { class: "refusal", role: "alert" },

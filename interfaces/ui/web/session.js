@@ -4,7 +4,7 @@ import { call, SESSION_KEY, sessionHeaders } from "./api.js";
 
 /** @typedef {import("./types.js").WhoAmI} WhoAmI */
 
-const ROLES = ["viewer", "operator", "admin"];
+const ROLES = ["viewer", "planner", "operator", "admin"];
 
 /** @type {WhoAmI | null} */
 let currentUser = null;
@@ -16,7 +16,7 @@ export async function loadIdentity() {
 
 /**
  * Returns whether the user has `role` in `namespace`. Without a namespace, the role must be cluster-wide.
- * @param {"viewer"|"operator"|"admin"} role
+ * @param {"viewer"|"planner"|"operator"|"admin"} role
  * @param {string} [namespace]
  */
 export function hasRole(role, namespace) {
@@ -55,8 +55,8 @@ export const author = () =>
   currentUser?.known_by === "user" ? `user ${currentUser.name}, in a browser` : "in a browser";
 
 /**
- * Exchanges a sign-in code or a token for a browser session.
- * @param {{code: string} | {token: string}} credentials
+ * Exchanges a sign-in code, a token or an identity provider's response for a browser session.
+ * @param {{code: string} | {token: string} | {oidc: object}} credentials
  * @returns {Promise<string>} an error message, or an empty string on success
  */
 export async function signIn(credentials) {

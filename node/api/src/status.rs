@@ -49,6 +49,10 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
             };
             with_detail(Code::InvalidArgument, &message, &detail)
         }
+        SubmitError::Policy(_) => {
+            let reason = anneal_policy::Violation::CODE;
+            status(Code::PermissionDenied, reason, &message)
+        }
         SubmitError::TooLarge(_) => status(Code::ResourceExhausted, "too_large", &message),
         // Not `Unavailable`, because the client would then retry the oversized request on the next
         // member.
@@ -56,6 +60,9 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
         SubmitError::Rejected(rejection) => rejection_status(&rejection),
         SubmitError::PlanStale { .. } | SubmitError::PlanOutdated(_) => {
             status(Code::FailedPrecondition, "plan_stale", &message)
+        }
+        SubmitError::ReviewRequired(_) => {
+            status(Code::FailedPrecondition, "review_required", &message)
         }
         SubmitError::PlanUnavailable { .. } => {
             status(Code::FailedPrecondition, "plan_unknown", &message)
@@ -120,6 +127,7 @@ fn rejection_status(rejection: &Rejection) -> Status {
         Rejection::PhysicalIdHeld { .. } => (Code::FailedPrecondition, "physical_id_held"),
         Rejection::TokenExists { .. } => (Code::AlreadyExists, "token_exists"),
         Rejection::TokenNotFound { .. } => (Code::NotFound, "token_not_found"),
+        Rejection::RecordChanged => (Code::Aborted, "record_changed"),
         Rejection::TooManyTokens { .. } => (Code::ResourceExhausted, "too_many_tokens"),
         Rejection::TooManySignals { .. } => (Code::ResourceExhausted, "too_many_signals"),
         Rejection::NotAtHook { .. } => (Code::FailedPrecondition, "not_at_hook"),

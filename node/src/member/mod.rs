@@ -31,6 +31,7 @@ mod renew;
 mod revisions;
 mod roster_exchange;
 mod scrape;
+mod sign_on;
 mod transport;
 mod watch;
 mod web;

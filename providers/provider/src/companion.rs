@@ -24,8 +24,9 @@ impl Companion {
 
 /// Environment variables that hold the engine's own credentials. Commands that run for a stack must
 /// not inherit them.
-const CREDENTIAL_VARIABLES: [&str; 4] = [
+const CREDENTIAL_VARIABLES: [&str; 5] = [
     "ANNEAL_TOKEN",
+    "ANNEAL_TOKEN_COMMAND",
     "ANNEAL_TOKEN_FILE",
     "ANNEAL_TLS_CERT",
     "ANNEAL_TLS_KEY",

@@ -22,6 +22,7 @@ fn token(n: u64, expires_ms: Option<u64>) -> Token {
         created_ms: 0,
         expires_ms,
         created_by: None,
+        owner: None,
     }
 }
 

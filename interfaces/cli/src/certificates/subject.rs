@@ -12,7 +12,7 @@ pub(crate) const CA_FILE_STEM: &str = "ca";
 pub(crate) const MEMBER_URI: &str = "anneal:member";
 
 /// Roles that a client certificate can grant.
-pub(crate) const ROLES: [&str; 3] = ["viewer", "operator", "admin"];
+pub(crate) const ROLES: [&str; 4] = ["viewer", "planner", "operator", "admin"];
 
 /// Maximum length of an X.509 common name.
 const NAME_LIMIT: usize = 64;

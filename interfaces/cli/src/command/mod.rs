@@ -12,12 +12,15 @@ pub(crate) mod failpoints;
 mod guess;
 #[cfg(feature = "openstack")]
 mod heat;
+mod login;
 pub(crate) mod manual;
 mod namespaces;
 mod plan;
+mod policy;
 pub(crate) mod provider;
 pub(crate) mod resource;
 mod root;
+mod secret;
 pub(crate) mod serve;
 pub(crate) mod settings;
 pub(crate) mod stack;
@@ -28,6 +31,7 @@ pub(crate) mod ui;
 pub(crate) mod up;
 pub(crate) mod validate;
 pub(crate) mod version;
+mod webhook;
 
 use std::time::Duration;
 
@@ -48,6 +52,9 @@ pub(crate) enum Command {
     Apply(plan::apply::Apply),
     /// Show the plan to delete a stack, ask for confirmation, and delete the stack
     Destroy(plan::apply::Destroy),
+    /// List, approve, reject and apply the plans that await a review
+    #[command(subcommand)]
+    Review(plan::review::Review),
     /// Print the outputs of a directory's stack, as Terraform does
     Output(configuration::Output),
     /// Create or update a stack and wait for it to converge
@@ -87,9 +94,22 @@ pub(crate) enum Command {
     #[cfg(feature = "openstack")]
     #[command(subcommand)]
     Heat(heat::Heat),
+    /// Manage the policies of namespaces
+    #[command(subcommand)]
+    Namespace(policy::Namespace),
+    /// Manage the write-only credentials of a namespace
+    #[command(subcommand)]
+    Secret(secret::Secret),
+    /// Manage the webhooks that receive a namespace's notifications
+    #[command(subcommand)]
+    Webhook(webhook::Webhook),
     /// Manage access tokens
     #[command(subcommand)]
     Token(token::Token),
+    /// Sign in through the cluster's identity provider
+    Login(login::Login),
+    /// Delete the saved login for the cluster, and revoke its refresh token
+    Logout(login::Logout),
     /// Show your identity and roles in the cluster
     #[command(name = "whoami")]
     WhoAmI(token::WhoAmI),
@@ -120,6 +140,7 @@ impl Command {
             Self::Completion(_) => Some(completion::LOOKUP_TIMEOUT),
             Self::Plan(_) | Self::Apply(_) | Self::Init(_) | Self::Console(_) => None,
             Self::Destroy(destroy) => destroy.limit.timeout,
+            Self::Review(review) => review.call_timeout(),
             Self::Output(output) => output.limit.timeout,
             Self::Down(down) => down.limit.timeout,
             Self::Stack(stack) => stack.call_timeout(),
@@ -129,7 +150,12 @@ impl Command {
             Self::Provider(provider) => provider.call_timeout(),
             #[cfg(feature = "openstack")]
             Self::Heat(heat) => heat.call_timeout(),
+            Self::Namespace(namespace) => namespace.call_timeout(),
+            Self::Secret(secret) => secret.call_timeout(),
+            Self::Webhook(webhook) => webhook.call_timeout(),
             Self::Token(token) => token.call_timeout(),
+            Self::Login(login) => login.limit.timeout,
+            Self::Logout(_) => None,
             Self::WhoAmI(whoami) => whoami.limit.timeout,
             Self::Ui(ui) => ui.limit.timeout,
         }
@@ -164,6 +190,7 @@ impl Command {
             Self::Plan(plan) => plan.run(ctx).await,
             Self::Apply(apply) => apply.run(ctx).await,
             Self::Destroy(destroy) => destroy.run(ctx).await,
+            Self::Review(review) => review.run(ctx).await,
             Self::Output(output) => output.run(ctx).await,
             Self::Up(up) => up.run(ctx).await,
             Self::Down(down) => down.run(ctx).await,
@@ -180,7 +207,12 @@ impl Command {
             #[cfg(feature = "openstack")]
             Self::Heat(heat) => heat.run(ctx).await,
             Self::Tls(tls) => tls.run(ctx),
+            Self::Namespace(namespace) => namespace.run(ctx).await,
+            Self::Secret(secret) => secret.run(ctx).await,
+            Self::Webhook(webhook) => webhook.run(ctx).await,
             Self::Token(token) => token.run(ctx).await,
+            Self::Login(login) => login.run(ctx).await,
+            Self::Logout(logout) => logout.run(ctx).await,
             Self::WhoAmI(whoami) => whoami.run(ctx).await,
             Self::Ui(ui) => ui.run(ctx).await,
             Self::Completion(completion) => completion.run(ctx).await,

@@ -93,8 +93,8 @@ pub(crate) struct Client {
     #[arg(value_parser = subject::parse_client_name)]
     name: String,
 
-    /// Role to grant: a viewer can read, an operator can also change stacks, and an admin has full
-    /// access
+    /// Role to grant: a viewer can read, a planner can also plan, an operator can also change
+    /// stacks, and an admin has full access
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(ROLES))]
     role: String,
 

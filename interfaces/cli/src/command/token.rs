@@ -33,16 +33,16 @@ pub(crate) enum Token {
 #[command(
     after_help = "To use the token, set ANNEAL_TOKEN, or save the token to a file and pass \
      --token-file:\n  anneal token create deploy --role operator --namespace web > \
-     web.token\n\nAn operator can run commands on the members' machines, because templates \
-     can run commands. Without --namespace, the role applies to all namespaces and to the \
+     web.token\n\nAn operator can run commands on the members' machines, unless the \
+     namespace has a policy (see `anneal namespace`). Without --namespace, the role applies to all namespaces and to the \
      cluster itself."
 )]
 pub(crate) struct Create {
     /// Name that describes the token's purpose [default: the role]
     name: Option<String>,
 
-    /// Role to grant: a viewer can read, an operator can also change stacks, and an admin has full
-    /// access
+    /// Role to grant: a viewer can read, a planner can also plan, an operator can also change
+    /// stacks, and an admin has full access
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(ROLES))]
     role: String,
 

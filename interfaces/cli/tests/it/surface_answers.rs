@@ -148,10 +148,23 @@ const COMMAND_LINES: &[&str] = &[
 
 /// Subcommands that need no cluster, or that need a cluster whose state changes. Other tests cover
 /// these with real members. The `heat` commands need Heat, so `make test-heat-move` covers them.
-const TESTED_ELSEWHERE: [&str; 15] = [
+const TESTED_ELSEWHERE: &[&str] = &[
+    "namespace set",
+    "namespace show",
+    "namespace list",
+    "namespace unset",
+    "review request",
+    "review rollback",
+    "review list",
+    "review show",
+    "review approve",
+    "review reject",
+    "review apply",
     "output",
     "init",
     "console",
+    "login",
+    "logout",
     "heat import",
     "heat export",
     "serve",

@@ -36,7 +36,7 @@ fn all_expected_subcommands_exist() {
     for (group, subcommands) in [
         (
             None,
-            "plan apply destroy output up down serve config validate init console stack resource cluster ui engine provider heat token whoami tls completion version",
+            "plan apply destroy review output up down serve config validate init console stack resource cluster ui engine provider heat namespace webhook token login logout whoami tls completion version",
         ),
         (
             Some("stack"),
@@ -44,6 +44,10 @@ fn all_expected_subcommands_exist() {
              graph explain pause resume suspend cancel rollback snapshot",
         ),
         (Some("heat"), "import export"),
+        (
+            Some("review"),
+            "request rollback list show approve reject apply",
+        ),
         (
             Some("resource"),
             "show explain logs retry restart resolve signal metadata clear-hook mark",
@@ -56,6 +60,8 @@ fn all_expected_subcommands_exist() {
         (Some("config"), "check example"),
         (Some("engine"), "list forget"),
         (Some("provider"), "list schema install"),
+        (Some("namespace"), "set show list unset"),
+        (Some("webhook"), "add list remove test"),
         (Some("token"), "create list revoke"),
         (Some("tls"), "ca member client show"),
     ] {

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, sync::LazyLock};
 
-use anneal_statemachine::access::Role::{self, Admin, Operator, Viewer};
+use anneal_statemachine::access::Role::{self, Admin, Operator, Planner, Viewer};
 
 /// The permission required to call an RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,10 +33,10 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         "anneal.v1.Stacks",
         &[
             ("Submit", InNamespace(Operator)),
-            // A preview reads real objects and can reveal values derived from secrets.
-            ("Preview", InNamespace(Operator)),
+            // A preview reads real objects. The handler restricts and redacts it for a planner.
+            ("Preview", InNamespace(Planner)),
             // Validation queries cloud APIs.
-            ("Validate", InNamespace(Operator)),
+            ("Validate", InNamespace(Planner)),
             ("Delete", InNamespace(Operator)),
             ("Pause", InNamespace(Operator)),
             ("Resume", InNamespace(Operator)),
@@ -132,6 +132,50 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("RevokeToken", InAnyNamespace(Admin)),
             ("List", InAnyNamespace(Admin)),
             ("RevokeCertificate", InAllNamespaces(Admin)),
+        ],
+    ),
+    (
+        "anneal.v1.Namespaces",
+        &[
+            // A policy also binds the administrators of its namespace.
+            ("SetPolicy", InAllNamespaces(Admin)),
+            ("UnsetPolicy", InAllNamespaces(Admin)),
+            ("Get", InNamespace(Viewer)),
+            // The handler lists only the namespaces that the caller may read.
+            ("List", InNamespace(Viewer)),
+        ],
+    ),
+    (
+        "anneal.v1.Reviews",
+        &[
+            ("Create", InNamespace(Planner)),
+            ("List", InNamespace(Viewer)),
+            ("Show", InNamespace(Viewer)),
+            ("Approve", InNamespace(Operator)),
+            // The handler lets a planner reject only its own plans.
+            ("Reject", InNamespace(Planner)),
+            ("Apply", InNamespace(Operator)),
+        ],
+    ),
+    (
+        "anneal.v1.Secrets",
+        &[
+            // A credential can redirect every provider of the namespace, without a reviewed plan.
+            ("Set", InNamespace(Admin)),
+            ("Delete", InNamespace(Admin)),
+            ("List", InNamespace(Viewer)),
+        ],
+    ),
+    // A client needs the issuers before it can authenticate.
+    ("anneal.v1.SignOn", &[("Issuers", Public)]),
+    (
+        "anneal.v1.Webhooks",
+        &[
+            // A webhook sends requests from a member, regardless of the namespace's policy.
+            ("Add", InAllNamespaces(Admin)),
+            ("Remove", InAllNamespaces(Admin)),
+            ("Test", InNamespace(Admin)),
+            ("List", InNamespace(Viewer)),
         ],
     ),
     (

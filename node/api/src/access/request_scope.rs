@@ -71,7 +71,7 @@ macro_rules! of_stack {
 
 of_cluster! {
     MembersRequest, MemberVerbRequest, ForgetHostRequest, ProvidersRequest, UpgradeRequest,
-    ClusterVerbRequest, ClearAlarmRequest,
+    ClusterVerbRequest, ClearAlarmRequest, ListNamespacesRequest,
     WhoAmIRequest, SignInRequest, RevokeTokenRequest, ListAccessRequest,
 }
 
@@ -96,11 +96,23 @@ of_namespace! {
     RollbackRequest by by,
     SnapshotRequest by by,
     ApproveRequest,
+    DecideReviewRequest,
+    ApplyReviewRequest,
     MarkHealthRequest,
     ResourceVerbRequest,
     ResolveRequest,
     ImportRequest,
     WatchRequest,
+    SetPolicyRequest,
+    UnsetPolicyRequest,
+    GetNamespaceRequest,
+    SetSecretRequest,
+    DeleteSecretRequest,
+    ListSecretsRequest,
+    AddWebhookRequest,
+    RemoveWebhookRequest,
+    ListWebhooksRequest,
+    TestWebhookRequest,
     SignalRequest,
     ClearHookRequest,
 }
@@ -136,5 +148,22 @@ impl RequestScope for v1::AuditRequest {
 impl RequestScope for v1::ListStacksRequest {
     fn namespace(&self) -> Option<&str> {
         (!self.all_namespaces).then_some(&self.namespace)
+    }
+}
+
+/// With `all_namespaces`, the handler lists reviews only from namespaces that the caller may read.
+impl RequestScope for v1::ListReviewsRequest {
+    fn namespace(&self) -> Option<&str> {
+        (!self.all_namespaces).then_some(&self.namespace)
+    }
+}
+
+impl RequestScope for v1::ShowReviewRequest {
+    fn namespace(&self) -> Option<&str> {
+        Some(&self.namespace)
+    }
+
+    fn shows_secrets(&self) -> bool {
+        self.show_secrets
     }
 }

@@ -8,6 +8,7 @@ use anneal_statemachine::{
     access::{Grant, Revocation, Role, Token},
     command::CommandKind,
     digest::Digest,
+    level::Feature,
 };
 use anneal_telemetry::clock::now_ms;
 use tonic::{Request, Response, Status};
@@ -21,6 +22,7 @@ use super::{
 use crate::{
     access::{
         caller::{AuthMethod, CallCredentials, Caller},
+        identity::Identity,
         permit::{Permit, authorize, permission_denied as not_allowed},
         token::check_id,
     },
@@ -55,6 +57,7 @@ impl Access for Api {
                 external_user.identity.name.clone(),
                 String::new(),
             ),
+            AuthMethod::Oidc(user) => ("oidc", user.name(), user.id()),
             AuthMethod::Anonymous => ("nothing", String::new(), String::new()),
         };
         Ok(Response::new(v1::WhoAmIReply {
@@ -85,7 +88,7 @@ impl Access for Api {
 
     async fn create_token(
         &self,
-        request: Request<v1::CreateTokenRequest>,
+        mut request: Request<v1::CreateTokenRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let caller = Permit::from_request(&request)?.caller;
         let grants = request.get_ref().grants.iter().map(parse_grant);
@@ -96,7 +99,14 @@ impl Access for Api {
             ));
         }
         check_may_grant(&caller, &grants)?;
+        let creator = Identity::attach(&self.replica, &mut request)?;
         let message = on_leader!(self, request, AccessClient, create_token);
+        begin_read(&self.replica, false).await?;
+        let level = self.replica.read(|state| state.feature_level());
+        let has_reviews = level >= Feature::Namespaces.since();
+        if !has_reviews && grants.iter().any(|grant| grant.role == Role::Planner) {
+            return Err(planner_needs_upgrade());
+        }
         let created_ms = now_ms();
         let expires_ms = match message.lifetime_ms {
             0 => None,
@@ -111,6 +121,7 @@ impl Access for Api {
             created_ms,
             expires_ms,
             created_by: author(&message.by).map_err(to_status)?,
+            owner: (has_reviews && !creator.is_cluster_admin).then(|| creator.key.into()),
         };
         let request = request_id(&message.request_id).map_err(to_status)?;
         self.commit(CommandKind::CreateToken { request, token })
@@ -181,7 +192,10 @@ impl Access for Api {
 }
 
 impl Api {
-    async fn commit(&self, kind: CommandKind) -> Result<Response<v1::ChangeReply>, Status> {
+    pub(super) async fn commit(
+        &self,
+        kind: CommandKind,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
         let committed = self.submitter.commit_accepted(kind).await;
         let committed = committed.map_err(to_status)?;
         Ok(Response::new(v1::ChangeReply {
@@ -210,6 +224,12 @@ fn check_may_grant(caller: &Caller, grants: &[Grant]) -> Result<(), Status> {
     )))
 }
 
+pub(super) fn planner_needs_upgrade() -> Status {
+    let message = "the planner role requires a higher cluster feature level: run `anneal cluster \
+                   upgrade` first";
+    invalid_argument(message.to_owned())
+}
+
 fn validate_name(name: &str) -> Result<&str, Status> {
     let name = name.trim();
     let fits = (1..=NAME_LIMIT).contains(&name.chars().count());
@@ -233,7 +253,7 @@ fn parse_grant(grant: &v1::Grant) -> Result<Grant, Status> {
     let role = Role::from_name(&grant.role);
     let role = role.ok_or_else(|| {
         invalid_argument(format!(
-            "unknown role {}: expected viewer, operator or admin",
+            "unknown role {}: expected viewer, planner, operator or admin",
             grant.role
         ))
     })?;

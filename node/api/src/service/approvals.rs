@@ -13,8 +13,8 @@ use anneal_telemetry::alarms::APPROVAL_REQUIRED;
 use tonic::Status;
 
 use super::{
-    Api, coded::coded, mask::MASK, page_token, resource::is_secret_id, stacks::parse_target,
-    submissions::change_reply,
+    Api, coded::coded, mask::MASK, page_token, resource::is_secret_id, reviews::Unplanned,
+    stacks::parse_target, submissions::change_reply,
 };
 use crate::{
     access::{disclosure::Disclosure, permit::Permit},
@@ -72,6 +72,8 @@ impl Api {
                 message.actions.len()
             ))));
         }
+        let release = Unplanned::ApproveHeld(&message.actions);
+        self.check_unplanned(&target, release).await?;
         let mut changed = false;
         let command = |request, stack| {
             self.replica.read(|state| {

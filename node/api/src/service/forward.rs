@@ -15,12 +15,15 @@ use anneal_telemetry::traces;
 use tokio::time::timeout;
 use tonic::{
     Code, Request, Response, Status,
-    metadata::{Ascii, MetadataMap, MetadataValue},
+    metadata::{Ascii, Binary, MetadataMap, MetadataValue},
     transport::Channel,
 };
 
 use super::reads::outage_status;
-use crate::{access::caller::FORWARDED_CREDENTIAL, status::unavailable};
+use crate::{
+    access::{caller::FORWARDED_CREDENTIAL, identity::FORWARDED_IDENTITY},
+    status::unavailable,
+};
 
 /// Header that marks a call forwarded by another member.
 const FORWARDED: &str = "anneal-forwarded";
@@ -49,6 +52,8 @@ pub(crate) struct RemoteLeader {
     channel: Channel,
     /// The credential that the caller presented to this member.
     credential: Option<MetadataValue<Ascii>>,
+    /// The caller's identity. Every handler that reads this header overwrites a client's value.
+    identity: Option<Box<MetadataValue<Binary>>>,
 }
 
 /// Determines whether to handle a leader-only call locally or to forward it.
@@ -89,6 +94,7 @@ pub(crate) async fn route_call(
                     addressee,
                     channel,
                     credential: metadata.get(FORWARDED_CREDENTIAL).cloned(),
+                    identity: metadata.get_bin(FORWARDED_IDENTITY).cloned().map(Box::new),
                 })),
                 Err(error) => Err(leader_unreachable(&leader, &error.to_string(), false)),
             }
@@ -219,6 +225,10 @@ impl RemoteLeader {
         let mut request = forwarded_request(&self.addressee, message);
         if let Some(caller) = self.credential {
             request.metadata_mut().insert(FORWARDED_CREDENTIAL, caller);
+        }
+        if let Some(identity) = self.identity {
+            let metadata = request.metadata_mut();
+            metadata.insert_bin(FORWARDED_IDENTITY, *identity);
         }
         attribution::propagate(request.metadata_mut());
         traces::propagate(request.metadata_mut());

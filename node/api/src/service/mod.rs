@@ -29,6 +29,7 @@ mod level;
 mod list;
 mod logs;
 mod mask;
+mod namespaces;
 mod nested_mark;
 mod nested_template;
 mod object;
@@ -41,6 +42,8 @@ mod redact;
 mod resource;
 mod resources;
 mod restart;
+mod reviews;
+mod secrets;
 mod show;
 mod signals;
 mod source_stacks;
@@ -51,6 +54,7 @@ mod submissions;
 mod template;
 mod wait;
 mod watch;
+mod webhooks;
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -58,7 +62,9 @@ use anneal_definition::Frontend;
 use anneal_planner::submitter::Submitter;
 use anneal_proto::v1::{
     access_server::AccessServer, cluster_server::ClusterServer, events_server::EventsServer,
-    resources_server::ResourcesServer, signals_server::SignalsServer, stacks_server::StacksServer,
+    namespaces_server::NamespacesServer, resources_server::ResourcesServer,
+    secrets_server::SecretsServer, signals_server::SignalsServer, stacks_server::StacksServer,
+    webhooks_server::WebhooksServer,
 };
 use anneal_provider::Registry;
 use anneal_runtime::{host::Host, observe::Observer};
@@ -87,6 +93,8 @@ pub(crate) struct Api {
     pub(crate) overviews: OverviewCache,
     /// The backend of each stack, and whether the stack reads other stacks.
     pub(crate) summaries: SummaryCache,
+    /// Held while a review is stored, so that concurrent requests cannot exceed a limit together.
+    pub(crate) review_insertions: Arc<tokio::sync::Mutex<()>>,
     /// The member's data directory.
     pub(crate) data_dir: PathBuf,
     /// The identity of the machine that the member runs on.
@@ -138,6 +146,7 @@ pub fn mount(
         observer,
         overviews: OverviewCache::default(),
         summaries: SummaryCache::default(),
+        review_insertions: Arc::default(),
         data_dir: context.data_dir,
         host: context.host,
         previous_addresses: context.before,
@@ -155,5 +164,9 @@ pub fn mount(
         .add_service(SignalsServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
         .add_service(EventsServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
         .add_service(AccessServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
+        .add_service(NamespacesServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
+        .add_service(SecretsServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
+        .add_service(reviews::server(api.clone()))
+        .add_service(WebhooksServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
         .add_service(ClusterServer::new(api).max_decoding_message_size(MESSAGE_LIMIT));
 }

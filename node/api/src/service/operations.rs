@@ -20,6 +20,7 @@ use super::{
     Api,
     explain::resource_not_found,
     nested_mark,
+    reviews::Unplanned,
     stack::deleted_stack_to_proto,
     stacks::{parse_target, with_author},
     submissions::change_reply,
@@ -54,6 +55,10 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
         &message.stack,
         None,
     )?;
+    if message.unhealthy {
+        let mark = Unplanned::MarkUnhealthy(&message.name);
+        api.check_unplanned(&target, mark).await?;
+    }
     let reason = validate_label("the reason", &message.reason)?;
     api.submitter.linearize().await.map_err(to_status)?;
     let nested = api
@@ -142,12 +147,15 @@ pub(super) fn snapshots(api: &Api, stack: StackId) -> v1::SnapshotsReply {
 pub(super) async fn restore_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {
     let target = snapshot_target(message)?;
     let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
+    api.check_unplanned(&target, Unplanned::Restore).await?;
     let outcome = api.submitter.restore(&target, id).await;
     outcome.map(change_reply).map_err(to_status)
 }
 
 pub(super) async fn delete_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {
     let target = snapshot_target(message)?;
+    let deletion = Unplanned::DeleteSnapshot(&message.snapshot);
+    api.check_unplanned(&target, deletion).await?;
     let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
     let change = Change::DeleteSnapshot { id };
     let outcome = api.submitter.change(&target, change).await;

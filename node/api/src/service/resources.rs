@@ -23,6 +23,7 @@ use super::{
     reads::retry_if_stack_changed,
     resource::{ResourceDetail, ResourceSnapshot, snapshot_resource},
     restart,
+    reviews::Unplanned,
     stacks::{on_leader, parse_target},
     submissions::change_reply,
 };
@@ -124,6 +125,7 @@ impl Resources for Api {
         &self,
         request: Request<v1::ResolveRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        self.check_resolution(&request).await?;
         let message = on_leader!(self, request, ResourcesClient, resolve);
         let target = parse_target(
             &message.request_id,
@@ -172,12 +174,18 @@ impl Resources for Api {
         )?;
         let stack = (&*target.namespace, &*target.name);
         require_template(&self.replica, stack, "import an object into").map_err(to_status)?;
+        let import = Unplanned::Import(&message.name);
+        self.check_unplanned(&target, import).await?;
         let imports = imports_from_proto(&[v1::Import {
             resource: message.name,
             physical_id: message.physical_id,
         }]);
         let imports = imports.map_err(to_status)?;
         self.submitter.check_imports(&imports).map_err(to_status)?;
+        if let Some(id) = self.replica.read(|it| it.stack_named(stack.0, stack.1)) {
+            let compliance = self.submitter.check_not_frozen(id).await;
+            compliance.map_err(to_status)?;
+        }
         let outcome = self
             .submitter
             .commit_stack_command(&target, |request, stack| CommandKind::Import {
@@ -200,6 +208,8 @@ impl Resources for Api {
             ..Default::default()
         };
         let stack = (self.find_stack(Some(&reference)).await?, &*message.stack);
+        let compliance = self.submitter.check_not_frozen(stack.0).await;
+        compliance.map_err(to_status)?;
         let (resource, id) = (&message.name, &message.physical_id);
         let reply = preview_import(
             &*self.frontend,

@@ -20,6 +20,7 @@ use super::{
     history, operations,
     outputs::OutputRenderer,
     reads::{begin_read, retry_if_stack_changed},
+    reviews::Unplanned,
     submissions::change_reply,
 };
 use crate::{
@@ -171,11 +172,7 @@ impl Stacks for Api {
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::ValidateReply>, Status> {
         let received = self.receive(request).await?;
-        let problems = match self.submitter.validate(received).await {
-            Ok(warnings) => warnings,
-            Err(SubmitError::Invalid(invalid)) => invalid.problems,
-            Err(other) => return Err(to_status(other)),
-        };
+        let problems = self.validate_for_caller(received).await?;
         Ok(Response::new(v1::ValidateReply { problems }))
     }
 
@@ -187,6 +184,7 @@ impl Stacks for Api {
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
         let target = with_author(&message.by, target)?;
+        self.check_unplanned(&target, Unplanned::Delete).await?;
         let change = Change::Delete { base: target.base };
         let outcome = self.submitter.change(&target, change).await;
         outcome.map(change_reply).map_err(to_status)
@@ -224,7 +222,11 @@ impl Stacks for Api {
         let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
         let target = with_author(&message.by, target)?;
         let outcome = match message.rollback {
-            true => self.submitter.rollback(&target, None).await,
+            true => {
+                let rollback = Unplanned::Rollback(None);
+                self.check_unplanned(&target, rollback).await?;
+                self.submitter.rollback(&target, None).await
+            }
             false => {
                 let lets_finish = message.lets_finish;
                 let change = Change::Cancel {
@@ -250,6 +252,8 @@ impl Stacks for Api {
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
         let target = with_author(&message.by, target)?;
+        let rollback = Unplanned::Rollback(message.to_revision);
+        self.check_unplanned(&target, rollback).await?;
         let to = message.to_revision.map(Revision);
         let outcome = self.submitter.rollback(&target, to).await;
         outcome.map(change_reply).map_err(to_status)
@@ -360,10 +364,9 @@ impl Stacks for Api {
             suspend,
             forward_without_timeout
         );
-        let outcome = self
-            .submitter
-            .suspend(&parse_verb_target(&message)?, true)
-            .await;
+        let target = parse_verb_target(&message)?;
+        self.check_unplanned(&target, Unplanned::Suspend).await?;
+        let outcome = self.submitter.suspend(&target, true).await;
         outcome.map(change_reply).map_err(to_status)
     }
 
@@ -383,6 +386,7 @@ impl Stacks for Api {
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
         let target = with_author(&message.by, target)?;
+        self.check_unplanned(&target, Unplanned::Abandon).await?;
         let change = Change::Abandon { base: target.base };
         let outcome = self.submitter.change(&target, change).await;
         outcome.map(change_reply).map_err(to_status)

@@ -23,7 +23,7 @@ use anneal_planner::{
     submitter::{SubmitOutcome, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
-use anneal_statemachine::{StateMachine, id::Revision, level::Feature};
+use anneal_statemachine::{StateMachine, access::Role, id::Revision, level::Feature};
 use tokio::{task::spawn_blocking, time::timeout};
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
@@ -31,7 +31,7 @@ use tonic::{Request, Response, Status, Streaming, transport::Channel};
 use self::delegation::Delegation;
 use super::{
     Api,
-    access::grant_to_proto,
+    access::{grant_to_proto, planner_needs_upgrade},
     forward::{CallRoute, LEADER_LOST, RemoteLeader, route_call},
     reads::begin_read,
 };
@@ -64,12 +64,24 @@ impl Api {
             return self.forward_submission(leader, request, send).await;
         }
         let received = self.receive(request).await?;
-        let submitter = match received.is_planned() {
+        let outcome = self.submit_unreviewed(received).await?;
+        Ok(Response::new(submit_reply(outcome)))
+    }
+
+    /// Commits a submission that has passed the namespace's approval rule. See
+    /// `Submitter::destruction_refusal` for the second argument.
+    pub(super) async fn submit_as_leader(
+        &self,
+        received: ReceivedSubmission,
+        destruction_refusal: Option<String>,
+    ) -> Result<SubmitOutcome, Status> {
+        let mut submitter = match received.is_planned() {
             true => self.planning_submitter().await?,
             false => self.submitter.clone(),
         };
         let host = submitter.planning_host(&received.header);
         let host = host.map_err(to_status)?;
+        submitter.destruction_refusal = destruction_refusal;
         let submit = async {
             match host {
                 Some(host) => self.apply_on_host(&submitter, &host, received).await,
@@ -77,12 +89,11 @@ impl Api {
             }
         };
         // Respond explicitly on shutdown, so that the client can tell a shutdown from a crash.
-        let outcome = tokio::select! {
+        tokio::select! {
             biased;
             outcome = submit => outcome,
             () = self.stop.cancelled() => Err(to_status(stopping())),
-        };
-        Ok(Response::new(submit_reply(outcome?)))
+        }
     }
 
     /// Previews a submission on the leader. The leader verifies a plan when the plan is applied, so
@@ -108,7 +119,7 @@ impl Api {
         let memory = received.memory.clone();
         let items = match delegation {
             Some(delegation) => self.plan_for_leader(delegation, received).await?,
-            None => self.preview_as_leader(received).await?,
+            None => self.preview_for_caller(received).await?,
         };
         let items = items.into_iter().map(move |item| {
             // Keep the memory reservation until the last item is sent.
@@ -118,7 +129,7 @@ impl Api {
         Ok(Response::new(Box::pin(tokio_stream::iter(items))))
     }
 
-    async fn preview_as_leader(
+    pub(super) async fn preview_as_leader(
         &self,
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::PreviewItem>, Status> {
@@ -189,6 +200,20 @@ impl Api {
         assemble(receiver).await.map_err(to_status)
     }
 
+    /// Like [`Self::receive`], for a submission whose header is already authorized.
+    pub(super) async fn receive_whole(
+        &self,
+        whole: v1::SubmitWhole,
+    ) -> Result<ReceivedSubmission, Status> {
+        let limits = self.submitter.limits();
+        let mut receiver = SubmissionReceiver::new(limits, self.submitter.memory.claim());
+        for chunk in Vec::from_iter(split_into_chunks(whole)) {
+            receiver.push(chunk).map_err(to_status)?;
+            receiver.account_memory().await.map_err(to_status)?;
+        }
+        assemble(receiver).await.map_err(to_status)
+    }
+
     /// Receives the next chunk. A header chunk is authorized before it is returned.
     async fn next_chunk(
         &self,
@@ -198,14 +223,30 @@ impl Api {
         let chunk = timeout(CHUNK_TIMEOUT, chunks.next()).await;
         let mut chunk = chunk.map_err(|_| to_status(stalled()))??;
         if let Some(Chunk::Header(header)) = chunk.as_mut().and_then(|chunk| chunk.chunk.as_mut()) {
-            permit.check(header)?;
-            // Only a member that forwards a submission may supply the roles of another caller.
-            if !permit.caller.is_member || header.grants.is_empty() {
-                header.grants = permit.caller.grants.iter().map(grant_to_proto).collect();
-            }
-            self.attach_delegation(&permit.caller, header).await?;
+            self.authorize_header(permit, header).await?;
         }
         Ok(chunk)
+    }
+
+    /// Authorizes a submission, and adds the caller's roles and credentials to its header.
+    pub(super) async fn authorize_header(
+        &self,
+        permit: &Permit,
+        header: &mut v1::SubmitHeader,
+    ) -> Result<(), Status> {
+        permit.check(header)?;
+        // Only a member that forwards a submission may supply the roles of another caller.
+        if !permit.caller.is_member || header.grants.is_empty() {
+            header.grants = permit.caller.grants.iter().map(grant_to_proto).collect();
+        }
+        // A leader on an older release would plan without the restrictions of the planner role.
+        let namespace = anneal_planner::submit::namespace(&header.namespace).ok();
+        if !permit.caller.has_role(Role::Operator, namespace)
+            && self.replica.read(StateMachine::feature_level) < Feature::Namespaces.since()
+        {
+            return Err(planner_needs_upgrade());
+        }
+        self.attach_delegation(&permit.caller, header).await
     }
 
     /// Stores an external user's delegated credentials in the header. Only members may supply this
@@ -348,7 +389,7 @@ fn stalled() -> SubmitError {
     ))
 }
 
-fn submit_reply(outcome: SubmitOutcome) -> v1::SubmitReply {
+pub(super) fn submit_reply(outcome: SubmitOutcome) -> v1::SubmitReply {
     v1::SubmitReply {
         stack_id: outcome.stack.0,
         revision: outcome.revision.0,

@@ -1,5 +1,6 @@
 //! Selects the host on which a configuration is planned.
 
+use anneal_policy::{Policy, Violation};
 use anneal_statemachine::{row::LeaseState, view::EngineView};
 use anneal_store::replica::Replica;
 
@@ -36,4 +37,36 @@ pub(crate) fn planning_host(
             members: members.collect(),
         })
     })
+}
+
+impl PlanningHost {
+    /// Selects the host that plans a stack under `policy`, or `None` for `own_host`.
+    ///
+    /// Fails if the stack is pinned to a host outside the pool. Moving the stack would recreate the
+    /// files that the stack has on that host.
+    pub(crate) fn select(
+        replica: &Replica,
+        policy: &Policy,
+        pinned: Option<&str>,
+        own_host: &str,
+    ) -> Result<Option<Self>, Violation> {
+        if policy.pool.is_none() {
+            return Ok(planning_host(replica, pinned, own_host));
+        }
+        let membership = replica.membership();
+        let host = replica.read(|state| {
+            let is_member = |it: &EngineView<'_>| membership.get_node(&it.engine.member).is_some();
+            let best = state.engines().filter(is_member).max_by_key(|it| {
+                let (row, host) = (it.row, &*it.row.host);
+                let (is_in_pool, is_live) = (
+                    policy.allows_engine(&row.labels),
+                    row.lease == LeaseState::Live,
+                );
+                (Some(host) == pinned, is_in_pool, is_live, host == own_host)
+            });
+            let labels = best.as_ref().map_or(&[][..], |it| &it.row.labels);
+            (policy.check_engine(labels)).map(|()| best.map(|it| it.row.host.clone()))
+        })?;
+        Ok(planning_host(replica, host.as_deref(), own_host))
+    }
 }

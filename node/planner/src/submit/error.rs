@@ -118,6 +118,9 @@ pub enum SubmitError {
     /// The template or its inputs do not compile.
     #[error(transparent)]
     Invalid(#[from] InvalidTemplate),
+    /// The namespace's policy forbids the request.
+    #[error(transparent)]
+    Policy(#[from] anneal_policy::Violation),
     /// The request exceeds a size limit.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
@@ -146,6 +149,9 @@ pub enum SubmitError {
     /// The reviewed plan of a Terraform configuration no longer holds, for the given reason.
     #[error("the plan is stale: {0}")]
     PlanOutdated(String),
+    /// The namespace's policy requires an approved plan for the change.
+    #[error("{0}")]
+    ReviewRequired(String),
     /// The plan id cannot be verified, because a provider failed to produce a plan.
     #[error("cannot verify the plan: the provider failed to plan resource {name}: {why}")]
     PlanUnavailable {

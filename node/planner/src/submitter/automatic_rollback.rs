@@ -34,6 +34,9 @@ impl Submitter {
         if now.has_pending_changes {
             return Ok(());
         }
+        // The policy may have caused the failure, and a policy must not delete objects.
+        let compliance = self.check_not_frozen(stack).await;
+        compliance.map_err(|error| error.to_string())?;
         let (failed, to) = (now.revision, now.settled_revision);
         let asked = ChangeContext {
             request: RequestId(*uuid::Uuid::now_v7().as_bytes()),

@@ -28,6 +28,8 @@ pub(super) struct ConfigurationChange {
     pub(super) base: Option<(StackId, Revision)>,
     pub(super) difference: Difference,
     pub(super) deletes_stack: bool,
+    /// Whether the plan deletes, replaces or forgets an object.
+    pub(super) is_destructive: bool,
 }
 
 impl Submitter {
@@ -69,7 +71,12 @@ impl Submitter {
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let prepared = self.prepare_configuration(received, true).await?;
+        let keeps_object = |planned: &PlannedInstance| {
+            use InstanceAction::{Create, Unchanged, Update};
+            matches!(planned.action, Create | Unchanged | Update)
+        };
         Ok(ConfigurationChange {
+            is_destructive: !prepared.plan.instances.iter().all(keeps_object),
             base: prepared.base.map(|it| (it.id, it.revision)),
             difference: prepared.difference,
             deletes_stack: prepared.deletes_stack,
@@ -82,6 +89,11 @@ impl Submitter {
         received: &ReceivedSubmission,
         change: ConfigurationChange,
     ) -> Result<SubmitOutcome, SubmitError> {
+        if let Some(refusal) = &self.destruction_refusal
+            && (change.is_destructive || change.deletes_stack)
+        {
+            return Err(SubmitError::ReviewRequired(refusal.clone()));
+        }
         let difference = change.difference;
         let state_growth = difference.set.len() * STATE_BYTES_PER_RESOURCE;
         received.memory.reserve_additional(state_growth).await?;
@@ -143,6 +155,7 @@ impl Submitter {
         let header = &received.header;
         self.wait_for_pending_change(&header.namespace, &header.name)
             .await?;
+        self.check_objects(&header.namespace, &header.name).await?;
         let submission = Arc::clone(received);
         self.run_submission_job(received, move |compiler, replica| {
             let sources = ConfigurationSources {
@@ -156,7 +169,9 @@ impl Submitter {
                 true => Purpose::Apply { record },
                 false => Purpose::Preview,
             };
-            sources.prepare(&submission, purpose)
+            let prepared = sources.prepare(&submission, purpose)?;
+            compiler.admit(&submission.header, &prepared.difference)?;
+            Ok(prepared)
         })
         .await
     }

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use anneal_policy::Policy;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{
     command::{Change, Command, CommandKind, Stamp},
@@ -18,7 +19,7 @@ use super::{
     configuration::{ConfigurationChange, document_parts},
 };
 use crate::{
-    configuration::{PlanningHost, planning_host},
+    configuration::PlanningHost,
     submit::{ReceivedSubmission, StackReader as _, SubmitError, stored_head},
 };
 
@@ -42,7 +43,9 @@ impl Submitter {
         let head = head.map(|it| stored_head(&self.replica, it)).transpose()?;
         let pinned = head.and_then(|it| planner.pinned_host(&it.template));
         let own_host = monitor.host();
-        Ok(planning_host(&self.replica, pinned.as_deref(), own_host))
+        let policy = self.replica.read(|it| Policy::of(it, &header.namespace));
+        PlanningHost::select(&self.replica, &policy, pinned.as_deref(), own_host)
+            .map_err(SubmitError::Policy)
     }
 
     /// Verifies a reviewed plan on this member, and returns the input of [`Self::commit_delegated`].
@@ -105,7 +108,7 @@ impl Submitter {
     }
 }
 
-/// Encodes `deletes_stack`, the stack's id or 0, and a command that contains the difference.
+/// Encodes the two flags, the stack's id or 0, and a command that contains the difference.
 fn encode(context: &ChangeContext, change: ConfigurationChange) -> Vec<u8> {
     let difference = change.difference;
     let (id, command) = match change.base {
@@ -116,12 +119,13 @@ fn encode(context: &ChangeContext, change: ConfigurationChange) -> Vec<u8> {
         stamp: Stamp::default(),
         kind: CommandKind::ChangeStack(context.to_command(command)),
     });
-    let deletes_stack = [u8::from(change.deletes_stack)];
-    [&deletes_stack[..], &id.to_be_bytes(), &command].concat()
+    let flags = [change.deletes_stack, change.is_destructive].map(u8::from);
+    [&flags[..], &id.to_be_bytes(), &command].concat()
 }
 
 fn decode(mut bytes: Bytes) -> Option<ConfigurationChange> {
     let deletes_stack = bytes.try_get_u8().ok()? != 0;
+    let is_destructive = bytes.try_get_u8().ok()? != 0;
     let id = StackId(bytes.try_get_u64().ok()?);
     let CommandKind::ChangeStack(command) = decode_command(bytes).ok()?.kind else {
         return None;
@@ -135,5 +139,6 @@ fn decode(mut bytes: Bytes) -> Option<ConfigurationChange> {
         base,
         difference,
         deletes_stack,
+        is_destructive,
     })
 }

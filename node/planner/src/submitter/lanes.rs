@@ -20,6 +20,8 @@ pub(super) enum Lane {
     Cluster,
     /// Requests for the stacks of one namespace.
     Namespace(String),
+    /// The proposals of a namespace that has size limits, which run one at a time.
+    Proposals(String),
 }
 
 /// The job queues of a member.
@@ -46,9 +48,9 @@ impl Lanes {
 
     /// Waits until a job may run in `lane`.
     pub(super) async fn turn(&self, lane: Lane) -> Result<Turn, AcquireError> {
-        let is_cluster = lane == Lane::Cluster;
+        let is_exempt = !matches!(lane, Lane::Namespace(_));
         let own = self.semaphore(lane).acquire_owned().await?;
-        let total = match is_cluster {
+        let total = match is_exempt {
             true => None,
             false => Some(Arc::clone(&self.total).acquire_owned().await?),
         };
@@ -64,7 +66,10 @@ impl Lanes {
             return semaphore;
         }
         lanes.retain(|_, semaphore| semaphore.strong_count() > 0);
-        let semaphore = Arc::new(Semaphore::new(JOBS_PER_LANE));
+        let semaphore = Arc::new(Semaphore::new(match lane {
+            Lane::Proposals(_) => 1,
+            Lane::Cluster | Lane::Namespace(_) => JOBS_PER_LANE,
+        }));
         lanes.insert(lane, Arc::downgrade(&semaphore));
         semaphore
     }

@@ -1,6 +1,7 @@
 //! Handles stack changes on the leader. Each change is prepared on a blocking thread and proposed,
 //! and prepared again if the stack changed in the meantime. Does not depend on gRPC.
 
+mod admission;
 mod apply_plan;
 mod automatic_rollback;
 mod configuration;
@@ -109,6 +110,8 @@ pub struct Submitter {
     lanes: Arc<Lanes>,
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
+    /// If set, a configuration that destroys or forgets an object is rejected with this message.
+    pub destruction_refusal: Option<String>,
 }
 
 impl Submitter {
@@ -121,6 +124,7 @@ impl Submitter {
             lanes: Arc::new(Lanes::new()),
             monitor: None,
             configurations: None,
+            destruction_refusal: None,
         }
     }
 
@@ -394,6 +398,8 @@ impl Submitter {
         self.linearize().await?;
         if matches!(change, Change::Delete { .. }) {
             check_prevent_destroy(&self.replica, (&context.namespace, &context.name))?;
+            self.check_objects(&context.namespace, &context.name)
+                .await?;
         }
         self.commit_change(context, change).await
     }

@@ -64,6 +64,7 @@ impl Submitter {
         change_kind: ChangeKind,
         difference: Difference,
     ) -> Result<SubmitOutcome, SubmitError> {
+        let (difference, _turn) = self.admit(request, difference).await?;
         let SplitDifference { parts, rest } = split_difference(difference).await?;
         let change = request.to_command(change_kind.into_change(rest));
         // Use a new stage id for each attempt, so that the parts of a superseded attempt cannot mix

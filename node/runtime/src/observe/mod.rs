@@ -219,6 +219,7 @@ pub(crate) fn start_reading(
     let (responses, receiver) = mpsc::channel(MAX_QUEUED_RESPONSES);
     let reader = Arc::new(DriftReader {
         limits: ReadLimits::new(&env.registry),
+        compliance: Default::default(),
         replica,
         engine,
         env,

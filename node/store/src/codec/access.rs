@@ -14,6 +14,7 @@ pub(super) fn token(token: &Token) -> proto::AccessToken {
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
         by: parts::optional_text(&token.created_by),
+        owner: parts::optional_text(&token.owner),
     }
 }
 
@@ -27,12 +28,14 @@ pub(super) fn read_token(token: proto::AccessToken) -> Result<Token, DecodeError
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
         created_by: parts::read_optional_text(token.by),
+        owner: parts::read_optional_text(token.owner),
     })
 }
 
 fn grant(grant: &Grant) -> proto::Grant {
     let role = match grant.role {
         Role::Viewer => proto::AccessRole::Viewer,
+        Role::Planner => proto::AccessRole::Planner,
         Role::Operator => proto::AccessRole::Operator,
         Role::Admin => proto::AccessRole::Admin,
     };
@@ -46,6 +49,7 @@ fn read_grant(grant: proto::Grant) -> Result<Grant, DecodeError> {
     let role = match parts::read_enum::<proto::AccessRole>(grant.role, "role")? {
         proto::AccessRole::Unspecified => return Err(DecodeError::Missing("a role")),
         proto::AccessRole::Viewer => Role::Viewer,
+        proto::AccessRole::Planner => Role::Planner,
         proto::AccessRole::Operator => Role::Operator,
         proto::AccessRole::Admin => Role::Admin,
     };

@@ -43,7 +43,7 @@ impl CertificateRoles {
             let role = role.ok_or_else(|| {
                 format!(
                     "the certificate of {} contains the invalid role {SCHEME}{claim}: \
-                     expected {SCHEME}viewer, operator or admin, optionally followed by \
+                     expected {SCHEME}viewer, planner, operator or admin, optionally followed by \
                      /NAMESPACE",
                     certificate.name()
                 )

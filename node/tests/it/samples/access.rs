@@ -27,6 +27,7 @@ fn token() -> Token {
         created_ms: 1_700_000_000_000,
         expires_ms: Some(1_800_000_000_000),
         created_by: Some("ann@desk".into()),
+        owner: None,
     }
 }
 
@@ -34,6 +35,15 @@ fn non_expiring_token() -> Token {
     Token {
         expires_ms: None,
         created_by: None,
+        ..token()
+    }
+}
+
+fn planner_token() -> Token {
+    let (role, namespace) = (Role::Planner, None);
+    Token {
+        grants: [Grant { role, namespace }].into(),
+        owner: Some("name:ann".into()),
         ..token()
     }
 }
@@ -53,6 +63,7 @@ pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
     let create = |token| CommandKind::CreateToken { request, token };
     vec![
         ("create_token", create(token())),
+        ("create_planner_token", create(planner_token())),
         ("create_token_that_lasts", create(non_expiring_token())),
         (
             "revoke_token",

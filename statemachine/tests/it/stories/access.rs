@@ -35,6 +35,7 @@ pub(crate) fn create_token(runner: &mut ScenarioRunner, id: &str, words: &[&str]
         created_ms: u64::MAX,
         expires_ms: expiry_ms(runner, words),
         created_by: Some("ann".into()),
+        owner: None,
     };
     let request = runner.request();
     runner.apply(CommandKind::CreateToken { request, token })

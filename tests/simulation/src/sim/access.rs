@@ -104,6 +104,7 @@ fn random_token(id: Text, wall_ms: u64, rng: &mut SimRng) -> Token {
         created_ms: rng.next_u64(),
         expires_ms: rng.percent(80).then(|| random_expiry(wall_ms, rng)),
         created_by: rng.percent(50).then(|| "ann".into()),
+        owner: None,
         id,
     }
 }

@@ -10,6 +10,7 @@ type Rule = (&'static str, &'static [&'static str]);
 /// are not restricted.
 const RULES: &[Rule] = &[
     ("anneal-proto", &[]),
+    ("anneal-oidc", &[]),
     ("anneal-seal", &[]),
     ("anneal-statemachine", &[]),
     ("anneal-definition", &[]),
@@ -95,6 +96,7 @@ const RULES: &[Rule] = &[
             "anneal-hcl-syntax",
             "anneal-hcl-value",
             "anneal-planner",
+            "anneal-policy",
             "anneal-proto",
             "anneal-provider",
             "anneal-terraform",
@@ -140,6 +142,17 @@ const RULES: &[Rule] = &[
     ("anneal-migration", &["anneal-client", "anneal-heat"]),
     ("anneal-ui", &["anneal-proto"]),
     ("anneal-failpoint", &[]),
+    (
+        "anneal-notify",
+        &[
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+        ],
+    ),
+    ("anneal-policy", &["anneal-proto", "anneal-statemachine"]),
     ("anneal-telemetry", &["anneal-proto", "anneal-statemachine"]),
     (
         "anneal-store",
@@ -155,6 +168,7 @@ const RULES: &[Rule] = &[
         "anneal-resource",
         &[
             "anneal-definition",
+            "anneal-policy",
             "anneal-proto",
             "anneal-provider",
             "anneal-statemachine",
@@ -174,6 +188,7 @@ const RULES: &[Rule] = &[
         "anneal-planner",
         &[
             "anneal-definition",
+            "anneal-policy",
             "anneal-proto",
             "anneal-provider",
             "anneal-resource",
@@ -190,6 +205,7 @@ const RULES: &[Rule] = &[
             "anneal-definition",
             "anneal-failpoint",
             "anneal-heat",
+            "anneal-policy",
             "anneal-proto",
             "anneal-provider",
             "anneal-resource",
@@ -204,7 +220,10 @@ const RULES: &[Rule] = &[
         &[
             "anneal-definition",
             "anneal-heat",
+            "anneal-notify",
+            "anneal-oidc",
             "anneal-planner",
+            "anneal-policy",
             "anneal-proto",
             "anneal-provider",
             "anneal-resource",
@@ -225,6 +244,8 @@ const RULES: &[Rule] = &[
             "anneal-failpoint",
             "anneal-hcl-compile",
             "anneal-heat",
+            "anneal-notify",
+            "anneal-oidc",
             "anneal-planner",
             "anneal-proto",
             "anneal-provider",
@@ -238,13 +259,24 @@ const RULES: &[Rule] = &[
         ],
     ),
     (
+        "anneal-output",
+        &[
+            "anneal-client",
+            "anneal-hcl-config",
+            "anneal-template",
+            "anneal-tfstate",
+        ],
+    ),
+    (
         "anneal",
         &[
             "anneal-client",
             "anneal-hcl-config",
             "anneal-migration",
             "anneal-node",
+            "anneal-oidc",
             "anneal-openstack",
+            "anneal-output",
             "anneal-provider",
             "anneal-provisioner",
             "anneal-template",
@@ -298,6 +330,7 @@ const RULES: &[Rule] = &[
     ),
     ("anneal-test-configurations", &["anneal-test-support"]),
     ("anneal-test-support", &[]),
+    ("anneal-test-teams", &[]),
 ];
 
 fn violations(crates: &[Crate], rules: &[Rule]) -> Vec<String> {

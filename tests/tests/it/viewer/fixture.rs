@@ -194,6 +194,8 @@ pub(super) struct Fixture {
     /// The resources of [`STACK`].
     pub(super) resources: Vec<String>,
     pub(super) deleted_stack_id: u64,
+    /// A pending review that would restore the earlier secrets of [`STACK`].
+    pub(super) review_id: String,
 }
 
 impl Fixture {
@@ -225,6 +227,7 @@ impl Fixture {
             secrets: Vec::new(),
             resources: Vec::new(),
             deleted_stack_id: 0,
+            review_id: String::new(),
         }
     }
 
@@ -253,6 +256,9 @@ impl Fixture {
         fixture.plant_other_stacks();
         fixture.plant_main_stack();
         fixture.deploy_secret_config().await;
+        let plan = ["plan", "vault.yaml", "-e", "old.yaml", "--request-review"];
+        let review = fixture.cli().json(&plan).expect("a review");
+        fixture.review_id = review["id"].as_str().expect("an id").to_owned();
         fixture
     }
 

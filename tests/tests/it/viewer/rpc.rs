@@ -21,7 +21,7 @@ static PROTOCOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(anneal_proto::DESCRIPTORS).expect("descriptors"));
 
 /// The methods of each service that a viewer may not call.
-const DENIED: [(&str, &str); 11] = [
+const DENIED: &[(&str, &str)] = &[
     (
         "anneal.v1.Stacks",
         "Submit Preview Validate Delete Pause Resume Cancel Rollback Check Suspend BeginCheck \
@@ -41,6 +41,10 @@ const DENIED: [(&str, &str); 11] = [
         "anneal.v1.Access",
         "CreateToken RevokeToken RevokeCertificate List",
     ),
+    ("anneal.v1.Namespaces", "SetPolicy UnsetPolicy"),
+    ("anneal.v1.Reviews", "Create Approve Reject Apply"),
+    ("anneal.v1.Secrets", "Set Delete"),
+    ("anneal.v1.Webhooks", "Add Remove Test"),
     ("anneal.worker.v1.Workers", "Serve"),
     (
         "anneal.peer.v1.Peer",
@@ -91,10 +95,14 @@ fn reads(method: &str, fixture: &Fixture) -> Option<Vec<Value>> {
             .chain([json!({ "stack": deleted })])
             .chain(["wait", "nested/failing"].map(|it| json!({ "stack": stack, "resource": it })))
             .collect(),
+        "Reviews.List" => vec![json!({})],
+        "Reviews.Show" => vec![json!({ "id": fixture.review_id })],
+        "SignOn.Issuers" => vec![json!({})],
         "Events.Watch" => vec![json!({ "stack": STACK }), json!({})],
+        "Namespaces.Get" | "Namespaces.List" => vec![json!({})],
         "Stacks.List" | "Cluster.Members" | "Cluster.Status" | "Cluster.Engines"
         | "Cluster.Providers" | "Cluster.Audit" | "Cluster.Activity" | "Access.WhoAmI"
-        | "Access.SignIn" => vec![json!({})],
+        | "Secrets.List" | "Webhooks.List" | "Access.SignIn" => vec![json!({})],
         _ => return None,
     })
 }

@@ -221,6 +221,16 @@ impl SavedPlan {
         }
     }
 
+    pub(super) fn review_request(&self) -> v1::CreateReviewRequest {
+        match self.template_request() {
+            Some(request) => request.submission.review_request(&request.options),
+            None => v1::CreateReviewRequest {
+                ephemeral_variables: self.ephemeral_variables.clone(),
+                ..self.configuration().0.review_request()
+            },
+        }
+    }
+
     pub(super) fn configuration(&self) -> (ConfigurationRequest, ConfigurationPlan) {
         let mut request = ConfigurationRequest::new(&StackName::new(""), Default::default());
         request.header = self.header.clone();

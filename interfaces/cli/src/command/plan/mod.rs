@@ -6,6 +6,7 @@ mod directory;
 mod file;
 mod protection;
 pub(crate) mod request;
+pub(crate) mod review;
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +17,7 @@ use self::args::ChangeArgs;
 use self::file::SavedPlan;
 use self::request::PlanRequest;
 use crate::cli::{OutputChoice, OutputFormat};
-use crate::client_error::failure;
+use crate::client_error::{failure, with_sources};
 use crate::command::configuration::PlanFlags;
 use crate::command::guess::warn_about_template;
 use crate::context::{CliContext, Session};
@@ -44,6 +45,13 @@ pub(crate) struct Plan {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 
+    /// Store the plan in the cluster, for `anneal review approve` and `anneal review apply`
+    #[arg(long, conflicts_with = "out")]
+    request_review: bool,
+
+    #[command(flatten)]
+    expiry: review::Expiry,
+
     /// Exit with code 2 if the plan has changes
     #[arg(long)]
     detailed_exitcode: bool,
@@ -57,8 +65,12 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        if self.expiry.expires_in.is_some() && !self.request_review {
+            return Err(Failure::Usage("--expires-in needs --request-review".into()));
+        }
         let detailed_exitcode = self.detailed_exitcode;
         let has_changes = match self.change.directory(ctx, self.name.as_deref()).await? {
+            Some(path) if self.request_review => self.review_directory(ctx, &path).await?,
             Some(directory) => self.plan_directory(ctx, &directory).await?,
             None => self.plan_template(ctx).await?,
         };
@@ -78,10 +90,28 @@ impl Plan {
         out.map_or(Ok(()), file::check_destination)?;
         let opened = self.change.open(ctx, self.name, Purpose::ReadObjects);
         let (session, request) = opened.await?;
-        let has_changes = save_and_print(ctx, &session, &request, out).await;
+        let has_changes = match self.request_review {
+            true => request_review(ctx, &session, &request, self.expiry).await,
+            false => save_and_print(ctx, &session, &request, out).await,
+        };
         session.close().await;
         has_changes
     }
+}
+
+async fn request_review(
+    ctx: &CliContext,
+    session: &Session,
+    request: &PlanRequest,
+    expiry: review::Expiry,
+) -> Outcome<bool> {
+    // Only the client knows the resources that the template file protects.
+    if request.protected.is_some() {
+        request.compute(session).await?;
+    }
+    let message = request.submission.review_request(&request.options);
+    let explain = |error| with_sources(error, &request.sources());
+    review::request(ctx, session, message, expiry, explain).await
 }
 
 /// Computes the plan, saves it to `out` and prints it. Returns whether the plan has changes.

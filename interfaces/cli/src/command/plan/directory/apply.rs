@@ -70,6 +70,12 @@ pub(in crate::command::plan) async fn apply_saved(
     execution: &Execution,
 ) -> Outcome {
     let (mut request, plan) = saved.configuration();
+    if plan.record.is_empty() {
+        return Err(Failure::with_hint(
+            "the plan was saved with the planner role, so it can be applied only through a review",
+            format!("run: anneal review request {}", path.display()),
+        ));
+    }
     if let Some(settings) = &mut request.header.configuration {
         (flags.variables).add_ephemeral(&mut settings.variables, &saved.ephemeral_variables)?;
     }
@@ -97,7 +103,7 @@ pub(in crate::command::plan) async fn apply_saved(
 }
 
 /// Fails if a new stack would create the objects of another state again.
-fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
+pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
     let Some(state) = unused_state else {
         return Ok(());
     };

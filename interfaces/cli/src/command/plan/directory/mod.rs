@@ -9,8 +9,9 @@ use std::path::{self, Path, PathBuf};
 use anneal_client::ConfigurationPlan;
 use anneal_node::submit::SubmitError;
 
-pub(super) use self::apply::{apply, apply_saved};
+pub(super) use self::apply::{apply, apply_saved, refuse_duplicates};
 use self::change::Change;
+pub(super) use self::print::rejection;
 use super::args::ChangeArgs;
 use super::{Plan, cluster_id, file};
 use crate::cli::OutputChoice;
@@ -59,6 +60,30 @@ impl ChangeArgs {
 }
 
 impl Plan {
+    /// Requests a review of the plan for the directory `path`. Returns whether the plan has changes.
+    pub(super) async fn review_directory(self, ctx: &CliContext, path: &Path) -> Outcome<bool> {
+        if !ctx.has_endpoints() || ctx.output_choice() == OutputChoice::TerraformJson {
+            let problem = "--request-review needs --endpoints, and cannot print terraform-json";
+            return Err(Failure::Usage(problem.into()));
+        }
+        let mut change = Change::load(ctx, path, &self.change, &self.configuration)?;
+        let session = ctx.open(Purpose::RequestOnly).await?;
+        let outcome = async {
+            change.select_stack(&session).await?;
+            refuse_duplicates(change.unused_state())?;
+            let saved = change.saved(String::new(), &ConfigurationPlan::default());
+            let mut message = saved.review_request();
+            if !saved.ephemeral_variables.is_empty() {
+                let settings = change.request.header.configuration.take();
+                message.unstored_variables = settings.unwrap_or_default().variables;
+            }
+            super::review::request(ctx, &session, message, self.expiry, rejection).await
+        }
+        .await;
+        session.close().await;
+        outcome
+    }
+
     /// Prints the plan for `directory`, and saves the plan if requested. Returns whether the plan
     /// has changes.
     pub(super) async fn plan_directory(self, ctx: &CliContext, directory: &Path) -> Outcome<bool> {

@@ -74,7 +74,7 @@ pub(super) fn require_applicable(plan: &ConfigurationPlan) -> Outcome {
 }
 
 /// Converts a client error, and prints the diagnostics that the error contains.
-pub(super) fn rejection(error: Error) -> Failure {
+pub(in crate::command::plan) fn rejection(error: Error) -> Failure {
     match error.problems().last() {
         Some(last) => errors(error.problems(), last.omitted as usize),
         None => failure(error),
