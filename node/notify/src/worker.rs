@@ -25,6 +25,8 @@ use crate::{
 const COMMIT_DELAY: Duration = Duration::from_secs(1);
 /// Delay before an interrupted worker starts again from the replicated state.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// How often a worker with pending notifications checks whether a paused cluster has resumed.
+const RESUME_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The effect of a batch of log entries on a namespace. A replay sees a batch either completely or
 /// not at all, so the cursor never points into the middle of an update.
@@ -205,6 +207,11 @@ impl<'a> Worker<'a> {
     }
 
     fn start_attempt(&mut self) -> Result<(), Interruption> {
+        // A restored cluster starts paused, and may be only a copy of the live cluster.
+        if self.replica.read(|state| state.is_paused()) {
+            self.attempt_at = Instant::now() + RESUME_POLL_INTERVAL;
+            return Ok(());
+        }
         let Some(sequence) = self.outbox.next() else {
             return Ok(());
         };

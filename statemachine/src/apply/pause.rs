@@ -49,6 +49,7 @@ impl ApplyContext<'_> {
         }
         self.unpin_all_calls();
         self.adopt_leftover_objects();
+        self.discard_reviews();
         let index = self.index;
         let cluster = &mut self.state.cluster;
         cluster.last_resource = cluster.last_resource.max(index);

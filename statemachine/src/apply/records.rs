@@ -2,10 +2,22 @@
 
 use crate::context::ApplyContext;
 use crate::outcome::{Outcome, Rejection};
-use crate::record::{Record, RecordWrite};
+use crate::record::{Record, RecordKind, RecordWrite};
 use crate::row::{RowKey, RowValue};
 
 impl ApplyContext<'_> {
+    /// Deletes all reviews of a recovered cluster, because the lost cluster may have used or revoked
+    /// their approvals.
+    pub(super) fn discard_reviews(&mut self) {
+        let reviews = self.state.records.list(RecordKind::Plan, None);
+        let deletions = reviews.map(|(key, _)| RecordWrite {
+            key: key.clone(),
+            value: None,
+            expected_version: None,
+        });
+        self.write_records(deletions.collect());
+    }
+
     /// Applies all of `writes`, or none if a record does not have the expected version.
     pub(crate) fn write_records(&mut self, writes: Vec<RecordWrite>) -> Outcome {
         let is_stale = |write: &RecordWrite| {

@@ -64,3 +64,19 @@ fn stale_version_rejects_all_writes_of_the_entry() {
     assert_eq!(apply(&mut machine, 3, writes(1)), Outcome::Accepted);
     assert_eq!(values(&machine, None), [b"b"]);
 }
+
+#[test]
+fn recovery_discards_reviews_and_keeps_other_records() {
+    let mut machine = StateMachine::new();
+    let mut review = write("web", Some("approved"), None);
+    review.key.kind = RecordKind::Plan;
+    apply(&mut machine, 1, vec![review, write("web", Some("a"), None)]);
+    let stamp = Stamp {
+        state_ms: 0,
+        wall_ms: 0,
+    };
+    let kind = CommandKind::Rebootstrap;
+    machine.apply(2, Command { stamp, kind });
+    assert_eq!(machine.records(RecordKind::Plan, None).count(), 0);
+    assert_eq!(values(&machine, None), [b"a"]);
+}

@@ -243,6 +243,22 @@ fn replacing_keeps_the_queue_and_an_idle_webhook_writes_no_entries() {
 }
 
 #[test]
+fn paused_cluster_queues_notifications_until_it_resumes() {
+    let (cluster, receiver) = (Cluster::start(1, &[]), Receiver::start(200));
+    add(&cluster, "ci --event plan-pending", &receiver.url);
+    run(&cluster, "cluster pause");
+    let template = "heat_template_version: 2021-04-16\nresources: {a: {type: 'OS::Heat::None'}}";
+    std::fs::write(cluster.dir().join("app.yaml"), template).unwrap();
+    for count in 1..=2 {
+        run(&cluster, "plan app.yaml --request-review");
+        wait_for_state(&cluster, "ci", |state| state["pending"] == count);
+    }
+    assert!(receiver.requests().is_empty());
+    run(&cluster, "cluster resume");
+    wait_for_state(&cluster, "ci", |state| state["delivered"] == 2);
+}
+
+#[test]
 fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
     let cluster = Cluster::start(1, &[]);
     let (anneal, receiver) = (cluster.anneal(), Receiver::start(307));

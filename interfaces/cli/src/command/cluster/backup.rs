@@ -431,6 +431,9 @@ fn credential_lines(
         }
     };
     lines.push(certificates.to_owned());
+    let records =
+        "reviews are discarded. Repeat any later changes to policies, secrets and webhooks";
+    lines.push(records.to_owned());
     lines
 }
 
