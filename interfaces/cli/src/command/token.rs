@@ -132,6 +132,9 @@ impl Create {
             let created =
                 client.create_token(&request, &token, &name, grants.clone(), self.expires.0);
             created.await.map_err(failure)?;
+            // Members of earlier releases have no policies and lack the call.
+            let namespaces = client.list_namespaces().await.unwrap_or_default();
+            warn_about_missing_policies(&grants, &namespaces);
             let mut out = Out::new();
             match ctx.format() {
                 OutputFormat::Table => {
@@ -176,6 +179,32 @@ impl Create {
             namespace: Some(namespace.clone()),
         }));
         grants
+    }
+}
+
+/// Warns if a role escapes the policies of a shared cluster, for example through a misspelled
+/// namespace.
+fn warn_about_missing_policies(grants: &[v1::Grant], namespaces: &[v1::NamespaceInfo]) {
+    let restricted = || namespaces.iter().filter(|it| it.policy.is_some());
+    if restricted().next().is_none() {
+        return;
+    }
+    for grant in grants {
+        let (namespace, advice) = match (grant.role.as_str(), &grant.namespace) {
+            ("operator", None) => (
+                "any namespace".to_owned(),
+                "limit the role with --namespace",
+            ),
+            ("operator" | "admin", Some(name)) if restricted().all(|it| it.name != *name) => (
+                format!("namespace {name}"),
+                "set a policy with `anneal namespace set`",
+            ),
+            _ => continue,
+        };
+        output::note(&format!(
+            "warning: the token can use {namespace} without a policy, and can therefore run \
+             commands as the members' user: {advice}"
+        ));
     }
 }
 

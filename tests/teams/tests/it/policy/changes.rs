@@ -25,6 +25,16 @@ fn served() -> Project {
 }
 
 #[test]
+fn token_for_a_namespace_without_a_policy_causes_a_warning_on_a_shared_cluster() {
+    let project = served();
+    let warns = |flags: &str| run(&project, &format!("token create {flags}")).contains("warning");
+    assert!(!warns("--role operator --namespace wbe"));
+    run(&project, "namespace set web --preset restricted");
+    assert!(warns("--role operator --namespace wbe") && warns("--role operator"));
+    assert!(!warns("--role operator --namespace web") && !warns("--role viewer"));
+}
+
+#[test]
 fn only_a_cluster_admin_changes_a_policy_which_is_audited_and_durable() {
     let mut project = served();
     run(&project, "namespace set web --max-stacks 2 --user 61801");

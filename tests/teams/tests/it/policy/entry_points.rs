@@ -80,6 +80,9 @@ struct Site {
 /// Creates a stack from a template, and returns the text of the rejection.
 type EntryPoint = fn(&Site, &str, &str) -> Result<(), String>;
 
+const ENTRY_POINTS: [(&str, EntryPoint); 3] =
+    [("grpc", Site::grpc), ("heat", Site::heat), ("ui", Site::ui)];
+
 impl Site {
     fn start() -> Self {
         let runtime = Runtime::new().unwrap();
@@ -200,20 +203,18 @@ fn every_rule_applies_to_templates_from_grpc_heat_and_the_ui() {
     let invoice = Step::new(|_: Context, _: Value| async { Ok(json!({"number": 7})) });
     let worker = Worker::named("billing").step("shop::Invoice", invoice);
     let _worker = site.runtime.block_on(worker.serve(&site.client)).unwrap();
-    let entry_points: [(&str, EntryPoint); 3] =
-        [("grpc", Site::grpc), ("heat", Site::heat), ("ui", Site::ui)];
     for (index, case @ (rule, _, _, body)) in TEMPLATES.into_iter().enumerate() {
         let namespace = format!("team-{index}");
         let source = template(body)
             .replace("@KEYSTONE@", &site.openstack.auth_url())
             .replace("@ENDPOINT@", site.project.cloud.endpoint());
         site.while_forbidden(&namespace, case, || {
-            for (_, submit) in entry_points {
+            for (_, submit) in ENTRY_POINTS {
                 let error = submit(&site, &namespace, &source).expect_err(body);
                 assert_contains(&error, &format!("(rule `{rule}`)"));
             }
         });
-        for (name, submit) in entry_points {
+        for (name, submit) in ENTRY_POINTS {
             submit(&site, &namespace, &source.replace("@NAME@", name)).expect(body);
             let show = format!("stack show {name} --namespace {namespace}");
             wait_for_output(&site.project, &show, "converged");
@@ -221,6 +222,34 @@ fn every_rule_applies_to_templates_from_grpc_heat_and_the_ui() {
         // Drift reads would count as provider calls of the next case.
         let freeze = format!("namespace set {namespace} --preset restricted");
         run(&site.project, &freeze);
+    }
+}
+
+/// These rules accept the submission, and then block its actions.
+#[test]
+fn pool_and_user_apply_to_templates_from_grpc_heat_and_the_ui() {
+    let site = Site::start();
+    let invoice = Step::new(|_: Context, _: Value| async { Ok(json!({"number": 7})) });
+    let worker = Worker::named("billing")
+        .label("pool", "green")
+        .step("shop::Invoice", invoice);
+    let _worker = site.runtime.block_on(worker.serve(&site.client)).unwrap();
+    let invoice = "resources: {a: {type: 'shop::Invoice'}}";
+    let cases = [
+        ("--pool red", COMMAND, "pool=red"),
+        ("--pool blue", COMMAND, "converged"),
+        ("--pool blue", invoice, "pool=blue"),
+        ("--pool green", invoice, "converged"),
+        ("--user no-such-account", COMMAND, "cannot run as the user"),
+    ];
+    for (index, (flags, body, expected)) in cases.into_iter().enumerate() {
+        let namespace = format!("team-{index}");
+        run(&site.project, &format!("namespace set {namespace} {flags}"));
+        for (name, submit) in ENTRY_POINTS {
+            submit(&site, &namespace, &template(body)).expect(body);
+            let show = format!("stack show {name} --namespace {namespace}");
+            wait_for_output(&site.project, &show, expected);
+        }
     }
 }
 
