@@ -7,12 +7,28 @@ use std::collections::BTreeMap;
 
 use anneal_statemachine::{
     StateMachine,
-    record::{Record, RecordKind},
+    record::{Record, RecordKey, RecordKind, RecordWrite},
 };
 
 /// The name of an empty record that is rewritten whenever a secret is rotated or deleted. Logs from
 /// before that time may contain a value that can no longer be masked.
-pub const ROTATION_MARKER: &str = "";
+pub const ROTATION_MARKER: &str = "$rotation";
+/// The name of an empty record that is rewritten whenever a policy changes the user or the
+/// environment of the namespace's programs. Unlike the policy's record, the marker is never deleted.
+pub const IDENTITY_MARKER: &str = "$identity";
+
+/// Returns the write that renews a marker.
+pub fn renew_marker(namespace: &str, marker: &str) -> RecordWrite {
+    RecordWrite {
+        key: RecordKey {
+            kind: RecordKind::Secret,
+            namespace: namespace.into(),
+            name: marker.into(),
+        },
+        value: Some(Default::default()),
+        expected_version: None,
+    }
+}
 
 /// Returns the names and records of the secrets of `namespace`, sorted by name.
 pub fn records<'a>(
@@ -22,7 +38,7 @@ pub fn records<'a>(
     let records = state.records(RecordKind::Secret, Some(namespace));
     records
         .map(|(key, record)| (&*key.name, record))
-        .filter(|(name, _)| *name != ROTATION_MARKER)
+        .filter(|(name, _)| !name.starts_with('$'))
 }
 
 /// Returns the secrets of `namespace` by name.
@@ -39,4 +55,22 @@ pub fn of_namespace(state: &StateMachine, namespace: &str) -> BTreeMap<String, S
 pub fn last_rotation_ms(state: &StateMachine, namespace: &str) -> Option<u64> {
     let marker = state.record(RecordKind::Secret, namespace, ROTATION_MARKER);
     marker.map(|record| record.updated_ms)
+}
+
+/// Returns the record of the latest change to the secrets or the identity of `namespace`. Plans and
+/// observations from before that change may describe the objects of another account.
+pub fn last_change<'a>(state: &'a StateMachine, namespace: &str) -> Option<&'a Record> {
+    let records = state.records(RecordKind::Secret, Some(namespace));
+    records
+        .map(|(_, record)| record)
+        .max_by_key(|record| record.version)
+}
+
+/// Returns the log index of the latest change to the secrets of `namespace`.
+pub(crate) fn secrets_version(state: &StateMachine, namespace: &str) -> Option<u64> {
+    let records = state.records(RecordKind::Secret, Some(namespace));
+    records
+        .filter(|(key, _)| &*key.name != IDENTITY_MARKER)
+        .map(|(_, record)| record.version)
+        .max()
 }

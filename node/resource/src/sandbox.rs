@@ -19,6 +19,7 @@ pub fn of_namespace(state: &StateMachine, namespace: &str) -> Sandbox {
     settings.deny_host_access = !policy.allows_host_access();
     settings.user = policy.user;
     settings.secrets = secrets;
+    settings.secrets_version = credentials::secrets_version(state, namespace);
     settings.host_dir = default_host_dir();
     Sandbox::new(settings)
 }

@@ -190,6 +190,7 @@ impl Provider for CommandProvider {
             made_of: spec.made_of.filter(|_| as_aimed),
             ours: spec.ours.or(lost_create.then_some(true)),
             identity: Sandbox::current().identity(),
+            secrets_version: Sandbox::current().secrets_version(),
             ..spec
         };
         let physical_id = physical_id.unwrap_or_else(|| ctx.idempotency_key.clone());

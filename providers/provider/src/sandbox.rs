@@ -54,6 +54,8 @@ pub struct SandboxSettings {
     pub deny_host_access: bool,
     /// The secrets, by the name of their environment variable.
     pub secrets: BTreeMap<String, String>,
+    /// A number that changes whenever `secrets` changes.
+    pub secrets_version: Option<u64>,
     /// The host directory, which contains the user's home directory.
     pub host_dir: PathBuf,
 }
@@ -146,6 +148,10 @@ impl Sandbox {
     pub fn secrets(&self) -> &BTreeMap<String, String> {
         static EMPTY: BTreeMap<String, String> = BTreeMap::new();
         self.settings().map_or(&EMPTY, |it| &it.secrets)
+    }
+
+    pub(crate) fn secrets_version(&self) -> Option<u64> {
+        self.settings()?.secrets_version
     }
 
     /// Returns the namespace's Unix user, and creates the user's home directory if necessary.

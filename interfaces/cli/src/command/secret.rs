@@ -14,7 +14,7 @@ use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
-use crate::output::{Out, text};
+use crate::output::{self, Out, text};
 
 /// Bounds the read of an endless input. Members reject far smaller values, so a truncated value is
 /// never stored.
@@ -72,10 +72,18 @@ async fn set(ctx: &CliContext, name: &str) -> Outcome {
     }
     let value = read_value()
         .map_err(|error| Failure::Usage(format!("cannot read the secret's value: {error}")))?;
+    if value.trim() != value {
+        output::note("warning: the value starts or ends with whitespace, which is stored too");
+    }
     ctx.with_session(Purpose::RequestOnly, async |client| {
         let request = RequestId::fresh();
         let reply = client.set_secret(&request, ctx.namespace(), name, &value);
-        report(ctx, name, &reply.await.map_err(failure)?, "set")
+        report(
+            ctx,
+            name,
+            &reply.await.map_err(failure)?,
+            ["was set", "is unchanged"],
+        )
     })
     .await
 }
@@ -84,7 +92,12 @@ async fn delete(ctx: &CliContext, name: &str) -> Outcome {
     ctx.with_session(Purpose::RequestOnly, async |client| {
         let request = RequestId::fresh();
         let reply = client.delete_secret(&request, ctx.namespace(), name);
-        report(ctx, name, &reply.await.map_err(failure)?, "deleted")
+        report(
+            ctx,
+            name,
+            &reply.await.map_err(failure)?,
+            ["was deleted", "does not exist"],
+        )
     })
     .await
 }
@@ -117,15 +130,16 @@ fn read_value() -> io::Result<String> {
     Ok(line.unwrap_or(input).to_owned())
 }
 
-fn report(ctx: &CliContext, name: &str, reply: &v1::ChangeReply, action: &str) -> Outcome {
+fn report(
+    ctx: &CliContext,
+    name: &str,
+    reply: &v1::ChangeReply,
+    [changed, unchanged]: [&str; 2],
+) -> Outcome {
     let (namespace, mut out) = (ctx.namespace(), Out::new());
     match ctx.format() {
         OutputFormat::Table => {
-            let result = if reply.changed {
-                action
-            } else {
-                "does not exist"
-            };
+            let result = if reply.changed { changed } else { unchanged };
             out.line(&format!("secret {name} {result} in namespace {namespace}"))?;
         }
         OutputFormat::Json => {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use anneal_planner::submit::{SubmitError, namespace, request_id};
 use anneal_policy::{Policy, Usage, complete_rules};
 use anneal_proto::v1::{self, namespaces_client::NamespacesClient, namespaces_server::Namespaces};
+use anneal_resource::credentials::{IDENTITY_MARKER, renew_marker};
 use anneal_statemachine::{
     StateMachine,
     command::CommandKind,
@@ -172,6 +173,11 @@ impl Api {
                 namespace: before.name.as_str().into(),
                 name: Policy::RECORD_NAME.into(),
             };
+            let identity = |it: &v1::NamespacePolicy| (it.user.clone(), it.deny_host_access);
+            let mut writes = Vec::new();
+            if before.policy.as_ref().map(identity) != rules.as_ref().map(identity) {
+                writes.push(renew_marker(&before.name, IDENTITY_MARKER));
+            }
             let audit = RecordAudit {
                 action: rules
                     .as_ref()
@@ -181,14 +187,14 @@ impl Api {
                 target: changed_rules(before.policy, rules.clone()).into(),
                 ..RecordAudit::default()
             };
-            let write = RecordWrite {
+            writes.push(RecordWrite {
                 key,
                 value: rules.map(|rules| rules.encode_to_vec().into()),
                 expected_version: Some(before.version),
-            };
+            });
             let committed = self.commit(CommandKind::WriteRecords {
                 request: Some(request),
-                writes: vec![write],
+                writes,
                 audit: Some(audit),
             });
             (reply.changed, reply.index) = (true, committed.await?.into_inner().index);

@@ -110,10 +110,14 @@ impl Api {
         let stored = self
             .replica
             .read(|state| state.record(key.kind, &key.namespace, &key.name).cloned());
-        let action = match (&value, &stored) {
-            (Some(_), _) => "set_secret",
-            (None, Some(_)) => "delete_secret",
-            (None, None) => return Ok(Response::new(v1::ChangeReply::default())),
+        if stored.as_ref().map(|record| &record.value) == value.as_ref() {
+            // A write would make the namespace's open reviews stale.
+            return Ok(Response::new(v1::ChangeReply::default()));
+        }
+        let action = if value.is_some() {
+            "set_secret"
+        } else {
+            "delete_secret"
         };
         let audit = Some(RecordAudit {
             action: action.into(),
@@ -123,16 +127,8 @@ impl Api {
         });
         let expected_version = Some(stored.as_ref().map_or(0, |record| record.version));
         let mut writes = Vec::new();
-        if stored.is_some_and(|record| Some(record.value) != value) {
-            let name = ROTATION_MARKER.into();
-            writes.push(RecordWrite {
-                key: RecordKey {
-                    name,
-                    ..key.clone()
-                },
-                value: Some(Bytes::new()),
-                expected_version: None,
-            });
+        if stored.is_some() {
+            writes.push(credentials::renew_marker(&key.namespace, ROTATION_MARKER));
         }
         writes.push(RecordWrite {
             key,

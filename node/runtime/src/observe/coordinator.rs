@@ -450,6 +450,8 @@ impl DriftCoordinator {
             Found::Same(_) => note(&mut |report| report.read += 1),
             Found::PassedOver(_) => note(&mut |_| {}),
             Found::Failed(failed) => {
+                // Plans must not rely on a scan that could not read every object.
+                self.freshness.remove(pending.stack);
                 anneal_telemetry::debug!(resource = %pending.resource, reason = failed.reason, "refresh failed");
                 note(&mut |report| {
                     report.failures.push(ReadFailure {

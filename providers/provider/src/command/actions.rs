@@ -16,7 +16,6 @@ use crate::failure::{Failure, FailureClass, FailureEffect};
 use crate::guard::{self, BackgroundProcess, CommandExit, GuardedCommand, Termination};
 use crate::path::PropertyPath;
 use crate::request::{Applied, ObjectState, Prior, Values};
-use crate::sandbox::Sandbox;
 use crate::schema::OnChange;
 use crate::value::as_text;
 
@@ -64,7 +63,7 @@ impl CommandProvider {
         let command = GuardedCommand {
             program: invocation.program.to_vec(),
             environment,
-            working_directory: invocation.spec.working_directory.clone(),
+            working_directory: invocation.spec.directory(),
             timeout: Some(invocation.spec.timeout),
             // A background refresh (token 0) takes no lock, so it neither blocks an action nor
             // waits for one.
@@ -271,10 +270,6 @@ impl CommandProvider {
         let mut attributes = if printed.is_empty() { before } else { printed };
         attributes.remove(ENDED_ATTRIBUTE);
         let attributes = with_background_warning(attributes, "update", &ended);
-        let spec = CommandSpec {
-            identity: Sandbox::current().identity(),
-            ..spec.clone()
-        };
         Ok(Applied::Done(spec.to_object(physical_id, attributes)))
     }
 
@@ -297,6 +292,11 @@ impl CommandProvider {
             RECORDS.remove(ctx);
             return Ok(Applied::Deleted);
         };
+        // Commands such as `rm -f` also succeed if the new credentials cannot see the object.
+        if spec.has_new_credentials() && spec.effective_read().is_some() {
+            let found = self.read_attributes(ctx, &spec, prior).await;
+            found.map_err(|failure| Failure::nothing_done(failure.class, failure.message))?;
+        }
         let run = Invocation {
             action: "delete",
             program,

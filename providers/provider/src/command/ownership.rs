@@ -120,11 +120,12 @@ pub(super) fn confirm_absence(
         return Ok(ReadOutcome::Inconclusive(failure));
     }
     let stored = CommandSpec::from_prior_or_host(ctx, prior)?;
-    if stored.is_some_and(|stored| stored.identity != sandbox.identity()) {
+    if stored.is_some_and(|stored| stored.has_new_credentials()) {
         return Ok(ReadOutcome::Inconclusive(Failure::cannot_tell(
-            "`read` found no object, but the namespace's Unix user or environment has changed \
-             since the object was created. Give the namespace access to the object, or run \
-             `anneal resource mark` to replace an object that is gone",
+            "`read` found no object, but the namespace's Unix user, its environment or a secret \
+             has changed since the object was last found. Restore the namespace's access. If the \
+             object is gone, replace it with `anneal resource mark`, and end a failed deletion \
+             with `anneal resource resolve --absent`",
         )));
     }
     Ok(ReadOutcome::Absent)

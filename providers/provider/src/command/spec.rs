@@ -40,9 +40,16 @@ pub(super) struct CommandSpec {
     /// `None` in data written by the first release, which did not check.
     #[serde(default)]
     pub(super) ours: Option<bool>,
-    /// The identity of the last command that created, changed or found the object.
+    /// The identity of the last command that created or found the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) identity: Option<RunIdentity>,
+    /// The version of the secrets that the same command received.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) secrets_version: Option<u64>,
+    /// The home of the user who created the object. Relative paths start in this directory even
+    /// after the namespace's user changes, because elsewhere they would name other files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) home: Option<PathBuf>,
     /// The attributes that have contained a secret of the namespace, which may since have been
     /// rotated.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -52,6 +59,7 @@ pub(super) struct CommandSpec {
 impl CommandSpec {
     pub(super) fn parse(properties: &Values) -> Result<Self, Failure> {
         let create = program(properties, "create")?;
+        let sandbox = Sandbox::current();
         Ok(Self {
             create: create
                 .ok_or_else(|| Failure::refused("required property `create` is missing"))?,
@@ -64,7 +72,9 @@ impl CommandSpec {
             adopt: boolean(properties, "adopt", false)?,
             made_of: Some(PropertyDigests::of(properties)),
             ours: None,
-            identity: Sandbox::current().identity(),
+            identity: sandbox.identity(),
+            secrets_version: sandbox.secrets_version(),
+            home: sandbox.user().ok().flatten().map(|user| user.home.clone()),
             secret_attributes: BTreeSet::new(),
         })
     }
@@ -73,9 +83,26 @@ impl CommandSpec {
     pub(super) fn succeeding(mut self, prior: Prior<'_>) -> Self {
         if let Some(previous) = from_private::<Self>(prior.private) {
             self.identity = previous.identity;
+            self.secrets_version = previous.secrets_version;
+            self.home = previous.home;
             self.secret_attributes = previous.secret_attributes;
         }
         self
+    }
+
+    /// Returns whether commands now run with another user, environment or secrets than the last
+    /// command that created or found the object.
+    pub(super) fn has_new_credentials(&self) -> bool {
+        let sandbox = Sandbox::current();
+        (self.identity, self.secrets_version) != (sandbox.identity(), sandbox.secrets_version())
+    }
+
+    /// Returns the directory in which the commands run, unless the default applies.
+    pub(super) fn directory(&self) -> Option<PathBuf> {
+        match (&self.home, &self.working_directory) {
+            (Some(home), Some(directory)) => Some(home.join(directory)),
+            (home, directory) => directory.as_ref().or(home.as_ref()).cloned(),
+        }
     }
 
     /// Returns the `read` command, unless the command is a no-op such as `true`. A no-op always

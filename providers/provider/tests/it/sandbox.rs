@@ -12,7 +12,7 @@ use anneal_provider::{
 };
 use serde_json::{Value, json};
 
-use crate::support::{Call, Host, create, delete, expect_done, log_tail, prior, values};
+use crate::support::{Call, Host, create, delete, expect_done, log_tail, prior, update, values};
 
 const COMMAND: &str = "Anneal::Command";
 const DIRECTORY: &str = "Anneal::Directory";
@@ -39,6 +39,7 @@ fn sandbox(host: &Host, namespace: &str, user: Option<&str>) -> Sandbox {
     settings.has_policy = user.is_some();
     settings.user = user.map(str::to_owned);
     settings.secrets.insert("TOKEN".into(), "swordfish".into());
+    settings.secrets_version = Some(1);
     settings.host_dir = host.path("host").into();
     Sandbox::new(settings)
 }
@@ -229,6 +230,44 @@ async fn object_that_the_user_cannot_see_is_not_absent() {
         read_in(&team, &call, COMMAND, &object).await,
         Ok(Observed::absent())
     );
+}
+
+#[tokio::test]
+async fn command_keeps_its_directory_when_the_user_is_removed() {
+    let Some(host) = shared_host() else { return };
+    let (team, call) = (sandbox(&host, "red", Some(UID)), host.call("1", 1));
+    let command = json!({ "create": "touch store", "delete": "rm -f store" });
+    let object = expect_done(create_in(&team, &call, COMMAND, command).await);
+    let member = provider(&Sandbox::default(), COMMAND);
+    delete(&*member, &call, COMMAND, &object).await.unwrap();
+    assert!(!home(&team).join("store").exists());
+}
+
+#[tokio::test]
+async fn object_hidden_by_a_changed_secret_is_neither_absent_nor_deleted() {
+    let host = Host::with_unique_cluster();
+    let (team, call) = (sandbox(&host, "red", None), host.call("1", 1));
+    let path = host.path("object-$TOKEN");
+    let command = json!({
+        "create": format!("touch {path}"),
+        "update": "true",
+        "read": format!("test -e {path}"),
+        "delete": format!("rm -f {path}"),
+    });
+    let object = expect_done(create_in(&team, &call, COMMAND, command.clone()).await);
+    let without_secret = Sandbox::default();
+    let commands = provider(&without_secret, COMMAND);
+    let object = expect_done(update(&*commands, &call, COMMAND, &object, &values(command)).await);
+    assert_fails(
+        read_in(&without_secret, &call, COMMAND, &object).await,
+        "has changed",
+    );
+    assert_fails(
+        delete(&*commands, &call, COMMAND, &object).await,
+        "has changed",
+    );
+    let deleted = delete(&*provider(&team, COMMAND), &call, COMMAND, &object).await;
+    assert_eq!(deleted, Ok(Applied::Deleted));
 }
 
 #[tokio::test]

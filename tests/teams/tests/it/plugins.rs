@@ -158,6 +158,18 @@ fn changing_the_user_keeps_objects_and_generated_files() {
 }
 
 #[test]
+fn plan_reads_every_object_after_the_credentials_changed() {
+    let cluster = Fixture::start(1);
+    let team = cluster.team("red");
+    cluster.project.write("main.tf", THING);
+    team.ok(&["apply", "--yes", "--observe-interval=240h"]);
+    let skips_reads = || team.ok(&["plan"]).out.contains("the last drift check");
+    assert!(skips_reads());
+    cluster.set_policy("red", &["--host-access=deny"]);
+    assert!(!skips_reads());
+}
+
+#[test]
 fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() {
     let cluster = Fixture::start(1);
     let project = &cluster.project;

@@ -94,11 +94,36 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
 }
 
 #[test]
+fn changed_secret_or_user_makes_open_reviews_stale() {
+    let cluster = Cluster::start_secure(Vec::new(), 1, &[]);
+    let anneal = cluster.anneal();
+    fs::write(cluster.dir().join("db.yaml"), TEMPLATE).unwrap();
+    let set_account = |value| assert!(set(&cluster, "ACCOUNT", value).status.success());
+    let run = |line: &str| drop(anneal.ok(&Vec::from_iter(line.split(' '))));
+    let changes: [(&dyn Fn(), &str); 7] = [
+        (&|| set_account("test"), "stale"),
+        (&|| set_account("test"), "pending"),
+        (&|| set_account("production"), "stale"),
+        (&|| run("secret delete ACCOUNT"), "stale"),
+        (&|| run("namespace set default --user 61301"), "stale"),
+        (&|| run("namespace set default --max-stacks 9"), "pending"),
+        (&|| run("namespace unset default"), "stale"),
+    ];
+    for (change, expected) in changes {
+        let review = anneal.json(&["plan", "db.yaml", "-p", "password=a", "--request-review"]);
+        change();
+        let review = anneal.json(&["review", "show", review.unwrap()["id"].as_str().unwrap()]);
+        assert_eq!(review.unwrap()["state"], expected);
+    }
+}
+
+#[test]
 fn invalid_secrets_and_unencrypted_clusters_are_rejected() {
     let cluster = Cluster::start(1, &[]);
     let too_long = "x".repeat(65 * 1024);
     for (name, value, reason) in [
         ("TOKEN", "value", "--encryption-key-file"),
+        ("TOKEN", "value \n", "ends with whitespace"),
         ("TOKEN=value", "", "standard input"),
         ("my-token", "value", "invalid secret name"),
         ("", "value", "invalid secret name"),

@@ -6,7 +6,10 @@ use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_telemetry::clock::now_ms;
 use tonic::Status;
 
-use super::{invalid_argument, plan, store::Entry};
+use super::{
+    invalid_argument, plan,
+    store::{Entry, credentials_version},
+};
 use crate::{
     access::identity::Identity,
     service::{Api, reads::begin_read},
@@ -51,6 +54,9 @@ impl Api {
             return Ok(earlier);
         }
         add_variables(&mut received.header, message.unstored_variables);
+        let credentials_version = self
+            .replica
+            .read(|state| credentials_version(state, &header.namespace));
         let Planned {
             mut plan,
             record,
@@ -79,6 +85,7 @@ impl Api {
                 planner: planner.key.clone(),
                 stack_id,
                 base_revision: summary.base_revision,
+                credentials_version,
                 last_request_id: header.request_id,
                 ..Default::default()
             },

@@ -249,7 +249,7 @@ fn wrong_state(review: &v1::Review) -> Status {
         ReviewState::Expired => ("review_expired", "has expired", again()),
         ReviewState::Stale | ReviewState::Unspecified => (
             "plan_stale",
-            "is stale, because the stack has changed since the plan",
+            "is stale, because the stack or its credentials have changed since the plan",
             again(),
         ),
     };

@@ -3,6 +3,7 @@
 //! Every write names the version that was read, so concurrent decisions cannot overwrite each other.
 
 use anneal_proto::v1::{self, ReviewState};
+use anneal_resource::credentials;
 use anneal_statemachine::{
     StateMachine,
     command::CommandKind,
@@ -59,7 +60,8 @@ impl Entry {
         let review = stored.review.take()?;
         let stack = state.stack_named(&review.namespace, &review.stack);
         let base = stack.and_then(|id| Some((id.0, state.stack(id)?.row.revision.0)));
-        let has_moved = base.unwrap_or_default() != (stored.stack_id, stored.base_revision);
+        let has_moved = base.unwrap_or_default() != (stored.stack_id, stored.base_revision)
+            || credentials_version(state, &review.namespace) != stored.credentials_version;
         let mut entry = Self {
             review,
             stored,
@@ -130,6 +132,11 @@ impl Entry {
             target: target.into(),
         }
     }
+}
+
+/// Returns the value for `StoredReview::credentials_version`.
+pub(super) fn credentials_version(state: &StateMachine, namespace: &str) -> u64 {
+    credentials::last_change(state, namespace).map_or(0, |record| record.version)
 }
 
 fn deletion(key: RecordKey) -> RecordWrite {

@@ -6,14 +6,17 @@ use anneal_planner::{
     preview::{DriftMonitor, StackDrift},
     submitter::Submitter,
 };
+use anneal_resource::credentials;
 use anneal_runtime::observe::Observer;
 use anneal_statemachine::id::StackId;
+use anneal_store::replica::Replica;
 use futures_util::future::BoxFuture;
 use tonic::Status;
 
 use crate::service::Api;
 
 struct LeaderMonitor {
+    replica: Replica,
     host: String,
     /// `None` until this member's dispatcher has started.
     observer: Option<Observer>,
@@ -41,6 +44,7 @@ impl Api {
         };
         let observer = self.observer.borrow().clone();
         let monitor = Arc::new(LeaderMonitor {
+            replica: self.replica.clone(),
             host,
             observer,
             delegated_ms,
@@ -56,7 +60,12 @@ impl DriftMonitor for LeaderMonitor {
 
     fn observed_ms(&self, stack: StackId) -> Option<u64> {
         let own = || self.observer.as_ref()?.observed_ms(stack);
-        self.delegated_ms.or_else(own)
+        let changed_ms = self.replica.read(|state| {
+            let namespace = &state.stack(stack)?.row.namespace;
+            Some(credentials::last_change(state, namespace)?.updated_ms)
+        });
+        let observed_ms = self.delegated_ms.or_else(own);
+        observed_ms.filter(|_| observed_ms > changed_ms)
     }
 
     fn detect_drift(&self, stack: StackId) -> BoxFuture<'_, Result<StackDrift, String>> {
