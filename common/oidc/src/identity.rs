@@ -10,7 +10,7 @@ const MAX_SUBJECT_CHARACTERS: usize = 100;
 /// Length of the digest that distinguishes subjects which cannot be displayed in full.
 const DIGEST_CHARACTERS: usize = 16;
 
-/// A person or workload whose token was verified. Displays as `NAME [ISSUER_NAME:SUBJECT]`.
+/// A user or workload whose token was verified. Displays as `NAME [ISSUER_NAME:SUBJECT]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub(crate) issuer_name: String,

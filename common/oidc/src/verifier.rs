@@ -81,7 +81,7 @@ impl Verifier {
         issuer.identify(&claims)
     }
 
-    /// Returns the issuers through which people can sign in.
+    /// Returns the issuers through which users can sign in.
     pub fn registrations(&self) -> impl Iterator<Item = &Registration> {
         self.issuers
             .iter()

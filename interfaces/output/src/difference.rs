@@ -5,8 +5,7 @@
 use anneal_client::v1;
 use serde_json::{Map, Value};
 
-use super::json::MASK;
-use super::text::{cell, printable};
+use super::text::{MASK, cell, printable};
 
 /// Maximum number of characters shown for a value. Longer values are cut to the part that differs.
 const MAX_VALUE_CHARS: usize = 60;

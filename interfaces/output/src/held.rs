@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::coded::Coded;
 use super::columns::paragraph;
-use super::json::non_empty;
+use super::text::non_empty;
 use super::{plan, text};
 use crate::address::with_addresses;
 

@@ -11,10 +11,8 @@ use serde_json::{Map, Value};
 
 use super::coded::{Coded, Reason};
 use super::held::HeldAction;
+use super::text::{MASK, non_empty};
 use super::{monitoring, text};
-
-/// Placeholder for a masked value.
-pub const MASK: &str = "******";
 
 /// Number of resources in each phase.
 #[derive(Debug, Default, Serialize)]
@@ -549,11 +547,6 @@ impl From<v1::ProviderType> for ProviderType {
             description: provider.description,
         }
     }
-}
-
-/// Converts an empty string to `None`, because absent values are always null in the output.
-pub(super) fn non_empty(text: String) -> Option<String> {
-    (!text.is_empty()).then_some(text)
 }
 
 /// Parses a value from JSON text. Invalid JSON is returned as a string rather than dropped.

@@ -4,7 +4,8 @@ use anneal_client::{StackName, v1};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::json::{Problem, non_empty, value};
+use super::json::{Problem, value};
+use super::text::non_empty;
 use super::{plan, text};
 
 /// JSON output of a plan.

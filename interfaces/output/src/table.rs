@@ -587,7 +587,7 @@ mod tests {
             ..secret()
         };
         let shown = super::super::json::outputs(vec![hidden.clone()], false);
-        assert_eq!(shown["password"], super::super::json::MASK);
+        assert_eq!(shown["password"], text::MASK);
         let shown = super::super::json::outputs(vec![hidden], true);
         assert_eq!(shown["password"], "hunter2");
     }

@@ -5,7 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_client::{StackName, v1};
 
-use super::json::MASK;
+/// Placeholder for a masked value.
+pub const MASK: &str = "******";
 
 /// Maximum number of characters in a table cell. JSON output has the full value.
 const CELL_CHARACTERS: usize = 120;
@@ -177,6 +178,11 @@ pub fn stack_arguments(stack: &StackName) -> String {
         "default" => stack.name.clone(),
         namespace => format!("{} --namespace {namespace}", stack.name),
     }
+}
+
+/// Converts an empty string to `None`, because absent values are always null in the output.
+pub(super) fn non_empty(text: String) -> Option<String> {
+    (!text.is_empty()).then_some(text)
 }
 
 #[cfg(test)]

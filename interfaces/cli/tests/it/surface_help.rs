@@ -36,7 +36,7 @@ fn all_expected_subcommands_exist() {
     for (group, subcommands) in [
         (
             None,
-            "plan apply destroy review output up down serve config validate init console stack resource cluster ui engine provider heat namespace webhook token login logout whoami tls completion version",
+            "plan apply destroy review output up down serve config validate init console stack resource cluster ui engine provider heat namespace secret webhook token login logout whoami tls completion version",
         ),
         (
             Some("stack"),
@@ -61,6 +61,7 @@ fn all_expected_subcommands_exist() {
         (Some("engine"), "list forget"),
         (Some("provider"), "list schema install"),
         (Some("namespace"), "set show list unset"),
+        (Some("secret"), "set list delete"),
         (Some("webhook"), "add list remove test"),
         (Some("token"), "create list revoke"),
         (Some("tls"), "ca member client show"),

@@ -23,14 +23,14 @@ fn viewer_can_neither_plan_nor_apply_through_any_member() {
 
     for member in [0, 1] {
         let viewer = as_role("viewer", member);
-        for command in [
-            &["plan"][..],
-            &["apply", "--yes"],
-            &["apply", "--yes", "saved"],
+        for (command, role) in [
+            (&["plan"][..], "planner"),
+            (&["apply", "--yes"], "planner"),
+            (&["apply", "--yes", "saved"], "operator"),
         ] {
             let refused = viewer.run(command);
             assert_ne!(refused.code, 0, "{refused:#?}");
-            assert!(refused.err.contains("operator"), "{refused:#?}");
+            assert!(refused.err.contains(role), "{refused:#?}");
         }
     }
     assert_eq!(cluster.project.take_calls(), [].into());

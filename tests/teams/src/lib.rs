@@ -1,0 +1,1 @@
+//! This crate has only integration tests, which are in `tests/it/`.
