@@ -142,7 +142,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("UnsetPolicy", InAllNamespaces(Admin)),
             ("Get", InNamespace(Viewer)),
             // The handler lists only the namespaces that the caller may read.
-            ("List", InNamespace(Viewer)),
+            ("List", InAnyNamespace(Viewer)),
         ],
     ),
     (

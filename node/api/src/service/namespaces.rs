@@ -10,6 +10,7 @@ use anneal_proto::v1::{self, namespaces_client::NamespacesClient, namespaces_ser
 use anneal_resource::credentials::{IDENTITY_MARKER, renew_marker};
 use anneal_statemachine::{
     StateMachine,
+    access::Role,
     command::CommandKind,
     id::RequestId,
     outcome::Rejection,
@@ -98,7 +99,9 @@ impl Namespaces for Api {
             let names = policies.map(|(key, _)| &key.namespace);
             names.chain(state.namespaces()).cloned().collect()
         });
-        let namespaces = (names.iter().filter(|name| permit.covers(name)))
+        let namespaces = names
+            .iter()
+            .filter(|name| permit.caller.has_role(Role::Viewer, Some(name)))
             .map(|name| self.replica.read(|state| describe(state, name)))
             .collect();
         Ok(Response::new(v1::ListNamespacesReply { namespaces }))
