@@ -123,7 +123,7 @@ pub(super) fn confirm_absence(
     if stored.is_some_and(|stored| stored.has_new_credentials()) {
         return Ok(ReadOutcome::Inconclusive(Failure::cannot_tell(
             "`read` found no object, but the namespace's Unix user, its environment or a secret \
-             has changed since the object was last found. Restore the namespace's access. If the \
+             has changed since the object was created. Restore the namespace's access. If the \
              object is gone, replace it with `anneal resource mark`, and end a failed deletion \
              with `anneal resource resolve --absent`",
         )));

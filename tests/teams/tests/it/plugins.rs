@@ -162,8 +162,8 @@ fn plan_reads_every_object_after_the_credentials_changed() {
     let cluster = Fixture::start(1);
     let team = cluster.team("red");
     cluster.project.write("main.tf", THING);
-    team.ok(&["apply", "--yes", "--observe-interval=240h"]);
-    let skips_reads = || team.ok(&["plan"]).out.contains("the last drift check");
+    team.ok(&["apply", "--yes", "--observe-interval=1000h"]);
+    let skips_reads = || team.ok(&["plan"]).out.contains("recorded drift check");
     assert!(skips_reads());
     cluster.set_policy("red", &["--host-access=deny"]);
     assert!(!skips_reads());

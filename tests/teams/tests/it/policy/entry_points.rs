@@ -236,18 +236,23 @@ fn pool_and_user_apply_to_templates_from_grpc_heat_and_the_ui() {
     let _worker = site.runtime.block_on(worker.serve(&site.client)).unwrap();
     let invoice = "resources: {a: {type: 'shop::Invoice'}}";
     let cases = [
-        ("--pool red", COMMAND, "pool=red"),
-        ("--pool blue", COMMAND, "converged"),
-        ("--pool blue", invoice, "pool=blue"),
-        ("--pool green", invoice, "converged"),
-        ("--user no-such-account", COMMAND, "cannot run as the user"),
+        ("--pool red", COMMAND, "explain", "pool=red"),
+        ("--pool blue", COMMAND, "show", "converged"),
+        ("--pool blue", invoice, "explain", "pool=blue"),
+        ("--pool green", invoice, "show", "converged"),
+        (
+            "--user no-such-account",
+            COMMAND,
+            "explain",
+            "cannot run as the user",
+        ),
     ];
-    for (index, (flags, body, expected)) in cases.into_iter().enumerate() {
+    for (index, (flags, body, verb, expected)) in cases.into_iter().enumerate() {
         let namespace = format!("team-{index}");
         run(&site.project, &format!("namespace set {namespace} {flags}"));
         for (name, submit) in ENTRY_POINTS {
             submit(&site, &namespace, &template(body)).expect(body);
-            let show = format!("stack show {name} --namespace {namespace}");
+            let show = format!("stack {verb} {name} --namespace {namespace}");
             wait_for_output(&site.project, &show, expected);
         }
     }
