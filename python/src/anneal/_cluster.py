@@ -2,30 +2,35 @@
 
 from __future__ import annotations
 
-import fcntl
-import functools
-import hashlib
+import asyncio
+import contextlib
 import os
+import queue
 import re
-import shutil
-import subprocess
-import sys
 import threading
 import time
-from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, TypeVar
+import weakref
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import grpc
 
+from . import _embedded, _native_stream
+from ._channel import Channel, Stream
+from ._dial import tls_from_environment
 from ._errors import ClusterError
-from ._wire import api, response_class
+from ._fork import after_fork
+from ._rpc import CallError, NotSentError, Outbox
+from ._wire import api
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
 _RETRY_TIMEOUT_SECONDS = 30.0
 _RETRY_DELAY_SECONDS = 0.2
-_CHANNEL_OPTIONS = [("grpc.max_receive_message_length", 64 << 20), ("grpc.keepalive_time_ms", 10_000)]
+_UNARY_TIMEOUT_SECONDS = 10.0
+_STREAM_TIMEOUT_SECONDS = 60.0
+# Submissions reuse a member's status for this long, instead of doubling the number of calls.
+_STATUS_TTL_SECONDS = 1.0
 _SUBMIT = "/anneal.v1.Stacks/Submit"
 _STATUS = "/anneal.v1.Cluster/Status"
 # The base revision that turns a submission into an inquiry about its request id.
@@ -51,23 +56,35 @@ class Cluster:
             if not re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[^\s:/]+):\d{1,5}", endpoint):
                 raise ClusterError(f"invalid member address {endpoint!r}: expected HOST:PORT")
         self._metadata = (("authorization", f"Bearer {token}"),) if token else ()
-        self._credentials = _credentials()
-        self._channels: dict[str, grpc.Channel] = {}
+        self._tls = None if all(map(_embedded.is_embedded, self.endpoints)) else tls_from_environment()
+        self._channels: dict[str, Channel] = {}
+        self._statuses: dict[Channel, tuple[float, Any]] = {}
+        self._native_streams: weakref.WeakSet[Any] = weakref.WeakSet()
         self._current = 0
-        self._lock = threading.Lock()
+        self._is_closed = False
+        _CLIENTS.add(self)
 
     def ask(self, method: str, request: Any, patience: float = _RETRY_TIMEOUT_SECONDS) -> Any:
         """Call a unary method by its path, retrying for up to `patience` seconds.
 
         Retries are safe because mutating requests carry a request id.
         """
-        return self._try_each(
-            lambda channel: _method(channel, "unary_unary", method)(request, timeout=10, metadata=self._metadata), patience
-        )
+        return self._try_each(lambda channel: _single(channel.call(method, [request], _UNARY_TIMEOUT_SECONDS)), patience)
+
+    async def ask_async(self, method: str, request: Any, patience: float = _RETRY_TIMEOUT_SECONDS) -> Any:
+        """Call a unary method like `ask`, without blocking the event loop."""
+        deadline = time.monotonic() + patience
+        while True:
+            index = self._current
+            try:
+                return _single([response async for response in self._channel(index).call(method, [request], _UNARY_TIMEOUT_SECONDS)])
+            except grpc.RpcError as error:
+                self._fail_over(index, error, deadline)
+            await asyncio.sleep(_RETRY_DELAY_SECONDS)
 
     def ask_for_all(self, method: str, request: Any) -> list[Any]:
         """Call a server-streaming method and return all responses."""
-        return self._try_each(lambda channel: list(_method(channel, "unary_stream", method)(request, timeout=60, metadata=self._metadata)))
+        return self._try_each(lambda channel: list(channel.call(method, [request], _STREAM_TIMEOUT_SECONDS)))
 
     def send(self, method: str, chunks: Sequence[Any]) -> Any:
         """Call a client-streaming method and return its response."""
@@ -93,21 +110,60 @@ class Cluster:
     def send_for_all(self, method: str, chunks: Sequence[Any]) -> list[Any]:
         """Send a submission to a bidirectional streaming method and return all responses."""
         return self._try_once(
-            lambda channel: list(_method(channel, "stream_stream", method)(iter(chunks), timeout=60, metadata=self._metadata)),
+            lambda channel: list(channel.call(method, chunks, _STREAM_TIMEOUT_SECONDS)),
             is_forwarded=False,
         )
 
-    def watch(self, method: str, request: Any, seconds: float) -> Iterator[Any]:
-        """Open a response stream that lasts at most `seconds`."""
-        responses: Iterator[Any] = self._try_each(
-            lambda channel: _method(channel, "unary_stream", method)(request, timeout=seconds, metadata=self._metadata)
-        )
-        return responses
+    def watch(self, method: str, request: Any, seconds: float) -> Stream:
+        """Open a response stream that lasts at most `seconds`, and supports both `for` and `async for`."""
+        return self._channel(self._current).call(method, [request], seconds)
+
+    def open_stream(self, method: str) -> tuple[Outbox, Any]:
+        """Open a bidirectional stream to the member that responded last, and return its outbox and its cancellable responses."""
+        index = self._current
+        address, channel = self.endpoints[index], self._channel(index)
+        # Programs with local state avoid grpcio's core entirely: a disconnected worker has no other host to lose its steps to.
+        if _embedded.is_embedded(address) or not _native_stream.is_safe():
+            stream = channel.call(method, [], None, is_request_complete=False)
+            return stream, stream
+        outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        responses = _native_stream.open_stream(address, self._tls, self._metadata, method, iter(outbox.get, None))
+        self._native_streams.add(responses)
+        return outbox, responses
 
     def converse(self, method: str, said: Iterable[Any]) -> Any:
         """Open a bidirectional stream to the member that responded last, and send the requests in `said`."""
-        channel = self._channel(self.endpoints[self._current])
-        return _method(channel, "stream_stream", method)(iter(said), metadata=self._metadata)
+        outbox, responses = self.open_stream(method)
+
+        def forward() -> None:
+            try:
+                for message in said:
+                    outbox.put(message)
+            except BaseException:
+                responses.cancel()
+                raise
+            finally:
+                outbox.put(None)
+
+        threading.Thread(target=forward, name="anneal-requests", daemon=True).start()
+        return responses
+
+    def close(self) -> None:
+        """Stop the worker that this client's flows started, and disconnect. Later calls raise `ClusterError`."""
+        for callback in _CLOSE_CALLBACKS:
+            callback(self)
+        self._is_closed = True
+        for key, cluster in list(_CLUSTERS.items()):
+            if cluster is self:
+                _CLUSTERS.pop(key, None)
+        for stream in list(self._native_streams):
+            stream.cancel()
+        for channel in list(self._channels.values()):
+            channel.close()
+        self._forget_connections()
+
+    def _forget_connections(self) -> None:
+        self._channels, self._statuses, self._native_streams = {}, {}, weakref.WeakSet()
 
     def go_elsewhere(self) -> None:
         """Switch to the next endpoint for subsequent requests."""
@@ -116,35 +172,35 @@ class Cluster:
     def _unreachable_prefix(self) -> str:
         return f"cannot reach a member at {', '.join(self.endpoints)}: "
 
-    def _channel(self, address: str) -> grpc.Channel:
-        with self._lock:
-            if address not in self._channels:
-                self._channels[address] = (
-                    grpc.secure_channel(address, self._credentials, _CHANNEL_OPTIONS)
-                    if self._credentials
-                    else grpc.insecure_channel(address, _CHANNEL_OPTIONS)
-                )
-            return self._channels[address]
+    def _channel(self, index: int) -> Channel:
+        address = self.endpoints[index]
+        if self._is_closed:
+            raise ClusterError(f"the client for {address} is closed: call anneal.connect() for a new one")
+        return self._channels.get(address) or self._channels.setdefault(address, Channel(address, self._tls, self._metadata))
 
-    def _stream(self, channel: grpc.Channel, method: str, chunks: Sequence[Any]) -> Any:
-        # gRPC starts a thread for each request stream; a single message needs none.
-        if len(chunks) == 1:
-            return _method(channel, "unary_unary", method)(chunks[0], timeout=60, metadata=self._metadata)
-        return _method(channel, "stream_unary", method)(iter(chunks), timeout=60, metadata=self._metadata)
+    def _stream(self, channel: Channel, method: str, chunks: Sequence[Any]) -> Any:
+        return _single(channel.call(method, chunks, _STREAM_TIMEOUT_SECONDS))
 
-    def _try_once(self, send: Callable[[grpc.Channel], T], *, is_forwarded: bool) -> T:
+    def _recent_status(self, channel: Channel) -> Any:
+        """Return the status of a member. A member that has stalled fails here, before a submission can be blamed."""
+        expiry, status = self._statuses.get(channel, (0.0, None))
+        if time.monotonic() >= expiry:
+            status = _single(channel.call(_STATUS, [api.MembersRequest(local=True)], _UNARY_TIMEOUT_SECONDS))
+            self._statuses[channel] = (time.monotonic() + _STATUS_TTL_SECONDS, status)
+        return status
+
+    def _try_once(self, send: Callable[[Channel], T], *, is_forwarded: bool) -> T:
         """Send a submission like `_try_each`, but not again after a member was lost while it compiled the submission."""
 
-        def attempt(channel: grpc.Channel) -> T:
-            # A member that is already down fails this request, so a later error means that the member was lost during the
-            # submission.
-            member = _method(channel, "unary_unary", _STATUS)(api.MembersRequest(local=True), timeout=10, metadata=self._metadata)
+        def attempt(channel: Channel) -> T:
+            member = self._recent_status(channel)
             compiles = not is_forwarded or member.leader in (0, member.answered_by)
             try:
                 return send(channel)
             except grpc.RpcError as error:
-                is_broken = error.code() in _MEMBER_LOST_CODES and not _detail(error).reason
+                is_broken = error.code() in _MEMBER_LOST_CODES and not _detail(error).reason and not isinstance(error, NotSentError)
                 if (is_broken and compiles) or "anneal-leader-lost" in _trailers(error):
+                    self._statuses.clear()
                     raise _MemberLostError(
                         f"a member was lost while it compiled this submission ({error.details()}). The submission may have crashed the "
                         "member, so it was not sent to another one. Check that member's log, and submit again if the failure had "
@@ -154,18 +210,33 @@ class Cluster:
 
         return self._try_each(attempt)
 
-    def _try_each(self, send: Callable[[grpc.Channel], T], timeout: float = _RETRY_TIMEOUT_SECONDS) -> T:
+    def _try_each(self, send: Callable[[Channel], T], timeout: float = _RETRY_TIMEOUT_SECONDS) -> T:
         deadline = time.monotonic() + timeout
         while True:
+            index = self._current
             try:
-                return send(self._channel(self.endpoints[self._current]))
+                return send(self._channel(index))
             except grpc.RpcError as error:
-                is_transient = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
-                if not is_transient or time.monotonic() > deadline:
-                    message = f"{self._unreachable_prefix()}{error.details() or error.code().name}" if is_transient else error.details()
-                    raise _cluster_error(message or "", error) from error
-                self.go_elsewhere()
-                time.sleep(_RETRY_DELAY_SECONDS)
+                self._fail_over(index, error, deadline)
+            time.sleep(_RETRY_DELAY_SECONDS)
+
+    def _fail_over(self, index: int, error: grpc.RpcError, deadline: float) -> None:
+        """Select the endpoint after `index` for a retry, or raise `ClusterError` if the call must not be retried."""
+        is_transient = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+        if not is_transient or time.monotonic() > deadline:
+            message = f"{self._unreachable_prefix()}{error.details() or error.code().name}" if is_transient else error.details()
+            raise _cluster_error(message or "", error) from error
+        self._statuses.clear()
+        # Concurrent calls that fail on the same member must advance by only one endpoint.
+        if self._current == index:
+            self.go_elsewhere()
+
+
+def _single(responses: Iterable[Any]) -> Any:
+    received = list(responses)
+    if len(received) != 1:
+        raise CallError(grpc.StatusCode.INTERNAL, f"expected one response, but received {len(received)}")
+    return received[0]
 
 
 def _trailers(error: BaseException | None) -> dict[str, Any]:
@@ -204,27 +275,16 @@ def _inquiry(first: Any) -> Any:
     return api.SubmitChunk(whole=api.SubmitWhole(header=header, texts=[api.TextPart(kind="KIND_TEMPLATE", name="inquiry")]))
 
 
-@functools.cache
-def _method(channel: grpc.Channel, form: str, method: str) -> Any:
-    """Return the gRPC callable for a method. `form` is the name of the channel's factory, such as `unary_stream`."""
-    return getattr(channel, form)(method, _serialize, response_class(method).FromString)
-
-
-def _serialize(message: Any) -> bytes:
-    serialized: bytes = message.SerializeToString()
-    return serialized
-
-
-def _credentials() -> grpc.ChannelCredentials | None:
-    paths = [os.environ.get(f"ANNEAL_TLS_{suffix}") for suffix in ("CA", "KEY", "CERT")]
-    if not paths[0]:
-        return None
-    return grpc.ssl_channel_credentials(*[Path(path).read_bytes() if path else None for path in paths])
-
-
+_CLIENTS: weakref.WeakSet[Cluster] = weakref.WeakSet()
 _default_cluster: Cluster | None = None
-_HELD_LOCKS: list[IO[str]] = []
-_DEFAULT_LOCK = threading.Lock()
+_CLUSTERS: dict[tuple[tuple[str, ...], str, str | None], Cluster] = {}
+_CLOSE_CALLBACKS: list[Callable[[Cluster], None]] = []
+
+
+@after_fork
+def _forget_connections() -> None:
+    for cluster in list(_CLIENTS):
+        cluster._forget_connections()  # noqa: SLF001 - defined in this module
 
 
 def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None = None, token: str | None = None) -> Cluster:
@@ -237,76 +297,43 @@ def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None 
     persisted, so the next run of the program resumes where this one stopped.
     """
     global _default_cluster  # noqa: PLW0603 - process-wide default
-    with _DEFAULT_LOCK:
-        if _default_cluster and not endpoints:
-            return _cluster(tuple(_default_cluster.endpoints), namespace or _default_cluster.namespace, token or _default_cluster.token)
-        configured = endpoints or os.environ.get("ANNEAL_ENDPOINTS") or _embedded_address()
-        addresses = tuple(address.strip() for address in (configured.split(",") if isinstance(configured, str) else configured))
-        effective_namespace = namespace or os.environ.get("ANNEAL_NAMESPACE") or "default"
-        cluster = _cluster(addresses, effective_namespace, token or os.environ.get("ANNEAL_TOKEN"))
-        if endpoints:
-            _default_cluster = cluster
-        return cluster
+    if _default_cluster and not endpoints:
+        return cached_cluster(tuple(_default_cluster.endpoints), namespace or _default_cluster.namespace, token or _default_cluster.token)
+    configured = endpoints or os.environ.get("ANNEAL_ENDPOINTS") or _embedded.default_address()
+    addresses = tuple(address.strip() for address in (configured.split(",") if isinstance(configured, str) else configured))
+    effective_namespace = namespace or os.environ.get("ANNEAL_NAMESPACE") or "default"
+    cluster = cached_cluster(addresses, effective_namespace, token or os.environ.get("ANNEAL_TOKEN"))
+    if endpoints:
+        _default_cluster = cluster
+    return cluster
 
 
-@functools.cache
-def _cluster(endpoints: tuple[str, ...], namespace: str, token: str | None) -> Cluster:
-    """Return a cached client, because each client has connections and a worker that live until the process exits."""
-    return Cluster(endpoints, namespace, token)
+def is_configured() -> bool:
+    """Return whether `connect()` returns another cluster than the program's embedded member."""
+    return bool(_default_cluster or os.environ.get("ANNEAL_ENDPOINTS"))
 
 
-@functools.cache
-def _embedded_address() -> str:
-    """Return the address of this script's embedded member, starting it if needed. Concurrent runs share the member."""
-    directory = _state_directory()
-    directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    # The lock is held until this process exits.
-    users = (directory / "users").open("w")
-    _HELD_LOCKS.append(users)
-    with (directory / "starting").open("w") as starting:
-        fcntl.flock(starting, fcntl.LOCK_EX)
-        fcntl.flock(users, fcntl.LOCK_SH)
-        return (directory / "address").read_text() if _is_supervised(directory) else _start(directory)
+def cached_cluster(endpoints: tuple[str, ...], namespace: str, token: str | None) -> Cluster:
+    """Return a shared client, because each client has connections and a worker that live until the client is closed."""
+    key = (endpoints, namespace, token)
+    return _CLUSTERS.get(key) or _CLUSTERS.setdefault(key, Cluster(*key))
 
 
-def _start(directory: Path) -> str:
-    override = os.environ.get("ANNEAL_BINARY")
-    executable = shutil.which(override or "anneal")
-    if override and not executable:
-        raise ClusterError(f"executable {override} not found (set by ANNEAL_BINARY)")
-    if not executable:
-        raise ClusterError("`anneal` not found in PATH: install it, or set ANNEAL_ENDPOINTS to use an existing cluster")
-    command = [executable, "serve", "--data-dir", str(directory / "member"), "--capacity", "8"]
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("ANNEAL_")}
-    environment["ANNEAL_HOST_DIR"] = str(directory / "host")
-    supervisor = subprocess.Popen(  # noqa: S603 - runs the installed `anneal` executable
-        [sys.executable, str(Path(__file__).with_name("_supervisor.py")), str(directory), *command],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,
-        start_new_session=True,
-        env=environment,
-    )
-    address = supervisor.stdout.readline().decode().strip() if supervisor.stdout else ""
-    # The supervisor is detached and exits by itself, so `Popen` must not track it as a running child.
-    supervisor.returncode = 0
-    if not address:
-        raise ClusterError(f"failed to start the embedded member: {(directory / 'log').read_text()[-2000:].strip()}")
-    return address
+def on_close(callback: Callable[[Cluster], None]) -> Callable[[Cluster], None]:
+    """Register a function that releases a module's state for a client, before that client disconnects."""
+    _CLOSE_CALLBACKS.append(callback)
+    return callback
 
 
-def _state_directory() -> Path:
-    state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state")
-    script = Path(sys.argv[0] or "interactive").resolve()
-    name = f"{script.stem}-{hashlib.sha256(str(script).encode()).hexdigest()[:8]}"
-    return Path(os.environ.get("ANNEAL_FLOWS_DIR") or state / "anneal" / "flows") / name
-
-
-def _is_supervised(directory: Path) -> bool:
-    """Return whether a supervisor is running for `directory`."""
-    with (directory / "keeper").open("w") as supervisor:
-        try:
-            fcntl.flock(supervisor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return True
-    return False
+@contextlib.contextmanager
+def default_cluster(address: str) -> Iterator[Cluster]:
+    """Make the member at `address` the default cluster until the block ends, and then close the member's clients."""
+    global _default_cluster  # noqa: PLW0603 - process-wide default
+    previous, _default_cluster = _default_cluster, cached_cluster((address,), "default", None)
+    try:
+        yield _default_cluster
+    finally:
+        _default_cluster = previous
+        for key in list(_CLUSTERS):
+            if key[0] == (address,):
+                _CLUSTERS.pop(key).close()

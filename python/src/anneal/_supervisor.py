@@ -1,12 +1,14 @@
-"""Supervisor for the embedded member: `_supervisor.py DIRECTORY COMMAND…`.
+"""Supervisor for the embedded member: `_supervisor.py DIRECTORY keep|remove COMMAND…`.
 
 Runs as a separate process that outlives the script that started it, and keeps the member running while any process uses
 it. Each of those processes holds a shared lock on the `users` file, which the OS releases however the process exits.
+With `remove`, the directory is deleted after its last user has exited.
 """
 
 import contextlib
 import fcntl
 import re
+import shutil
 import subprocess
 import sys
 import threading
@@ -26,9 +28,16 @@ def start(command: list[str], address: str, log: Path) -> tuple["subprocess.Pope
     return member, match[0] if match else ""
 
 
+def remove_state(directory: Path) -> None:
+    """Delete the directory, unless a new client is already waiting to start a member in it."""
+    with contextlib.suppress(OSError), (directory / "starting").open("w") as starting:
+        fcntl.flock(starting, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        shutil.rmtree(directory)
+
+
 def main() -> None:
     """Run the member, restart it if it exits, and stop it when its last user has exited."""
-    directory, command = Path(sys.argv[1]), sys.argv[2:]
+    directory, is_temporary, command = Path(sys.argv[1]), sys.argv[2] == "remove", sys.argv[3:]
     supervisor_lock = (directory / "keeper").open("w")
     # Clients test this lock to detect a running supervisor. Released versions use the same file name.
     fcntl.flock(supervisor_lock, fcntl.LOCK_EX)
@@ -50,6 +59,8 @@ def main() -> None:
             # A new client blocks on `users` until this member has exited, then starts a new one.
             member.terminate()
             member.wait()
+            if is_temporary:
+                remove_state(directory)
             supervisor_lock.close()
 
     users = threading.Thread(target=wait_for_users)
