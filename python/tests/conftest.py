@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 from support import Sandbox
 
+from pytest_anneal import anneal_member  # noqa: F401 - the package is not installed, so pytest does not find its entry point
+
 
 def pytest_configure(config: pytest.Config) -> None:
     """Keep the tests away from the developer's own cluster and flow state."""
