@@ -38,9 +38,7 @@ fn assert_prints_recorded_facts(script: &mut Command, recording: &str) {
 
 #[test]
 fn python_package_keeps_its_released_api() {
-    let Some((python, package)) = environment() else {
-        return;
-    };
+    let (python, package) = environment();
     let mut script = Command::new(python);
     script.arg(released().join("python_surface.py"));
     script.env("PYTHONPATH", package.join("src"));

@@ -6,68 +6,55 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::{TEST_TIMEOUT, binary, eventually, python};
+use anneal_tests::{TEST_TIMEOUT, binary, eventually};
 use tempfile::TempDir;
 
-const PACKAGES: &str = "grpcio\nprotobuf\nruff\nmypy\ngrpc-stubs\ntypes-protobuf\n";
-
-fn assert_succeeds(command: &mut Command) {
-    let output = command.output().expect("the process starts");
-    assert!(
-        output.status.success(),
-        "{command:?}\n{}{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
+fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Returns the interpreter and the package's directory, or `None` if pip cannot install the
-/// dependencies.
-pub(crate) fn environment() -> Option<(PathBuf, PathBuf)> {
-    let python = python("python", PACKAGES)
-        .inspect_err(|error| println!("skipped: cannot install the Python packages: {error}"))
-        .ok()?;
-    Some((
-        python,
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../python"),
-    ))
+/// Returns a command for a script that caches its virtual environments in the target directory.
+fn script(name: &str) -> Command {
+    let target = binary().ancestors().nth(2).expect("a target directory");
+    let mut command = Command::new(repository().join("scripts").join(name));
+    command.env("CARGO_TARGET_DIR", target);
+    command
+}
+
+/// Returns the standard output of `command`, which must succeed.
+fn run(command: &mut Command) -> String {
+    let output = command.output().expect("the process starts");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{command:?}\n{stdout}{stderr}");
+    stdout
+}
+
+/// Returns an interpreter with the pinned test requirements, and the package's directory.
+pub(crate) fn environment() -> (PathBuf, PathBuf) {
+    let python = run(script("venv.sh").arg("test"));
+    (python.trim_end().into(), repository().join("python"))
 }
 
 #[test]
-fn python_package_passes_ruff_and_mypy() {
-    let Some((python, package)) = environment() else {
-        return;
-    };
+fn python_code_passes_ruff_and_mypy() {
+    let (python, package) = environment();
     let module = |name: &str| {
         let mut command = Command::new(&python);
-        command.current_dir(&package).arg("-m").arg(name);
+        command.env("RUFF_NO_CACHE", "true").arg("-m").arg(name);
+        command.current_dir(&package);
         command
     };
-    assert_succeeds(module("ruff").args(["check", "--no-cache", ".", "../tests/released"]));
-    assert_succeeds(module("ruff").args([
-        "format",
-        "--no-cache",
-        "--check",
-        ".",
-        "../examples/python",
-    ]));
-    assert_succeeds(module("mypy").args(["--cache-dir", "/dev/null"]));
+    run(module("ruff").arg("check").current_dir(repository()));
+    run(module("ruff").args(["format", "--check", ".", "../examples/python"]));
+    run(module("mypy").args(["--cache-dir", "/dev/null"]));
 }
 
 #[test]
-fn python_flow_tests_pass_and_leave_no_members() {
-    let Some((python, package)) = environment() else {
-        return;
-    };
+fn python_tests_pass_and_leave_no_members() {
     let temp_dir = TempDir::with_prefix("anneal-test-").expect("a directory");
-    assert_succeeds(
-        Command::new(&python)
-            .arg(package.join("tests/test_flows.py"))
-            .env("TMPDIR", temp_dir.path())
-            .env("PYTHONPATH", package.join("src"))
-            .env("PYTHONDONTWRITEBYTECODE", "1")
-            .env("ANNEAL_BINARY", binary()),
-    );
+    let mut pytest = script("test-python.sh");
+    run(pytest.arg(binary()).env("TMPDIR", temp_dir.path()));
     // Embedded members exit automatically once they have no clients.
     let temp_dir = temp_dir.path().to_str().expect("a UTF-8 path");
     eventually("no member is left", TEST_TIMEOUT, || {
