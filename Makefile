@@ -42,7 +42,7 @@ COST_release = A release build takes about 12 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -58,7 +58,7 @@ build: setup ## Build the release binary and print its path
 install: build ## Install `anneal`, man pages and completions under PREFIX (default: /usr/local for root, otherwise ~/.local)
 	@scripts/install.sh "$(CARGO_TARGET_DIR)/release/anneal" "$(PREFIX)"
 
-# To package an existing binary, set ANNEAL=path (Debian package) or STATIC=path (tarball).
+# To package an existing binary, set ANNEAL=path (Debian package, wheel) or STATIC=path (tarball).
 PACKAGES = $(CARGO_TARGET_DIR)/packages
 deb = scripts/deb.sh "$(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal)" "$(PACKAGES)"
 tarball = static=$(or $(STATIC),$$(CARGO="$(CARGO)" scripts/static.sh)) && scripts/tarball.sh "$$static" "$(PACKAGES)"
@@ -69,6 +69,9 @@ deb: $(if $(ANNEAL),,build) ## Build a Debian package with the systemd unit, man
 tarball: $(if $(STATIC),,setup) ## Build a tarball with a statically linked Linux binary, and print its path
 	@$(tarball)
 
+wheel: $(if $(ANNEAL),,setup) ## Build a Python wheel that contains a statically linked `anneal`, and print its path
+	@binary=$(or $(ANNEAL),$$(CARGO="$(CARGO)" scripts/static.sh)) && scripts/wheel.sh "$$binary" "$(PACKAGES)"
+
 container: $(if $(ANNEAL),,build) ## Build a container image with podman, buildah or docker, and print its name (BASE=debian:12-slim)
 	@package=$$($(deb)) && scripts/container.sh "$$package"
 
@@ -76,7 +79,7 @@ package-test: $(if $(ANNEAL),,build) ## Test the package, tarball and container 
 	@package=$$($(deb)) && tarball=$$($(tarball)) && CARGO="$(CARGO)" scripts/package-test.sh "$$package" "$$tarball"
 
 test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by name)
-	@scripts/setup.sh chromium chromium-driver git openssh-server
+	@scripts/setup.sh chromium chromium-driver git openssh-server procps python3-venv
 	$(call first-build,debug)
 	@CARGO="$(CARGO)" scripts/test.sh "$$CRATE" "$$ONLY"
 
@@ -103,6 +106,9 @@ DEBUG_BINARY = $(CARGO_TARGET_DIR)/debug/anneal
 debug-binary: setup
 	$(call first-build,debug)
 	@$(CARGO) build --locked --all-features -p anneal -p anneal-test-features --bin anneal
+
+test-python: debug-binary ## Run only the Python package's tests (ONLY=wheel filters by file name)
+	@scripts/test-python.sh "$(DEBUG_BINARY)" "$$ONLY"
 
 test-heat: debug-binary ## Run Heat's own functional tests from PyPI (ONLY=hooks filters by name; OS_CLOUD adds the cloud tests)
 	@scripts/test-heat.sh "$(DEBUG_BINARY)" --only "$$ONLY" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
@@ -208,14 +214,11 @@ bench-heat: setup ## Benchmark the Heat API: create 10,000 small stacks concurre
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- heat
 
-bench-flows: setup ## Compare many small flows of Python steps with TaskFlow
-	@$(CARGO) build --release --locked -p anneal --bin anneal
-	@test -f "$(CARGO_TARGET_DIR)/bench-flows/ready" || { \
-		python3 -m venv --clear "$(CARGO_TARGET_DIR)/bench-flows" \
-		&& "$(CARGO_TARGET_DIR)/bench-flows/bin/pip" install --quiet grpcio protobuf taskflow sqlalchemy sqlalchemy-utils alembic \
-		&& touch "$(CARGO_TARGET_DIR)/bench-flows/ready"; }
-	@PYTHONPATH=python/src PYTHONDONTWRITEBYTECODE=1 ANNEAL_BINARY="$(CARGO_TARGET_DIR)/release/anneal" \
-		"$(CARGO_TARGET_DIR)/bench-flows/bin/python" python/bench.py
+bench-flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with Temporal and TaskFlow (FLOWS=3000 CONCURRENCY=32; needs temporal or micromamba)
+	@temporal=$$(scripts/temporal.sh "$(CARGO_TARGET_DIR)/temporal") && python=$$(scripts/venv.sh bench) && \
+		TEMPORAL="$$temporal" PYTHONPATH=python/src PYTHONDONTWRITEBYTECODE=1 \
+		ANNEAL_BINARY="$(abspath $(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal))" \
+		"$$python" python/bench $(if $(FLOWS),--flows $(FLOWS)) $(if $(CONCURRENCY),--concurrency $(CONCURRENCY))
 
 bench-calls: setup ## Measure call concurrency against the simulated cloud, and check for duplicate calls
 	@$(CARGO) build --release --locked -p anneal --bin anneal
