@@ -1,13 +1,18 @@
-"""Thread pool for steps. The threads are daemons, so a hung step does not prevent the process from exiting."""
+"""Daemon threads for steps and blocking calls, so that a hung call does not prevent the process from exiting."""
 
 from __future__ import annotations
 
+import asyncio
+import contextvars
 import queue
 import threading
-from typing import TYPE_CHECKING, Any
+from concurrent.futures import Future
+from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+T = TypeVar("T")
 
 
 class DaemonPool:
@@ -16,7 +21,7 @@ class DaemonPool:
     def __init__(self, max_threads: int) -> None:
         """Create an empty pool."""
         self._max_threads = max_threads
-        self._jobs: queue.SimpleQueue[Callable[[], Any]] = queue.SimpleQueue()
+        self._jobs: queue.SimpleQueue[Callable[[], Any] | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._started = 0
         self._unfinished = 0
@@ -30,8 +35,30 @@ class DaemonPool:
                 threading.Thread(target=self._work, name="anneal-step", daemon=True).start()
         self._jobs.put(job)
 
+    def close(self) -> None:
+        """End the threads once the queued jobs have finished. No job may be submitted afterward."""
+        for _ in range(self._started):
+            self._jobs.put(None)
+
     def _work(self) -> None:
-        while True:
-            self._jobs.get()()
+        while job := self._jobs.get():
+            job()
+            # An idle thread must not retain the arguments of its last call.
+            del job
             with self._lock:
                 self._unfinished -= 1
+
+
+async def in_thread(function: Callable[[], T]) -> T:
+    """Call a blocking function in a new thread. Unlike `asyncio.to_thread`, an abandoned call does not delay shutdown."""
+    outcome: Future[T] = Future()
+    outcome.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            outcome.set_result(function())
+        except BaseException as error:  # noqa: BLE001 - raised in the awaiting task
+            outcome.set_exception(error)
+
+    threading.Thread(target=contextvars.copy_context().run, args=(run,), name="anneal-call", daemon=True).start()
+    return await asyncio.wrap_future(outcome)

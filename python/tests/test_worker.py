@@ -1,0 +1,115 @@
+"""Workers in long-running programs: redefined steps, shutdown and memory limits."""
+
+import logging
+import threading
+from typing import Any
+
+import pytest
+from support import TIMEOUT_SECONDS, Sandbox, wait_until
+
+import anneal
+from anneal._executor import Executor
+from anneal._failures import CREATE, READ
+from anneal._outcomes import Outcome, OutcomeCache
+from anneal._wire import work
+
+
+def run_cell(source: str, **variables: Any) -> Any:
+    """Define the step `cell` as a notebook does."""
+    scope = {"__name__": "notebook", "anneal": anneal, **variables}
+    exec(source, scope)
+    return scope["cell"]
+
+
+def run_flow(name: str, step: Any, *arguments: Any) -> Any:
+    with anneal.flow(name) as flow:
+        result = step(*arguments)
+    return flow.wait(TIMEOUT_SECONDS)[result]
+
+
+def execute(executor: Executor, **fields: Any) -> Any:
+    call = work.Call(properties_json="{}", **fields)
+    return executor.execute(call, anneal.Context(call, lambda _: None))
+
+
+@pytest.mark.usefixtures("anneal_member")
+@pytest.mark.parametrize("options", ["", "read=lambda: None"])
+def test_corrected_step_takes_effect_in_the_failed_flow(options: str) -> None:
+    with pytest.raises(anneal.StepFailed, match="ZeroDivisionError"):
+        run_flow("cells", run_cell(f"@anneal.step({options})\ndef cell(): return 1 / 0"))
+    assert run_flow("cells", run_cell(f"@anneal.step({options})\ndef cell(): return 1")) == 1
+
+
+@pytest.mark.usefixtures("anneal_member")
+def test_new_parameters_take_effect_while_the_old_definition_runs() -> None:
+    started, release = [], threading.Event()
+    old = run_cell("@anneal.step\ndef cell(a: str): started.append(a); release.wait(); return a", started=started, release=release)
+    with anneal.flow("old") as flow:
+        result = old("old")
+    wait_until(lambda: started)
+    assert run_flow("new", run_cell("@anneal.step\ndef cell(a: int, b: int): return a + b"), 1, 2) == 3
+    release.set()
+    assert flow.wait(TIMEOUT_SECONDS)[result] == "old"
+    assert started == ["old"]
+
+
+@pytest.mark.parametrize("is_redefined", [False, True])
+def test_cached_failure_applies_only_to_its_definition(*, is_redefined: bool) -> None:
+    source = "@anneal.step(read=lambda: None)\ndef cell(): return 1 / divisors.pop()"
+    steps = [run_cell(source, divisors=[1, 0])]
+    executor = Executor(None, lambda _: steps[-1])
+    assert execute(executor, action=CREATE, key="first").HasField("failure")
+    assert execute(executor, action=READ, lost=CREATE, key="first").HasField("absent")
+    if is_redefined:
+        steps.append(run_cell(source, divisors=[1]))
+    assert execute(executor, action=CREATE, key="second").HasField("made") == is_redefined
+
+
+def test_flows_leave_no_loggers_and_a_bounded_number_of_errors(caplog: pytest.LogCaptureFixture) -> None:
+    step = run_cell("@anneal.step\ndef cell(ctx): ctx.log('working'); raise ValueError")
+    executor = Executor(None, lambda _: step)
+    with caplog.at_level(logging.INFO, "anneal"):
+        loggers = len(logging.root.manager.loggerDict)
+        for number in range(1_100):
+            execute(executor, action=CREATE, key=str(number), stack=f"flow-{number}", resource="cell()")
+    assert caplog.record_tuples[-1] == ("anneal.flow-1099", logging.INFO, "cell(): working")
+    assert len(logging.root.manager.loggerDict) == loggers
+    assert len(executor.errors) == 1_000
+    assert ("flow-1099", "cell()") in executor.errors
+
+
+def test_outcome_cache_is_limited_in_bytes() -> None:
+    cache, outcome = OutcomeCache(), Outcome(work.Answer(made=work.Made(attributes_json="x" * (8 << 20))), None)
+    for number in range(10):
+        cache.run_once(str(number), lambda: outcome)
+    assert cache.get("0") is None
+    assert cache.run_once("9", lambda: pytest.fail("the call ran twice")) is outcome
+
+
+@pytest.mark.usefixtures("anneal_member")
+def test_closed_worker_leaves_no_threads() -> None:
+    step = run_cell("@anneal.step\ndef cell(): return 1")
+    worker = anneal.resume()
+    run_flow("before", step)
+    worker.shutdown()
+    wait_until(lambda: not any(thread.name in ("anneal-step", "anneal-worker") for thread in threading.enumerate()))
+    assert run_flow("after", step) == 1
+
+
+def test_server_exits_although_a_step_ignores_cancellation(sandbox: Sandbox) -> None:
+    source = """
+        import threading, anneal
+        started = threading.Event()
+        @anneal.step
+        def hang():
+            started.set()
+            threading.Event().wait()
+        anneal.resume(grace=0)
+        with anneal.flow("hangs"): hang()
+        started.wait()
+        """
+    assert sandbox.run(sandbox.write("server.py", source)).stderr == ""
+
+
+def test_resume_without_steps_is_rejected(sandbox: Sandbox) -> None:
+    assert "import the modules that define the steps" in sandbox.run("-c", "import anneal; anneal.resume()", check=False).stderr
