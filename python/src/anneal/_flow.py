@@ -3,54 +3,36 @@
 from __future__ import annotations
 
 import contextvars
-import functools
-import getpass
-import json
-import os
-import secrets
-import socket
 import sys
 import threading
-import time
-import uuid
-from collections.abc import Iterator, Mapping
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from ._calls import PARAMETER_TYPES, Call, Result, results_in, snapshot, to_template
-from ._cluster import Cluster, connect
-from ._errors import AnnealError, ClusterError, StepFailed
-from ._names import assign_names
-from ._steps import REGISTRY, Step, as_json
+from . import _exit, _local_worker, _loop, _ownership, _watch
+from ._calls import Call, Result
+from ._declaration import Declaration, StoredFlow
+from ._errors import AnnealError, ClusterError
+from ._flow_hints import set_used_paths
+from ._map_calls import MapCall
+from ._results import Change, Results
+from ._signals import send_signal
+from ._stack import CONFLICTS, CREATE, UP, StackClient, Submission
+from ._steps import REGISTRY, Step
+from ._template import OPEN, Template, is_held, is_internal
+from ._watch_async import in_thread, undo_async, wait_async
 from ._wire import api
-from ._worker import USED_PATHS, WATCHED_FLOWS, Worker, declare, until_disconnected
 
 if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
     from types import TracebackType
+
+    from ._cluster import Cluster
 
 OnFailure = Literal["continue", "stop", "undo", "go_on"]
 # "go_on" is the older name of "continue".
 _ON_FAILURE = {"continue": 1, "stop": 2, "undo": 3, "go_on": 1}
-_CREATE, _UP = 1, 3
-_WATCH_SECONDS = 10.0
-_UNREACHABLE_AFTER_SECONDS = 60.0
-# Stored in the stack's description to identify the owning script. Must not change.
-_OWNER_PREFIX = "a flow of "
-_TEMPLATE = 1
-_CHUNK_BYTES = 1 << 20
+# A conflict normally means that a worker expanded one of the flow's maps.
+_MAX_CONFLICTS = 200
 _CURRENT_FLOW: contextvars.ContextVar[Flow | None] = contextvars.ContextVar("anneal_flow", default=None)
-_WORKERS: dict[Cluster, tuple[frozenset[Step[Any]], Worker]] = {}
-_DECLARED: dict[Cluster, frozenset[Step[Any]]] = {}
-_UNFINISHED: set[Flow] = set()
-_LOCK = threading.Lock()
-_EVENT_LABELS = {
-    "created": "done",
-    "updated": "updated",
-    "replaced": "replaced",
-    "instance_deleted": "undone",
-    "failed": "failed",
-    "retrying": "retrying",
-}
 
 
 class Flow:
@@ -75,11 +57,17 @@ class Flow:
         self._auto_start = start
         self._runs_steps = work
         self._take_over = take_over
+        self._declaration = Declaration(name)
+        self._stored = StoredFlow()
+        # Stays set after an exception in the block, because the calls are then incomplete.
+        self._is_open = False
+        self._partial_starts = 0
+        self._completion: _watch.Completion | None = None
+        # Set instead of `_completion` if an earlier run has completed all steps that are declared so far.
+        self._replayed: _watch.Outputs | None = None
+        # Tasks of one block can add calls while another thread submits the flow.
         self._calls: list[Call] = []
-        self._previous_resources: dict[str, Any] = {}
-        self._revision = 0
-        self._index = 0
-        self._start_index = 0
+        self._start_lock = threading.RLock()
         self._context_token: contextvars.Token[Flow | None] | None = None
 
     @staticmethod
@@ -93,155 +81,176 @@ class Flow:
     def __enter__(self) -> Flow:  # noqa: PYI034 - not subclassed
         """Make this the current flow, to which step calls are added."""
         self._context_token = _CURRENT_FLOW.set(self)
+        self._is_open = True
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         """Start the flow, unless the block raised an exception or `start=False` was passed."""
-        if self._context_token:
-            _CURRENT_FLOW.reset(self._context_token)
-        if kind is None and self._auto_start:
+        if self._leave_block(kind):
             self.start()
 
-    def add(self, step: Step[Any], name: str | None, arguments: dict[str, Any]) -> Result:
+    async def __aenter__(self) -> Flow:  # noqa: PYI034 - not subclassed
+        """Make this the current flow of the task. Async steps run on the task's event loop."""
+        _loop.adopt_running_loop()
+        return self.__enter__()
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        """Start the flow like `__exit__`, without blocking the event loop."""
+        if self._leave_block(kind):
+            await self.start_async()
+
+    def _leave_block(self, kind: type[BaseException] | None) -> bool:
+        """End the block, and return whether to start the flow."""
+        if self._context_token:
+            _CURRENT_FLOW.reset(self._context_token)
+        if kind is not None:
+            return False
+        self._is_open = False
+        # If the block has started all of its calls, the flow must not remain open.
+        return self._auto_start or (self._partial_starts > 0 and self._declaration.submitted == len(self._calls))
+
+    def add(self, step: Step[Any], name: str | None, arguments: dict[str, Any]) -> Result[Any]:
         """Add a step call and return a reference to its result."""
-        for key, value in arguments.items():
-            try:
-                to_template(value)
-            except TypeError as error:
-                raise TypeError(f"{step.function.__name__}({key}=…): {error}") from None
-        call = Call(step, name, snapshot(arguments))
+        call = Call(step, name, arguments)
         self._calls.append(call)
         return Result(call)
 
-    def _assign_names(self) -> None:
-        """Assign each call a stable name that does not depend on its position in the program."""
-        explicit_names = [call.explicit_name for call in self._calls if call.explicit_name]
-        if len(set(explicit_names)) < len(explicit_names):
-            raise AnnealError(f"two steps of flow {self.name} have the same name")
-        assign_names(self._calls, self._previous_resources)
+    def add_map(self, step: Step[Any], items: Any, shared: Mapping[str, Any]) -> Result[Any]:
+        """Add a call of a step for each item, and return a reference to the list of their results. See `Step.map`."""
+        waits = sum(call.step.type not in REGISTRY for call in self._calls)
+        call = MapCall(step, items, shared, stage=self._partial_starts + waits)
+        self._calls.append(call)
+        return Result(call)
 
-    def _load_previous(self) -> str | None:
-        """Load the stack's existing steps and return its description, or None if the stack does not exist."""
-        self._previous_resources = {}
-        try:
-            template = self._fetch_template()
-            self._previous_resources = self._pending_undos() | (template.get("resources") or {})
-        except ClusterError as error:
-            if error.reason == "stack_not_found":
-                return None
-            raise
-        return str(template.get("description", ""))
+    @property
+    def cluster(self) -> Cluster:
+        """The cluster that runs the flow."""
+        self._cluster = self._cluster or _ownership.cluster_for(self.name)
+        return self._cluster
 
-    def _fetch_template(self, revision: int = 0) -> dict[str, Any]:
-        """Return the template of a revision, by default the current one."""
-        stack = api.StackRef(namespace=self.cluster.namespace, name=self.name, revision=revision)
-        # Use the export, because the template on its own is only available as YAML.
-        chunks = self.cluster.ask_for_all("/anneal.v1.Stacks/Export", stack)
-        return dict(json.loads(b"".join(chunk.data for chunk in chunks))["template"])
-
-    def _pending_undos(self) -> dict[str, Any]:
-        """Return the calls of earlier runs whose undo is pending.
-
-        If such a call were added again under a new name, the pending undo would remove its object.
-        """
-        stack = api.StackRef(namespace=self.cluster.namespace, name=self.name)
-        request = api.ListResourcesRequest(stack=stack, brief=True, phases=["unwanted"])
-        names: set[str] = set()
-        while True:
-            page = self.cluster.ask("/anneal.v1.Resources/List", request)
-            names.update(resource.name for resource in page.resources)
-            if not page.next_page_token:
-                break
-            request.page_token = page.next_page_token
-        found: dict[str, Any] = {}
-        revision = self.cluster.ask("/anneal.v1.Stacks/Show", stack).revision if names else 0
-        while names and (revision := revision - 1) > 0:
-            try:
-                resources = self._fetch_template(revision).get("resources") or {}
-            except ClusterError as error:
-                if error.reason != "revision_gone":
-                    raise
-                # An older revision that settled may still be retained.
-                continue
-            found |= {name: resources[name] for name in names & resources.keys()}
-            names -= resources.keys()
-        return found
+    @property
+    def _stack(self) -> StackClient:
+        return StackClient(self.cluster, self.name)
 
     @property
     def template(self) -> dict[str, Any]:
         """The flow as a stack template."""
-        self._assign_names()
-        secrets = {name: {"type": kind, "hidden": True} for name, kind, _ in self._secrets()}
-        return {
-            "heat_template_version": "2021-04-16",
-            "description": f"{_OWNER_PREFIX}{_script_path()}",
-            **({"parameters": secrets} if secrets else {}),
-            "resources": {call.name: {"type": call.step.type, "properties": call.properties()} for call in self._calls},
-            "outputs": {call.name: {"value": {"get_attr": [call.name, "result"]}} for call in self._calls},
-        }
-
-    def _secrets(self) -> Iterator[tuple[str, str, str]]:
-        """Yield the name, type and value of each hidden parameter that keeps a secret argument out of the template."""
-        for call in self._calls:
-            for argument, value in call.arguments.items():
-                if call.is_hidden(argument):
-                    yield call.parameter(argument), PARAMETER_TYPES[type(value)], value if isinstance(value, str) else as_json(value)
+        with self._start_lock:
+            self._declaration.calls = list(self._calls)
+            return self._build(is_open=False).document()
 
     def start(self) -> Flow:
-        """Submit the flow. Unchanged steps are kept, and removed steps are undone."""
-        if not self._calls:
-            raise AnnealError(f"flow {self.name} has no steps; to undo all of its earlier steps, call flow.undo()")
-        # Submit before starting the worker, so that obsolete steps of the previous run are never started.
-        reply = self._submit()
-        self._revision, self._index, self._start_index = reply.revision, reply.index, reply.index
-        if self._runs_steps:
-            self._worker()
-            _UNFINISHED.add(self)
+        """Submit the flow. Unchanged steps are kept. Removed steps are undone, but only once the block has ended."""
+        with self._start_lock:
+            if not self._calls:
+                raise AnnealError(f"flow {self.name} has no steps; to undo all of its earlier steps, call flow.undo()")
+            is_open = self._is_open
+            self._declaration.calls = list(self._calls)
+            # Submit before starting the worker, so that obsolete steps of the previous run are never started.
+            reply = self._submit(is_open=is_open)
+            if reply is not None:
+                self._follow(reply, is_open=is_open)
+            self._declaration.submitted = len(self._declaration.calls)
+            self._partial_starts += is_open
         return self
 
-    def _submit(self) -> Any:
-        """Create the stack, or update it if this program owns it."""
+    async def start_async(self) -> Flow:
+        """Submit the flow like `start`, without blocking the event loop."""
+        _loop.adopt_running_loop()
+        return await in_thread(self.start)
+
+    def _follow(self, reply: Any, *, is_open: bool) -> None:
+        """Run the steps of a submission. Tasks that already wait for this flow now wait for that submission."""
+        self._replayed = None
+        self._completion = self._completion or _watch.Completion(self._stack, lock=self._start_lock)
+        self._completion.follow(reply, is_open=is_open)
+        if self._runs_steps:
+            _exit.install()
+            _local_worker.ensure_worker(self.cluster)
+            _exit.remember(self._completion)
+
+    def _is_started(self) -> bool:
+        """Return whether the cluster has the flow as it is now declared."""
+        was_open = self._replayed is not None or (self._completion is not None and self._completion.is_open)
+        return 0 < self._declaration.submitted == len(self._calls) and (self._is_open or not was_open)
+
+    def _ensure_started(self) -> None:
+        with self._start_lock:
+            if not self._is_started():
+                self.start()
+
+    def _submit(self, *, is_open: bool) -> Any:
+        """Create the stack, or update it if this program owns it. Return None if no submission is needed."""
         self._register_types()
-        self._previous_resources = {}
-        try:
-            return self._send_submission(_CREATE)
-        except ClusterError as error:
-            if error.reason != "stack_exists":
-                raise self._with_hint(error) from None
-        self._check_owner()
-        try:
-            return self._send_submission(_UP)
-        except ClusterError as error:
-            raise self._with_hint(error) from None
+        if not self._declaration.submitted:
+            self._stored = StoredFlow()
+            try:
+                return self._send(self._submission(CREATE, self._build(is_open=is_open)))
+            except ClusterError as error:
+                if error.reason != "stack_exists":
+                    raise
+        for _ in range(_MAX_CONFLICTS):
+            snapshot = self._load(checks_owner=True)
+            if snapshot and self._completion and self._completion.is_open:
+                self._completion.reject_cancelled(snapshot)
+            template = self._build(is_open=is_open)
+            if is_open and self._completion is None and self._replay(template):
+                return None
+            try:
+                return self._send(self._submission(UP, template, base_revision=snapshot.revision if snapshot else None))
+            except ClusterError as error:
+                if error.reason not in CONFLICTS:
+                    raise
+        raise AnnealError(f"cannot submit flow {self.name}, because another client keeps changing the flow")
 
-    def _check_owner(self) -> None:
-        """Raise an error if a stack with this name belongs to a template or another program, unless `take_over` is set."""
-        owner = self._load_previous()
-        if owner is not None and owner != f"{_OWNER_PREFIX}{_script_path()}" and not self._take_over:
-            owner_name = owner.removeprefix(_OWNER_PREFIX) if owner.startswith(_OWNER_PREFIX) else "a template"
-            raise AnnealError(f"flow {self.name} belongs to {owner_name}: choose another name, or pass take_over=True")
+    def _load(self, *, checks_owner: bool) -> Any:
+        """Load the stored flow. For a dynamic flow, return the `Stack` message on which the next submission is based."""
+        stack = self._stack
+        is_continued = self._completion is not None and self._completion.is_open
+        is_dynamic = self._is_open or is_continued or bool(self._declaration.maps)
+        try:
+            snapshot = stack.show() if is_dynamic else None
+            has_failed = snapshot is not None and snapshot.status == "failed"
+            self._stored = StoredFlow(stack.load(with_secrets=is_dynamic), stack.pending_undos(), has_failed)
+        except ClusterError as error:
+            if error.reason != "stack_not_found":
+                raise
+            if is_continued:
+                raise _watch.deleted_error(self.name) from None
+            self._stored = StoredFlow()
+            return None
+        if checks_owner:
+            _ownership.check_owner(
+                self.name, self._stored.template.description, self._stored.step_types(), REGISTRY, take_over=self._take_over
+            )
+        return snapshot
 
-    def _send_submission(self, verb: int) -> Any:
-        header, texts = self._submission(verb)
+    def _replay(self, template: Template) -> bool:
+        """Use the stored results, if an earlier run has completed the declared steps of an open flow."""
+        stored = self._stored.template
+        declared = {name: item for name, item in template.resources.items() if name != OPEN and not is_held(item)}
+        if not stored.contains(declared, template.secrets):
+            return False
+        if not declared.keys() <= {resource.name for resource in self._stack.resources(phases=["settled"])}:
+            return False
+        self._replayed = {name: value for name, value in self._stack.outputs().items() if name in declared}
+        return True
+
+    def _build(self, *, is_open: bool) -> Template:
+        return self._declaration.build(_ownership.description(), self._stored, is_open=is_open)
+
+    def _submission(self, verb: int, template: Template | None = None, **fields: Any) -> Submission:
+        options = api.StackOptions(on_failure=_ON_FAILURE[self.on_failure])
+        return self._stack.submission(template or self._build(is_open=self._is_open), verb, options=options, **fields)
+
+    def _send(self, submission: Submission) -> Any:
         if self._runs_steps:
             # Record the paths before submitting, because a local worker may receive the steps immediately.
-            self._record_used_paths()
-        if len(texts) == 1:
-            whole = api.SubmitWhole(header=header, texts=texts)
-            return self.cluster.submit([api.SubmitChunk(whole=whole)])
-        return self.cluster.submit(_to_chunks(header, texts))
-
-    def _record_used_paths(self) -> None:
-        """Record, for local workers, which items of each result other steps use."""
-        used: dict[str, set[tuple[str | int, ...]]] = {}
-        for call in self._calls:
-            for result in results_in(call.arguments):
-                if result.path:
-                    used.setdefault(result.name, set()).add(result.path)
-        if used:
-            USED_PATHS[self.cluster, self.name] = used
-        else:
-            USED_PATHS.pop((self.cluster, self.name), None)
+            set_used_paths(self.cluster, self.name, self._declaration.used_paths())
+        try:
+            return self._stack.submit(submission)
+        except ClusterError as error:
+            raise self._with_hint(error) from None
 
     def _with_hint(self, error: ClusterError) -> ClusterError:
         # Members before 0.2.0 send problems without codes.
@@ -250,191 +259,87 @@ class Flow:
             return ClusterError(f"no worker has registered these steps yet: run `python -m anneal worker MODULE` ({error})")
         return error
 
+    def _register_types(self) -> None:
+        if self._runs_steps:
+            _local_worker.register_types(self.cluster)
+
     def preview(self) -> list[Change]:
-        """Return the changes that `start` would make."""
-        self._load_previous()
-        items = self._register_types().send_for_all("/anneal.v1.Stacks/Preview", _to_chunks(*self._submission(_UP)))
-        resources = (item.resource for item in items if item.WhichOneof("item") == "resource")
-        changes = [Change(item.name, item.action, list(item.properties)) for item in resources]
-        return [change for change in changes if change.action != "unchanged"]
+        """Return the changes that `start` would make. Items that a map will add or remove are not known yet."""
+        with self._start_lock:
+            self._declaration.calls = list(self._calls)
+            self._register_types()
+            self._load(checks_owner=False)
+            planned = [item for item in self._stack.preview(self._submission(UP)) if not is_internal(item.name)]
+        return [Change(item.name, item.action, list(item.properties)) for item in planned if item.action != "unchanged"]
 
     def wait(self, timeout: float | None = None) -> Results:
-        """Wait for the flow to finish and return the results of its steps.
+        """Wait for the flow to finish and return the results of its steps. Inside the block, wait for the calls so far.
 
         Raises:
             StepFailed: A step failed. The step's own exception is the cause.
+            FlowCancelled: Another client cancelled or deleted the flow.
             TimeoutError: The timeout expired. The flow keeps running.
 
         """
-        if not self._revision:
-            self.start()
-        deadline = time.monotonic() + timeout if timeout is not None else float("inf")
-        is_terminal = sys.stderr.isatty()
-        _UNFINISHED.discard(self)
-        last_response = time.monotonic()
-        if is_terminal:
-            WATCHED_FLOWS[self.name] = set()
+        self._ensure_started()
+        _exit.discard(self._stack)
         try:
-            while time.monotonic() < deadline:
-                request = api.WatchRequest(
-                    namespace=self.cluster.namespace, stack=self.name, after_index=max(self._index - 1, 1), with_stack=True
-                )
-                seconds = min(deadline - time.monotonic(), _WATCH_SECONDS)
-                for reply in until_disconnected(self.cluster.watch("/anneal.v1.Events/Watch", request, max(seconds, 0.1)), self.cluster):
-                    last_response = time.monotonic()
-                    self._index = max(self._index, reply.progress_index)
-                    if reply.WhichOneof("reply") == "event" and is_terminal:
-                        _print_event(reply.event, WATCHED_FLOWS.get(self.name, set()))
-                    if reply.WhichOneof("reply") == "stack" and self._has_ended(reply.stack):
-                        return self.results()
-                if time.monotonic() - last_response > _UNREACHABLE_AFTER_SECONDS:
-                    raise ClusterError(
-                        f"cannot reach a member at {', '.join(self.cluster.endpoints)}; run the program again to resume the flow"
-                    )
+            return self._finish(_watch.wait(self._completion, timeout) if self._completion else self._replayed)
         except KeyboardInterrupt:
-            for _, worker in _WORKERS.values():
-                worker.cancel()
+            _local_worker.cancel_steps()
             print(f"interrupted: run the program again to resume flow {self.name}", file=sys.stderr)
             raise
-        finally:
-            WATCHED_FLOWS.pop(self.name, None)
-        raise TimeoutError(f"flow {self.name} is still running")
+
+    async def wait_async(self, timeout: float | None = None) -> Results:
+        """Wait like `wait`, without blocking the event loop. Cancelling the task does not cancel the flow."""
+        _loop.adopt_running_loop()
+        if not self._is_started() or self._completion is None:
+            await in_thread(self._ensure_started)
+        _exit.discard(self._stack)
+        return self._finish(await wait_async(self._completion, timeout) if self._completion else self._replayed)
+
+    def __await__(self) -> Generator[Any, None, Results]:
+        """Make `await flow` equivalent to `await flow.wait_async()`."""
+        return self.wait_async().__await__()
+
+    def _finish(self, outputs: _watch.Outputs | None) -> Results:
+        set_used_paths(self.cluster, self.name, {})
+        return Results(outputs or {}, self._calls)
 
     def results(self) -> Results:
         """Return the results that the steps have produced so far."""
-        stack = api.StackRef(namespace=self.cluster.namespace, name=self.name, show_secrets=True)
-        reply = self.cluster.ask("/anneal.v1.Stacks/Outputs", api.OutputsRequest(stack=stack))
-        return Results({item.name: json.loads(item.json) if item.json else None for item in reply.outputs})
+        return Results(self._stack.outputs(), self._calls)
+
+    def signal(self, name: str, payload: Any = None) -> None:
+        """Send a signal to the flow, which must have been started."""
+        send_signal(self.cluster, self.name, name, payload)
+
+    async def signal_async(self, name: str, payload: Any = None) -> None:
+        """Send a signal like `signal`, without blocking the event loop."""
+        await in_thread(self.signal, name, payload)
 
     def undo(self, timeout: float | None = None) -> None:
         """Undo all steps in reverse dependency order, and wait for completion."""
-        cluster = self._register_types()
-        self._check_owner()
+        self._prepare_undo()
+        _watch.undo(self._stack, timeout)
+
+    async def undo_async(self, timeout: float | None = None) -> None:
+        """Undo all steps like `undo`, without blocking the event loop."""
+        _loop.adopt_running_loop()
+        await in_thread(self._prepare_undo)
+        await undo_async(self._stack, timeout)
+
+    def _prepare_undo(self) -> None:
+        with self._start_lock:
+            self._partial_starts = 0
+            if self._completion:
+                self._completion.is_open = False
+            self._register_types()
+            self._load(checks_owner=True)
+        _exit.discard(self._stack)
         if self._runs_steps:
-            self._worker()
-        request = api.DeleteRequest(request_id=_request_id(), namespace=cluster.namespace, name=self.name, by=_author())
-        try:
-            self._start_index = cluster.ask("/anneal.v1.Stacks/Delete", request).index
-        except ClusterError as error:
-            if error.reason == "stack_not_found":
-                return
-            raise
-        deadline = time.monotonic() + timeout if timeout is not None else float("inf")
-        reference = api.StackRef(namespace=cluster.namespace, name=self.name)
-        while time.monotonic() < deadline:
-            try:
-                stack = cluster.ask("/anneal.v1.Stacks/Show", reference)
-            except ClusterError as error:
-                if error.reason == "stack_not_found":
-                    return
-                raise
-            if stack.status == "failed" or stack.stuck or stack.counts.failed:
-                self._raise_failure(stack)
-            time.sleep(0.1)
-        raise TimeoutError(f"flow {self.name} is still being undone")
-
-    @property
-    def cluster(self) -> Cluster:
-        """The cluster that runs the flow."""
-        self._cluster = self._cluster or connect()
-        return self._cluster
-
-    def _register_types(self) -> Cluster:
-        """Register the step types with the cluster without starting a worker, and return the cluster."""
-        if self._runs_steps and not _steps() <= _DECLARED.get(self.cluster, frozenset()):
-            declare(self.cluster, {name: step for step in REGISTRY.values() for name in (step.type, *step.previous_names)})
-            _DECLARED[self.cluster] = _steps()
-        return self.cluster
-
-    def _worker(self) -> Worker:
-        """Return a local worker that serves all defined steps, starting one if needed."""
-        with _LOCK:
-            served_steps, previous = _WORKERS.get(self.cluster, (frozenset(), None))
-            worker = previous if previous and _steps() <= served_steps else Worker(list(REGISTRY.values()), self.cluster, 32, {})
-            if worker is not previous:
-                _WORKERS[self.cluster] = (_steps(), worker.ready())
-                if previous:
-                    # The old worker finishes its running steps even if this wait times out.
-                    previous.close(20)
-        return worker
-
-    def _submission(self, verb: int) -> tuple[Any, list[Any]]:
-        text = as_json(self.template).encode()
-        header = api.SubmitHeader(request_id=_request_id(), namespace=self.cluster.namespace, name=self.name, verb=verb, by=_author())
-        header.options.on_failure = _ON_FAILURE[self.on_failure]
-        for name, _, value in self._secrets():
-            header.parameters.add(name=name, value=value)
-        return header, [
-            api.TextPart(kind=_TEMPLATE, name=self.name, data=text[offset : offset + _CHUNK_BYTES], offset=offset, size=len(text))
-            for offset in range(0, len(text), _CHUNK_BYTES)
-        ]
-
-    def _has_ended(self, stack: Any) -> bool:
-        if stack.revision > self._revision and self.on_failure != "undo":
-            action = "deleted" if stack.status in ("deleting", "deleted") else "changed"
-            raise AnnealError(f"flow {self.name} was {action} concurrently by another client")
-        if stack.status == "failed" or (stack.status == "converged" and stack.revision != self._revision):
-            self._raise_failure(stack)
-        return bool(stack.status == "converged")
-
-    def _raise_failure(self, stack: Any) -> None:
-        stack_ref = api.StackRef(namespace=self.cluster.namespace, name=self.name)
-        # Report the first failure, which caused any later ones.
-        request = api.ListEventsRequest(stack=stack_ref, from_index=self._start_index)
-        events = self.cluster.ask("/anneal.v1.Events/List", request).events
-        failed = next((item for item in events if item.kind == "failed" and item.resource), None)
-        if failed is None:
-            raise AnnealError(f"flow {self.name} failed: {stack.reason}")
-        local_worker = _WORKERS.get(self.cluster)
-        cause = local_worker[1].errors.get((self.name, failed.resource)) if local_worker else None
-        raise StepFailed(failed.resource, failed.text) from cause
-
-
-class Results(Mapping[str, Any]):
-    """The results of a flow, indexed by step name or by the `Result` that a step call returned."""
-
-    def __init__(self, values: dict[str, Any]) -> None:
-        """Wrap a mapping from step names to results."""
-        self._values = values
-
-    def __getitem__(self, key: str | Result) -> Any:
-        """Return the result of a step, or the item of the result that `key` references."""
-        if isinstance(key, str):
-            return self._values[key]
-        value = self._values[key.name]
-        for part in key.path:
-            value = value[part]
-        return value
-
-    def __iter__(self) -> Iterator[str]:
-        """Iterate over the step names."""
-        return iter(self._values)
-
-    def __len__(self) -> int:
-        """Return the number of results."""
-        return len(self._values)
-
-    def __str__(self) -> str:
-        """Format one result per line."""
-        return "\n".join(f"{name}: {value}" for name, value in self._values.items())
-
-    __repr__ = __str__
-
-
-class Change:
-    """A planned change to one step, as returned by `Flow.preview`."""
-
-    def __init__(self, step: str, action: str, arguments: list[str]) -> None:
-        """Store the step name, the action and the changed arguments."""
-        self.step = step
-        self.action = action
-        """The planned action: `create`, `update`, `replace` or `delete`."""
-        self.arguments = arguments
-        """The names of the arguments that changed."""
-
-    def __repr__(self) -> str:
-        """Format the change as a single line."""
-        return f"{self.action} {self.step}" + (f" ({', '.join(self.arguments)})" if self.arguments else "")
+            _exit.install()
+            _local_worker.ensure_worker(self.cluster)
 
 
 def flow(
@@ -446,7 +351,7 @@ def flow(
     work: bool = True,
     take_over: bool = False,
 ) -> Flow:
-    """Define a flow: call steps inside `with anneal.flow("order-4711") as flow:`.
+    """Define a flow: call steps inside `with anneal.flow("order-4711") as flow:`, or inside `async with`.
 
     Args:
         name: The name of the flow and of its stack.
@@ -459,78 +364,3 @@ def flow(
 
     """
     return Flow(name, on_failure=on_failure, cluster=cluster, start=start, work=work, take_over=take_over)
-
-
-def _to_chunks(header: Any, texts: list[Any]) -> list[Any]:
-    """Split a submission into stream chunks, because a large template does not fit in one message."""
-    end = api.SubmitEnd(bytes=sum(len(text.data) for text in texts))
-    return [api.SubmitChunk(header=header), *[api.SubmitChunk(text=text) for text in texts], api.SubmitChunk(end=end)]
-
-
-def _remark(event: Any) -> str | None:
-    """Return the remark of an event that only reports success, which may be empty. Return None for any other event."""
-    if event.code == "applied" or (event.code == "instance_deleted" and "remark" not in event.arguments):
-        return str(event.arguments.get("remark", ""))
-    # Members before 0.2.0 send no codes, so their text is compared instead.
-    if not event.code and event.text in ("done", "deleted"):
-        return ""
-    if not event.code and event.text.startswith("done; "):
-        return str(event.text.removeprefix("done; "))
-    return None
-
-
-def _print_event(event: Any, printed_steps: set[str]) -> None:
-    if event.resource and event.kind in _EVENT_LABELS:
-        remark = _remark(event)
-        text = event.text if remark is None else remark
-        # Do not repeat progress messages that were printed while the step ran.
-        is_redundant = not text or (remark is not None and event.resource in printed_steps)
-        text = "" if is_redundant else f": {text}"
-        line = "".join(char if char.isprintable() else " " for char in f"{event.resource}  {_EVENT_LABELS[event.kind]}{text}")
-        print(line, file=sys.stderr)
-
-
-def _request_id() -> str:
-    """Generate a version 7 UUID. Members use its timestamp to expire old requests."""
-    value = (time.time_ns() // 1_000_000) << 80 | secrets.randbits(80)
-    value = value & ~(0xF << 76) & ~(0x3 << 62) | 0x7 << 76 | 0x2 << 62
-    return str(uuid.UUID(int=value))
-
-
-@functools.cache
-def _author() -> str:
-    try:
-        user = getpass.getuser()
-    except (KeyError, OSError):
-        user = str(os.getuid())
-    return f"{user}@{socket.gethostname()}"
-
-
-def _steps() -> frozenset[Step[Any]]:
-    return frozenset(REGISTRY.values())
-
-
-@functools.cache
-def _script_path() -> str:
-    return str(Path(sys.argv[0] or "python").resolve())
-
-
-def _wait_at_exit() -> None:
-    """Wait, when the main thread exits, for the flows that were started but never awaited."""
-    threading.main_thread().join()
-    has_failed = False
-    for flow in list(_UNFINISHED):
-        try:
-            flow.wait()
-        except Exception as error:  # noqa: BLE001 - no caller is left to handle the exception
-            print(f"flow {flow.name}: {error}", file=sys.stderr)
-            has_failed = True
-    for _, worker in _WORKERS.values():
-        worker.close()
-    if has_failed:
-        sys.stdout.flush()
-        sys.stderr.flush()
-        os._exit(1)
-
-
-threading.Thread(target=_wait_at_exit, name="anneal-finish").start()

@@ -1,0 +1,125 @@
+"""Programs that are killed, or that exit, before their flow has finished."""
+
+import signal
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from support import Sandbox
+
+from anneal._stack import StackClient
+
+# Passes a numbered point before and after every submission and every effect, and kills itself at the point DIE_AT.
+PROGRAM = """
+    import itertools, os, sys, anneal
+    name, points = sys.argv[1], itertools.count(1)
+
+    def point():
+        if next(points) == int(os.environ.get("DIE_AT", 0)):
+            os.kill(os.getpid(), 9)
+
+    def submit(cluster, chunks, send=anneal.Cluster.submit):
+        if chunks[0].whole.header.name != name:
+            return send(cluster, chunks)
+        point()
+        reply = send(cluster, chunks)
+        point()
+        return reply
+    anneal.Cluster.submit = submit
+
+    def effect(ctx, action):
+        point()
+        with open(name, "a") as journal:
+            journal.write(f"{action} {ctx.step} {ctx.key}\\n")
+        point()
+
+    @anneal.step(undo=lambda ctx: effect(ctx, "undo"))
+    def scan(ctx):
+        effect(ctx, "do")
+        return ["a"]
+
+    @anneal.step(undo=lambda ctx: effect(ctx, "undo"))
+    def split(ctx, file):
+        effect(ctx, "do")
+        return [file + "1", file + "2"]
+
+    @anneal.step(undo=lambda ctx: effect(ctx, "undo"))
+    def load(ctx, part):
+        effect(ctx, "do")
+        return part.upper()
+
+    if "resume" in sys.argv:
+        with anneal.worker():
+            sys.exit(print(anneal.attach(name).wait()["load.map(split(a))"]))
+    with anneal.flow(name) as flow:
+        files = scan()
+        for file in flow.wait()[files]:
+            loaded = load.map(split(file))
+    print(flow.wait()[loaded])
+    """
+STEPS = {"scan()", "split(a)", "load(a1)", "load(a2)"}
+SUBMISSIONS = 3
+POINTS = 2 * (len(STEPS) + SUBMISSIONS)
+
+
+def test_kill_at_any_point_repeats_and_undoes_no_finished_step(sandbox: Sandbox, anneal_member: Any) -> None:
+    sandbox.write("job.py", PROGRAM)
+
+    def run(name: str, **options: Any) -> Any:
+        return sandbox.run("job.py", name, ANNEAL_ENDPOINTS=anneal_member.address, ANNEAL_APP=name, **options)
+
+    # A run that survives shows that the points below are all the points.
+    run("whole", DIE_AT=str(POINTS + 1))
+    finished = {}
+    for point in range(1, POINTS + 1):
+        name = f"job{point}"
+        assert run(name, check=False, DIE_AT=str(point)).returncode == -signal.SIGKILL, name
+        settled = StackClient(anneal_member.cluster, name).resources(phases=["settled"]) if point > 1 else []
+        finished[name] = STEPS & {resource.name for resource in settled}
+    assert finished[f"job{POINTS}"] >= {"scan()", "split(a)"}
+    finished["whole"] = STEPS
+
+    with ThreadPoolExecutor(4) as pool:
+        assert {done.stdout for done in pool.map(run, finished)} == {"['A1', 'A2']\n"}
+    for name, steps in finished.items():
+        entries = Counter(tuple(line.split()) for line in sandbox.lines(name))
+        # An interrupted step may run again, but only with the same idempotency key.
+        assert sorted(entry[:2] for entry in entries) == sorted(("do", step) for step in STEPS), (name, entries)
+        assert all(count == 1 for (_, step, _), count in entries.items() if step in steps), (name, entries)
+
+
+def test_worker_expands_map_without_the_program(sandbox: Sandbox) -> None:
+    sandbox.write("job.py", PROGRAM)
+    # The sixth point follows the submission at the end of the block.
+    assert sandbox.run("job.py", "job", check=False, DIE_AT="6").returncode == -signal.SIGKILL
+    assert not any("load" in line for line in sandbox.lines("job"))
+    assert sandbox.run("job.py", "job", "resume").stdout == "['A1', 'A2']\n"
+
+
+def test_script_finishes_runnable_steps_at_exit_but_leaves_long_waits(sandbox: Sandbox) -> None:
+    sandbox.write(
+        "job.py",
+        """
+        import threading, anneal
+
+        @anneal.step
+        def report(text):
+            threading.main_thread().join()
+            print(text)
+
+        @anneal.step
+        def poll():
+            raise anneal.Pending("not yet", after=5)
+
+        with anneal.flow("sleeping"):
+            report("before")
+            anneal.sleep(7 * 86400)
+            report("after")
+        with anneal.flow("polling"):
+            poll()
+        """,
+    )
+    done = sandbox.run("job.py")
+    assert done.stdout == "before\n"
+    assert "flow sleeping is waiting" in done.stderr
+    assert "flow polling is waiting at poll()" in done.stderr
