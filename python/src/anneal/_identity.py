@@ -148,6 +148,7 @@ def label() -> str:
     return Path(identity.owner.removeprefix("application ")).stem
 
 
+@functools.cache
 def is_server() -> bool:
     """Return whether a server such as uvicorn or gunicorn loaded the program."""
     return _launchers.application_path() is not None

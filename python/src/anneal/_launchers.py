@@ -12,6 +12,7 @@ from pathlib import Path
 
 _WEB_SERVERS = ("uvicorn", "gunicorn", "hypercorn", "daphne", "granian", "waitress", "waitress-serve", "uwsgi", "flask", "fastapi")
 _SERVERS = (*_WEB_SERVERS, "sanic", "quart", "litestar", "django", "django-admin", "celery", "dramatiq", "huey_consumer", "arq", "rq")
+_TEST_RUNNERS = ("pytest", "py.test")
 _APPLICATION_OPTIONS = ("-A", "--app", "--module", "--settings")
 _APPLICATION_VARIABLES = {
     "uvicorn": "UVICORN_APP",
@@ -49,14 +50,15 @@ def _command() -> str:
     path = Path(sys.argv[0])
     if path.name == "__main__.py":
         return path.parent.name if _is_library(path) else ""
-    return "" if path.suffix == ".py" else path.name
+    is_installed = path.name in (*_SERVERS, *_TEST_RUNNERS) or path.parent == Path(sysconfig.get_path("scripts"))
+    return path.name if is_installed else ""
 
 
 def is_test_run() -> bool:
     """Return whether pytest or `python -m unittest` runs this process."""
     # Editors and pytest-xdist start pytest from scripts of their own.
     is_imported_by_pytest = any(name.startswith("_pytest.") for name, _, _ in _IMPORTERS)
-    return is_imported_by_pytest or _command() in ("pytest", "py.test") or sys.argv[0].endswith(" -m unittest")
+    return is_imported_by_pytest or _command() in _TEST_RUNNERS or sys.argv[0].endswith(" -m unittest")
 
 
 def is_interactive() -> bool:
@@ -66,7 +68,7 @@ def is_interactive() -> bool:
         # `ipython script.py` and `%run script.py` run a script.
         return Path(main.get("__file__") or "/").resolve() != Path(sys.argv[0]).resolve()
     is_prompt = hasattr(sys, "ps1") or bool(sys.flags.interactive)
-    return (is_prompt and sys.argv[0] in ("", "-")) or _command() in ("asyncio", "code", "bpython", "ptpython")
+    return (is_prompt and sys.argv[0] in ("", "-")) or _command() in ("asyncio", "bpython", "ptpython")
 
 
 def notebook_path() -> Path | None:
@@ -91,6 +93,10 @@ def pending_main_module() -> Path | None:
 
 def application_path() -> Path | None:
     """Return the file of the application that a server has loaded, or None if no server started this process."""
+    if Path(sys.argv[0]) == Path(__file__).with_name("__main__.py"):
+        # `python -m anneal worker MODULE` serves the application in its first module.
+        modules = (word for option, word in pairwise(sys.argv[1:]) if "=" in option or not option.startswith("-"))
+        return next(filter(None, map(_module_path, modules)), None)
     command = _command()
     if not command:
         return None

@@ -1,0 +1,139 @@
+"""Programs that fork while they use Anneal."""
+
+import textwrap
+from collections.abc import Iterator
+
+import pytest
+from support import Sandbox, wait_until
+
+from anneal._embedded import private_member
+
+PRELUDE = """
+import grpc, multiprocessing, os, sys, threading, time
+import anneal
+
+@anneal.step
+def record(name):
+    with open("journal", "a") as journal:
+        journal.write(name + "\\n")
+    return name
+
+def run(name):
+    with anneal.flow(name) as flow:
+        result = record(name)
+    assert flow.wait(80)[result] == name
+    return flow
+
+def fork(function, *arguments):
+    if pid := os.fork():
+        return pid
+    function(*arguments)
+    sys.exit(0)
+
+def join(*pids):
+    statuses = [os.waitpid(pid, 0)[1] for pid in pids]
+    assert not any(statuses), statuses
+"""
+
+
+@pytest.fixture(params=["local", "cluster"])
+def anywhere(request: pytest.FixtureRequest, sandbox: Sandbox) -> Iterator[Sandbox]:
+    """Cover both transports of the parent's worker stream."""
+    if request.param == "local":
+        yield sandbox
+        return
+    with private_member(sandbox.path / "cluster") as address:
+        sandbox.env["ANNEAL_ENDPOINTS"] = address
+        yield sandbox
+
+
+def run(sandbox: Sandbox, body: str, **environment: str) -> str:
+    program = sandbox.run(sandbox.write("program.py", PRELUDE + textwrap.dedent(body)), **environment)
+    assert "Traceback" not in program.stderr
+    return program.stdout
+
+
+def test_children_and_grandchildren_work_while_the_parent_is_busy(anywhere: Sandbox) -> None:
+    body = """
+        first, stop, finished = run("first"), threading.Event(), []
+        def load():
+            while not stop.is_set():
+                finished.append(run(f"parent-{len(finished)}").name)
+        def child(name):
+            assert list(first.results().values()) == ["first"]
+            run(name)
+            join(fork(run, "grand" + name))
+        thread = threading.Thread(target=load, daemon=True)
+        thread.start()
+        for number in range(6):
+            join(fork(child, f"child-{number}"), fork(int), fork(int))
+        stop.set()
+        thread.join()
+        print(*finished)
+        """
+    parents = run(anywhere, body).split()
+    children = [f"{kind}-{number}" for kind in ("child", "grandchild") for number in range(6)]
+    assert parents
+    assert sorted(anywhere.lines("journal")) == sorted(["first", *parents, *children])
+
+
+def test_step_uses_a_process_pool(anywhere: Sandbox) -> None:
+    body = """
+        @anneal.step
+        def total(count):
+            with multiprocessing.get_context("fork").Pool(2) as pool:
+                return sum(pool.map(abs, range(count)))
+        @anneal.step
+        def nested(name):
+            child = multiprocessing.get_context("fork").Process(target=run, args=(name,))
+            child.start()
+            child.join()
+            return child.exitcode
+        with anneal.flow("pool") as flow:
+            first = total(5)
+            second = total(first)
+        print(flow.wait(80)[second])
+        with anneal.flow("outer") as flow:
+            status = nested("inner")
+        print(flow.wait(80)[status])
+        """
+    assert run(anywhere, body).split() == ["45", "0"]
+    assert anywhere.lines("journal") == ["inner"]
+
+
+def test_fork_support_of_grpcio_does_not_block_a_fork(anywhere: Sandbox) -> None:
+    run(anywhere, 'run("parent"); join(fork(run, "child"))', GRPC_ENABLE_FORK_SUPPORT="1")
+    assert anywhere.lines("journal") == ["parent", "child"]
+
+
+def test_child_does_not_wait_for_the_open_flow_of_its_parent(sandbox: Sandbox) -> None:
+    body = """
+        started, released = threading.Event(), threading.Event()
+        @anneal.step
+        def gate():
+            started.set()
+            released.wait()
+            return record.function("gate")
+        with anneal.flow("open") as flow:
+            gate()
+        started.wait()
+        join(fork(int))
+        released.set()
+        flow.wait(80)
+        """
+    run(sandbox, body)
+    assert sandbox.lines("journal") == ["gate"]
+
+
+def test_child_keeps_the_member_after_its_parent_has_exited(sandbox: Sandbox) -> None:
+    body = """
+        def daemon(parent):
+            while os.getppid() == parent:
+                time.sleep(0.02)
+            run("daemon")
+        run("parent")
+        fork(daemon, os.getpid())
+        os._exit(0)
+        """
+    run(sandbox, body)
+    wait_until(lambda: sandbox.lines("journal") == ["parent", "daemon"], "the child's flow")
