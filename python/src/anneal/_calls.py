@@ -2,13 +2,33 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import hashlib
-import math
+import json
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, overload
+
+from ._values_codecs import is_named_tuple, is_pydantic_secret
+from ._values_decode import decode_stored
+from ._values_encode import Encoder, encode
+from ._values_format import RECORD, is_equivalent, json_key, plain, select, tag_of, without_layout
+from ._values_hints import alternatives, field_hints, is_typed_dict, item_hint, split, without_none
+from ._values_template import fingerprint, from_template, to_template
 
 if TYPE_CHECKING:
+    import typing_extensions
+
     from ._steps import Step
+
+    # The default keeps a bare `Result` valid under strict type checking.
+    T_co = typing_extensions.TypeVar("T_co", covariant=True, default=Any)
+else:
+    T_co = TypeVar("T_co", covariant=True)
+Key = TypeVar("Key")
+Item = TypeVar("Item")
+
+__all__ = ["Call", "Result", "fingerprint", "results_in", "to_template", "unwrap"]
 
 _MAX_NAME_LENGTH = 100
 PARAMETER_TYPES = {str: "string", int: "number", float: "number", bool: "boolean", dict: "json", list: "json", tuple: "json"}
@@ -17,11 +37,19 @@ PARAMETER_TYPES = {str: "string", int: "number", float: "number", bool: "boolean
 class Call:
     """An invocation of a step in a flow, with its arguments."""
 
+    item_parameter = ""
+    """In a map, the parameter whose argument is the list of items."""
+
     def __init__(self, step: Step[Any], explicit_name: str | None, arguments: dict[str, Any]) -> None:
-        """Record the step, the name set with `Step.named` (if any) and the arguments."""
+        """Record the step, the name set with `Step.named` (if any) and the arguments, or raise `TypeError`."""
         self.step = step
         self.explicit_name = explicit_name
-        self.arguments = arguments
+        self.encoded = {name: _encode_argument(self, name, value) for name, value in arguments.items()}
+        """The stored form of each argument, with `Result` objects in place of references."""
+        self.arguments: dict[str, Any] = snapshot(arguments)
+        self.hint: Any = step.result_hint
+        self.previous: Mapping[str, Any] | None = None
+        """The properties of this call in the previous run."""
         self.name = explicit_name or ""
         # Cached, because each label in a long chain of steps contains the label of the previous step.
         self.short_label = self.label()
@@ -31,35 +59,82 @@ class Call:
 
         An argument that references another step's result is never hidden, because it has no value yet.
         """
-        value = self.arguments[argument]
-        return argument in self.step.secret and type(value) in PARAMETER_TYPES and next(results_in(value), None) is None
+        data = self.encoded[argument]
+        return argument in self.step.secret and data is not None and next(results_in(data), None) is None
+
+    def _secret(self, argument: str) -> tuple[str, Any]:
+        """Return the name and the value of the hidden parameter that holds a secret argument."""
+        name = f"secret_{hashlib.sha256(f'{self.name}/{argument}'.encode()).hexdigest()[:12]}"
+        data = self.encoded[argument]
+        # The previous value is hidden, so the parameter's name records whether the value has layout markers.
+        typed = {"get_param": f"{name}_typed"}
+        if isinstance(data, (list, dict)) and (self.previous or {}).get(argument) in (None, typed) and without_layout(data) != data:
+            return typed["get_param"], data
+        return name, without_layout(data)
 
     def parameter(self, argument: str) -> str:
         """Return the name of the hidden parameter that holds a secret argument."""
-        return f"secret_{hashlib.sha256(f'{self.name}/{argument}'.encode()).hexdigest()[:12]}"
+        return self._secret(argument)[0]
+
+    def secrets(self) -> Iterator[tuple[str, str, str]]:
+        """Yield the name, type and value of each hidden parameter."""
+        for name, data in map(self._secret, filter(self.is_hidden, self.encoded)):
+            yield name, PARAMETER_TYPES[type(data)], data if isinstance(data, str) else json.dumps(data)
 
     def properties(self) -> dict[str, Any]:
         """Return the arguments as template properties."""
-        return {
-            name: {"get_param": self.parameter(name)} if self.is_hidden(name) else to_template(value)
-            for name, value in self.arguments.items()
-        }
+        return {name: {"get_param": self.parameter(name)} if self.is_hidden(name) else self._property(name) for name in self.encoded}
+
+    def _property(self, name: str) -> Any:
+        """Return the expression for an argument. An unchanged argument keeps its form, so that the step is not replaced."""
+        data = self.encoded[name]
+        expression = to_template(data)
+        if not self.previous or name not in self.previous or isinstance(data, Result):
+            return expression
+        new, old = from_template(expression), from_template(self.previous[name])
+        if is_equivalent(new, old):
+            # References are rebuilt if possible, because earlier releases wrote negative indexes differently.
+            rebuilt = to_template(without_layout(data))
+            return rebuilt if from_template(rebuilt) == old else self.previous[name]
+        # For example, the program now passes a `Path` to a `Path` parameter, and previously passed the same string.
+        with contextlib.suppress(TypeError, ValueError):
+            if is_equivalent(new, encode(self.step.decode_argument(name, old))):
+                return self.previous[name]
+        return expression
 
     def label(self, max_arguments: int | None = 1) -> str:
         """Return a label built from the first `max_arguments` non-secret arguments, which usually identify the object."""
-        shown = [value for name, value in self.arguments.items() if name not in self.step.secret][:max_arguments]
-        arguments = [
-            f"{item.call.short_label}{''.join(f'.{part}' for part in item.path)}" if isinstance(item, Result) else str(item)
-            for item in shown
-        ]
-        text = f"{self.step.function.__name__}({', '.join(arguments)})"
+        shown = [name for name in self.arguments if name not in self.step.secret][:max_arguments]
+        text = f"{self.step.function.__name__}({', '.join(_label(self.arguments[name], self.encoded.get(name)) for name in shown)})"
         sanitized = "".join(char if char.isprintable() and char != "/" else "_" for char in text)
         if sanitized == text and len(text) <= _MAX_NAME_LENGTH:
             return text
-        return f"{sanitized[:_MAX_NAME_LENGTH]}~{hashlib.sha256(text.encode()).hexdigest()[:6]}"
+        return f"{sanitized[:_MAX_NAME_LENGTH]}~{hashlib.sha256(text.encode(errors='replace')).hexdigest()[:6]}"
 
 
-class Result:
+def _label(value: Any, data: Any) -> str:
+    if isinstance(value, Result):
+        return f"{value.call.short_label}{''.join(f'.{part}' for part in value.path)}"
+    # The string of a set or a registered class can differ between runs, and Python refuses to format huge integers.
+    if tag_of(data) in (None, RECORD):
+        with contextlib.suppress(ValueError):
+            return str(value)
+    return str(plain(data))
+
+
+class _Shadowing:
+    """Marks an attribute of `Result` that has the same name as a field of the result, to detect a mix-up."""
+
+
+class _ShadowingName(_Shadowing, str):
+    __slots__ = ()
+
+
+class _ShadowingPath(_Shadowing, tuple[Any, ...]):
+    __slots__ = ()
+
+
+class Result(Generic[T_co]):
     """A reference to the future result of a step.
 
     Pass the reference, or an item of it, to other steps. `flow.wait()[result]` returns the value.
@@ -69,17 +144,53 @@ class Result:
         """Create a reference to the result of `call`, or to the item at `path` within that result."""
         self.call = call
         self.path = path
+        if "path" in _fields(self.hint):
+            self.path = _ShadowingPath(path)
+
+    @property
+    def hint(self) -> Any:
+        """The annotation of the referenced value."""
+        return functools.reduce(item_hint, self.path, self.call.hint)
 
     @property
     def name(self) -> str:
         """The name of the step, which is final once the flow's template has been built."""
-        return self.call.name or self.call.short_label
+        name = self.call.name or self.call.short_label
+        return _ShadowingName(name) if "name" in _fields(self.hint) else name
 
-    def __getitem__(self, key: str | int) -> Result:
+    @property
+    def ref(self) -> T_co:
+        """The same reference, which type checkers see as the value. Its attributes reference fields: `server.ref.name`."""
+        return cast("T_co", _Proxy(self))
+
+    def resolve(self, data: Any) -> T_co:
+        """Return the referenced value, given the stored result of the whole step."""
+        if self.path and isinstance(self.path[-1], slice):
+            return cast("T_co", Result(self.call, self.path[:-1]).resolve(data)[self.path[-1]])
+        try:
+            data = select(data, self.path)
+        except LookupError as error:
+            raise type(error)(f"{self.name}: requested {error.args[0]}") from None
+        return cast("T_co", decode_stored(data, self.hint))
+
+    @overload
+    def __getitem__(self: Result[dict[Key, Item]], key: Key) -> Result[Item]: ...
+    @overload
+    def __getitem__(self: Result[list[Item]], key: int) -> Result[Item]: ...
+    @overload
+    def __getitem__(self, key: object) -> Result[Any]: ...
+    def __getitem__(self, key: Any) -> Result[Any]:
         """Return a reference to an item of the result."""
-        return Result(self.call, (*self.path, key))
+        part: Any = key if isinstance(key, slice) else encode(key)
+        return Result(self.call, (*self.path, part if type(part) in (int, slice) else json_key(part)))
 
-    def __iter__(self) -> Iterator[Any]:
+    def __getattr__(self, field: str) -> Result[Any]:
+        """Return a reference to a field of an annotated dataclass, model or named tuple."""
+        if field.startswith("_") or field in ("call", "path", "hint"):
+            raise AttributeError(field)
+        return _field(self, field)
+
+    def __iter__(self) -> Iterator[object]:
         """Raise `TypeError`, because the number of items is not known yet."""
         raise TypeError(f"the result of {self.name} is not known yet: pass it to a step, or access its items by key")
 
@@ -110,26 +221,84 @@ class Result:
         return f"<result of {self.name}{''.join(f'[{part!r}]' for part in self.path)}>"
 
 
-def to_template(value: Any) -> Any:
-    """Convert a value to template syntax, escaping data that could be mistaken for an intrinsic function."""
-    if isinstance(value, Result):
-        return {"get_attr": [value.name, "result", *value.path]}
-    if isinstance(value, Mapping):
-        if any(not isinstance(key, str) for key in value):
-            raise TypeError(f"mapping keys must be strings: {value!r}")
-        items = {key: to_template(item) for key, item in value.items()}
-        if len(items) != 1:
-            return items
-        # A mapping with a single key would be parsed as an intrinsic function.
-        ((key, item),) = items.items()
-        return {"map_replace": [{"key-0": item}, {"keys": {"key-0": key}}]}
-    if isinstance(value, (list, tuple)):
-        return [to_template(item) for item in value]
-    if isinstance(value, float) and not math.isfinite(value):
-        raise TypeError(f"{value} cannot be represented in JSON")
-    if value is None or isinstance(value, (str, int, float, bool)):
-        return value
-    raise TypeError(f"cannot pass {type(value).__name__} to a step: arguments and results must be JSON-serializable")
+def _fields(hint: Any) -> list[str]:
+    classes = [split(member)[0] for member in alternatives(hint)]
+    return [name for cls in classes if not is_typed_dict(cls) for name in field_hints(cls)]
+
+
+def _field(result: Result[Any], field: str) -> Result[Any]:
+    fields = _fields(result.hint)
+    if field not in fields:
+        advice = f"its fields are {', '.join(fields)}" if fields else f"annotate the step's return type, or use [{field!r}]"
+        raise AttributeError(f"the result of {result.name} has no field {field!r}: {advice}")
+    cls = split(without_none(result.hint))[0]
+    return result[fields.index(field) if isinstance(cls, type) and is_named_tuple(cls) else field]
+
+
+class _Proxy:
+    """The value of `Result.ref`. The proxy has no public attributes, which could hide fields."""
+
+    def __init__(self, result: Result[Any]) -> None:
+        self._result = result
+
+    def __getattr__(self, field: str) -> _Proxy:
+        if field.startswith("_"):
+            raise AttributeError(field)
+        return _Proxy(_field(self._result, field))
+
+    def __getitem__(self, key: Any) -> _Proxy:
+        return _Proxy(self._result[key])
+
+    def __iter__(self) -> Iterator[object]:
+        return iter(self._result)
+
+    def __bool__(self) -> bool:
+        return bool(self._result)
+
+    def __eq__(self, other: object) -> bool:
+        return bool(self._result == unwrap(other))
+
+    def __hash__(self) -> int:
+        return hash(self._result)
+
+    def __str__(self) -> str:
+        return str(self._result)
+
+    def __repr__(self) -> str:
+        return repr(self._result)
+
+
+def unwrap(value: Any) -> Any:
+    """Return the `Result` behind a `Result.ref`, and any other value unchanged."""
+    return value._result if isinstance(value, _Proxy) else value  # noqa: SLF001 - see `_Proxy`
+
+
+class _ArgumentEncoder(Encoder):
+    """Leaves references in place, and rejects arguments that are probably mistakes."""
+
+    def __init__(self, *, is_secret: bool) -> None:
+        self._is_secret = is_secret
+
+    def encode_object(self, value: Any, depth: int) -> Any:
+        if isinstance(value, (Result, _Proxy)):
+            return unwrap(value)
+        if isinstance(value, _Shadowing):
+            field = "name" if isinstance(value, str) else "path"
+            raise TypeError(f"`result.{field}` is an attribute of the reference: write `result.ref.{field}` for the field of the result")
+        if not self._is_secret and is_pydantic_secret(type(value)):
+            raise TypeError(f"a {type(value).__name__} would be visible in the template: list the argument in the step's `secret` option")
+        return super().encode_object(value, depth)
+
+
+def _encode_argument(call: Call, name: str, value: Any) -> Any:
+    step = call.step
+    try:
+        data = _ArgumentEncoder(is_secret=name in step.secret).encode(value)
+        if not isinstance(data, Result) and name != call.item_parameter:
+            step.check_argument(name, data)
+    except (TypeError, ValueError) as error:
+        raise TypeError(f"{step.function.__name__}({name}=…): {error}") from None
+    return data
 
 
 def snapshot(value: Any) -> Any:
@@ -138,7 +307,7 @@ def snapshot(value: Any) -> Any:
         return {key: snapshot(item) for key, item in value.items()}
     if isinstance(value, list):
         return [snapshot(item) for item in value]
-    return tuple(map(snapshot, value)) if isinstance(value, tuple) else value
+    return tuple(map(snapshot, value)) if isinstance(value, tuple) else unwrap(value)
 
 
 def results_in(value: Any) -> Iterator[Result]:

@@ -2,94 +2,36 @@
 
 from __future__ import annotations
 
-import asyncio
 import difflib
 import functools
-import hashlib
 import inspect
 import json
-import logging
 import re
-import sys
-import threading
-import time
-import types
 import typing
-from collections.abc import AsyncIterable, Callable, Generator, Mapping
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
+from . import _identity
+from ._context import Context
+from ._errors import Fail
+from ._loop import run_to_completion
+from ._values_decode import decode, decode_stored
+from ._values_format import tag_of
+from ._values_hints import check_annotation, split
+from ._values_signature import Signature, Stored, to_number
 from ._wire import work
 
 if TYPE_CHECKING:
     from ._calls import Result
+    from ._flow import Flow
+    from ._step_types import StepFactory
+
+__all__ = ["REGISTRY", "Context", "Lost", "Step", "as_json", "step"]
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 Lost = Literal["again", "undo", "ask"]
 _KINDS = {str: 1, int: 2, float: 3, bool: 4, list: 5, tuple: 5, dict: 6}
 REGISTRY: dict[str, Step[Any]] = {}
-
-
-class Context:
-    """Execution context of a step, passed as its `ctx` argument."""
-
-    def __init__(self, call: Any, on_progress: Callable[[str], None]) -> None:
-        """Build the context from the cluster's call message."""
-        self.key: str = call.known.private.decode(errors="replace") or call.key
-        """Idempotency key, shared by all attempts of the step and by `read` and `undo` of the object that it created.
-        Pass the key to services that deduplicate requests. Each `update` has its own key."""
-        self.token: int = call.token
-        """Fencing token, which increases with every call for the same object. A service that stores the highest can reject stale calls."""
-        self.flow: str = call.stack
-        self.step: str = call.resource
-        self._on_progress = on_progress
-        self._monotonic_deadline = time.monotonic() + call.ends_in_ms / 1000 if call.ends_in_ms else float("inf")
-        self.deadline: float = time.time() + self.seconds_left
-        """The `time.time()` timestamp at which `seconds_left` reaches zero."""
-        self._cancelled = threading.Event()
-        self.partial_result: Any = None
-        """The value last passed to `record_partial`, or None."""
-
-    @property
-    def half_made(self) -> Any:
-        """Alias of `partial_result`."""
-        return self.partial_result
-
-    @half_made.setter
-    def half_made(self, result: Any) -> None:
-        self.partial_result = result
-
-    @property
-    def cancelled(self) -> bool:
-        """Whether the step must stop because it is no longer needed, it timed out, or the worker lost its cluster."""
-        return self._cancelled.is_set() or self.seconds_left <= 0
-
-    @property
-    def seconds_left(self) -> float:
-        """Seconds until the deadline, after which the step must not cause side effects."""
-        return self._monotonic_deadline - time.monotonic()
-
-    def wait(self, seconds: float) -> bool:
-        """Sleep for `seconds` or until the step is cancelled, and return whether it is cancelled."""
-        return self._cancelled.wait(min(seconds, max(self.seconds_left, 0))) or self.cancelled
-
-    def log(self, text: object) -> None:
-        """Report progress. The message is shown while the step runs and is stored with its outcome."""
-        logging.getLogger(f"anneal.{self.flow}").info("%s: %s", self.step, text)
-        self._on_progress(str(text))
-
-    def record_partial(self, result: Any) -> Any:
-        """Record and return a partial result. If the step fails later, `undo` is called with that result."""
-        self.partial_result = result
-        return result
-
-    def made(self, result: Any) -> Any:
-        """Call `record_partial`, of which this method is an alias."""
-        return self.record_partial(result)
-
-    def cancel(self) -> None:
-        """Ask the step to stop."""
-        self._cancelled.set()
 
 
 class Step(Generic[Function]):
@@ -129,9 +71,16 @@ class Step(Generic[Function]):
         for parameter in self.parameters.values():
             if parameter.kind in (parameter.VAR_POSITIONAL, parameter.POSITIONAL_ONLY):
                 raise TypeError(f"{self.type}: step parameters must accept keyword arguments, but `{parameter}` does not")
+        self._signatures: dict[int, tuple[Callable[..., Any], Signature]] = {}
+        self._has_type_name = type_name is not None
+        self._has_named_calls = False
+        self._has_been_called = False
         self._check_options(options)
         for name in ("undo", "read", "update"):
             self._check_callback(name, options.get(name))
+        check_annotation(self.result_hint, f"return annotation of {self.type}")
+        # Annotations are resolved again on first use, when their forward references are defined.
+        self._signatures.clear()
         existing = REGISTRY.get(self.type)
         if existing and "<locals>" in function.__qualname__:
             raise TypeError(f"step {self.type} is already defined: give this one a unique name with step(name='…::…')")
@@ -171,7 +120,7 @@ class Step(Generic[Function]):
 
     def _result_parameters(self, function: Callable[..., Any]) -> list[str]:
         """Return the parameters of an `undo`, `read` or `update` function that could receive the step's result."""
-        named = [param for param in _parameters(function) if param.kind != param.VAR_KEYWORD]
+        named = [param for param in self._signature_of(function).parameters if param.kind != param.VAR_KEYWORD]
         candidates = [param for param in named if param.name != "ctx" and param.name not in self.parameters]
         # In both `delete(box, force=False)` and `delete(box=None, force=False)`, `box` receives the result and `force` does not.
         return [param.name for param in candidates if param.default is param.empty] or [
@@ -194,23 +143,46 @@ class Step(Generic[Function]):
                 f"{option} of {self.type} takes {' and '.join(candidates)}: only one of them can receive the step's result{hints}"
             )
 
-    def __call__(self, *args: Any, **kwargs: Any) -> Result:
+    def _signature_of(self, function: Callable[..., Any]) -> Signature:
+        if id(function) not in self._signatures:
+            self._signatures[id(function)] = (function, Signature(function))
+        return self._signatures[id(function)][1]
+
+    @property
+    def result_hint(self) -> Any:
+        """The annotation of the step's result."""
+        return self._signature_of(self.function).result
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Result[Any]:
         """Add a call of this step to the current flow."""
-        from ._flow import Flow  # noqa: PLC0415 - avoids an import cycle
+        return _current_flow().add(self, None, self.bind(args, kwargs))
 
-        return Flow.present().add(self, None, self.bind(args, kwargs))
-
-    def named(self, name: str) -> Callable[..., Result]:
+    def named(self, name: str) -> Callable[..., Result[Any]]:
         """Return a callable that adds this step under an explicit name.
 
         The call keeps its identity when its arguments change, so it is updated or replaced.
         """
-        from ._flow import Flow  # noqa: PLC0415 - avoids an import cycle
+        self._has_named_calls = True
+        return lambda *args, **kwargs: _current_flow().add(self, name, self.bind(args, kwargs))
 
-        return lambda *args, **kwargs: Flow.present().add(self, name, self.bind(args, kwargs))
+    def map(self, items: Any, /, **shared: Any) -> Result[list[Any]]:
+        """Call this step for each item of a list, which may be another step's result, and return the list of results.
+
+        Every call receives the `shared` arguments. The item is passed to the first parameter that is not among them.
+        """
+        return _current_flow().add_map(self, items, shared)
+
+    def may_serve_template(self, resource: str) -> bool:
+        """Return whether a resource of this type may belong to a template, whose other resources expect plain JSON."""
+        # A worker receives no other sign of a flow than the generated name `function(argument)`.
+        return self._has_type_name and not self._has_named_calls and "(" not in resource
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """Map arguments to parameter names, raising `TypeError` as a normal call would."""
+        if not self._has_been_called:
+            # A forward reference could not be checked when the step was defined.
+            check_annotation(self.result_hint, f"return annotation of {self.type}")
+            self._has_been_called = True
         bound = self._signature.bind(*args, **kwargs).arguments
         return {**{name: value for name, value in bound.items() if name != self._var_keyword}, **bound.get(self._var_keyword or "", {})}
 
@@ -230,16 +202,48 @@ class Step(Generic[Function]):
         for name, parameter in self.parameters.items():
             if name == self._var_keyword:
                 continue
-            hint = _annotated_class(self.function, parameter)
-            required = parameter.default is parameter.empty
+            cls = self._required_class(name)
+            # A member rejects large integers and NaN as numbers, so it checks numbers only for the steps of templates.
+            is_checked = self._has_type_name or cls not in (int, float)
             declaration.properties.add(
                 name=name,
-                kind=_KINDS.get(hint, 0) if isinstance(hint, type) and required else 0,
-                required=required,
+                kind=_KINDS.get(cls, 0) if is_checked else 0,
+                required=parameter.default is parameter.empty,
                 secret=name in self.secret,
                 in_place=self.update is not None,
             )
         return declaration
+
+    def _required_class(self, name: str) -> Any:
+        """Return the annotated class of a parameter that has no default."""
+        parameter = self.parameters.get(name)
+        if parameter is None or parameter.default is not parameter.empty:
+            return None
+        hint = self._signature_of(self.function).hint(name)
+        return typing.get_origin(hint) or hint
+
+    def check_argument(self, name: str, data: Any) -> None:
+        """Raise `ValueError` if an encoded argument is not a valid number for its parameter."""
+        if (cls := self._required_class(name)) in (int, float):
+            to_number(data, cls)
+        elif tag_of(data) == "float" and split(self._signature_of(self.function).hint(name))[0] is object:
+            raise ValueError(f"{data['value']} cannot be represented in JSON: annotate the parameter as `float` to allow it")
+
+    def decode_argument(self, name: str, data: Any) -> Any:
+        """Restore an argument according to the annotation of its parameter, or raise `ValueError`."""
+        cls = self._required_class(name)
+        return to_number(data, cls) if cls in (int, float) else decode(data, self._signature_of(self.function).hint(name))
+
+    def _argument_for(self, function: Callable[..., Any], name: str, data: Any) -> Any:
+        try:
+            if self._signature_of(self.function).hint(name) is Any:
+                return decode_stored(data, self._signature_of(function).hint(name))
+            return self.decode_argument(name, data)
+        except ValueError as error:
+            if function is not self.function and function is not self.update:
+                # An object must remain undoable after the annotation of its step has changed.
+                return decode(data)
+            raise Fail(f"argument {name}: {error}") from error
 
     def call(self, function: Callable[..., Any], ctx: Context, arguments: Mapping[str, Any], result: Any = None) -> Any:
         """Call the step's function, or its `undo`, `read` or `update` function.
@@ -247,48 +251,39 @@ class Step(Generic[Function]):
         Parameters named like those of the step receive the step's arguments. A parameter with another name receives
         `result`.
         """
+        signature = self._signature_of(function)
         candidates = self._result_parameters(function)
         keywords: dict[str, Any] = {}
         positional: list[Any] = []
-        for parameter in _parameters(function):
+        for parameter in signature.parameters:
             if parameter.kind == parameter.VAR_KEYWORD:
-                keywords.update({name: value for name, value in arguments.items() if name not in keywords})
+                keywords.update(
+                    {name: self._argument_for(function, name, data) for name, data in arguments.items() if name not in keywords}
+                )
                 continue
             if parameter.name == "ctx":
                 value: Any = ctx
             elif step_parameter := self.parameters.get(parameter.name):
                 # An omitted argument takes this function's default, or else the default that the step ran with.
                 default = next((param.default for param in (parameter, step_parameter) if param.default is not param.empty), None)
-                value = arguments.get(parameter.name, default)
+                value = self._argument_for(function, parameter.name, arguments[parameter.name]) if parameter.name in arguments else default
+            elif parameter.name in candidates and isinstance(result, Stored):
+                hint = signature.hint(parameter.name)
+                value = decode_stored(result.data, self.result_hint if split(hint)[0] is object else hint)
             else:
                 value = result if parameter.name in candidates else parameter.default
             if parameter.kind == parameter.POSITIONAL_ONLY:
                 positional.append(value)
             else:
                 keywords[parameter.name] = value
-        return _run_to_completion(function(*positional, **keywords), ctx)
+        return run_to_completion(function(*positional, **keywords), ctx)
 
 
-@overload
-def step(function: Function, /) -> Step[Function]: ...
-@overload
-def step(
-    *,
-    undo: Callable[..., Any] | None = None,
-    read: Callable[..., Any] | None = None,
-    update: Callable[..., Any] | None = None,
-    name: str | None = None,
-    retry: type[BaseException] | tuple[type[BaseException], ...] = (),
-    lost: Lost = "again",
-    secret: str | tuple[str, ...] = (),
-    timeout: float | None = None,
-    concurrency: int | None = None,
-    overlaps: bool = False,
-    stateful: bool = True,
-    previous_names: str | tuple[str, ...] = (),
-    at_a_time: int | None = None,
-    former: str | tuple[str, ...] = (),
-) -> Callable[[Function], Step[Function]]: ...
+def _typed(function: Callable[..., Any]) -> StepFactory:
+    return typing.cast("StepFactory", function)
+
+
+@_typed
 def step(function: Function | None = None, /, *, name: str | None = None, **options: Any) -> Any:
     """Define a step. Use as `@step` or `@step(option=…)`.
 
@@ -333,53 +328,16 @@ def _as_tuple(value: Any) -> tuple[Any, ...]:
     return tuple(value) if isinstance(value, (tuple, list, set, frozenset)) else (value,)
 
 
-@functools.cache
-def _parameters(function: Callable[..., Any]) -> tuple[inspect.Parameter, ...]:
-    return tuple(inspect.signature(function).parameters.values())
+def _current_flow() -> Flow:
+    from ._flow import Flow  # noqa: PLC0415 - avoids an import cycle
 
-
-def _annotated_class(function: Callable[..., Any], parameter: inspect.Parameter) -> Any:
-    """Return the annotated class of a parameter, or None if the annotation cannot be resolved at run time."""
-    if isinstance(function, functools.partial):
-        return None
-    holder = types.SimpleNamespace(__annotations__={"it": parameter.annotation})
-    try:
-        hint = typing.get_type_hints(holder, getattr(inspect.unwrap(function), "__globals__", {}))["it"]
-    except (NameError, AttributeError, TypeError, SyntaxError):
-        return None
-    return typing.get_origin(hint) or hint
-
-
-def _run_to_completion(value: Any, ctx: Context) -> Any:
-    if inspect.isawaitable(value):
-        return asyncio.run(_await(value))
-    if inspect.isasyncgen(value):
-        return asyncio.run(_log_async_generator(value, ctx))
-    if isinstance(value, Generator):
-        while True:
-            try:
-                ctx.log(next(value))
-            except StopIteration as end:
-                return end.value
-    return value
-
-
-async def _log_async_generator(messages: AsyncIterable[Any], ctx: Context) -> None:
-    """Log each value that an async generator yields. Async generators cannot return a result."""
-    async for text in messages:
-        ctx.log(text)
-
-
-async def _await(value: Any) -> Any:
-    return await value
+    return Flow.present()
 
 
 def _type_prefix(function: Callable[..., Any]) -> str:
     name = function.__module__
     if name == "__main__":
-        # Script names such as `main.py` are not unique, so add a hash of the path.
-        script = Path(sys.argv[0] or "main").resolve()
-        name = f"{script.stem}-{hashlib.sha256(str(script).encode()).hexdigest()[:6]}"
+        name = _identity.main_prefix()
     words = [re.sub(r"[^\w-]", "_", word) for word in name.split(".")]
     return "::".join(word if word[:1].isalpha() else f"_{word}" for word in words)
 
