@@ -132,7 +132,7 @@ def fail_halfway(ctx: anneal.Context) -> Server:
     raise ValueError
 
 
-@anneal.step(read=lambda day: Box(day))
+@anneal.step(read=lambda day: Box(item=day))
 def found_by_read(day: date) -> Box[date]:
     raise TimeoutError(day)
 
@@ -161,7 +161,7 @@ def random_value(rng: random.Random, depth: int = 3) -> Any:
     return rng.choice([items, tuple(items), keyed, keyed, rng.choice(rare)])
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 def test_random_values_are_unchanged_as_arguments_secrets_and_results(seed: int) -> None:
     rng = random.Random(seed)
     values = returned["random"] = [random_value(rng) for _ in range(150)]

@@ -70,3 +70,32 @@ def test_adopting_or_renaming_a_dataclass_repeats_no_step(sandbox: Sandbox) -> N
     assert sandbox.run("app.py", "dict", "a").stdout == "create\n{'size': 1, 'name': 'a'}\n"
     assert sandbox.run("app.py", "Old", "ab").stdout == "create\nOld(size=1, name='b')\n"
     assert sandbox.run("app.py", "New", "ab").stdout == "New(size=1, name='b')\n"
+
+
+def test_flow_in_the_released_format_repeats_no_step(sandbox: Sandbox) -> None:
+    program = """
+        import json, sys, anneal
+        if sys.argv[1] == "released":
+            # Write as the released package did: no markers, plain indexes, and numbers that the member converts.
+            from anneal import _calls, _values_format, _values_results, _values_template
+            _calls._encode_argument = lambda call, name, value: _values_format.plain(_calls._ArgumentEncoder(is_secret=True).encode(value))
+            _values_results.encode = lambda value: json.loads(json.dumps(value))
+            _values_template._reference = lambda name, path: {"get_attr": [name, "result", *path]}
+        @anneal.step
+        def give(name, version): return (version, "last")
+        @anneal.step(secret="hidden")
+        def take(value, hidden=None): print("take", value)
+        @anneal.step
+        def resize(name, size: int, share: float): print("resize")
+        resize._has_type_name = sys.argv[1] == "released"
+        with anneal.flow("upgrade") as flow:
+            take(give("pair", sys.argv[2])[-2])
+            take({"z": (1,), "a": 2}, ("x", "y"))
+            resize("disk", "2", "1")
+            resize("disk", 3.0, "1.5")
+        flow.wait()
+        """
+    sandbox.write("app.py", program)
+    assert sandbox.run("app.py", "released", "one").stdout.count("\n") == 4
+    assert sandbox.run("app.py", "current", "one").stdout == ""
+    assert sandbox.run("app.py", "current", "two").stdout == "take two\n"

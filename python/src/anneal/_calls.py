@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, overload
 from ._values_codecs import is_named_tuple, is_pydantic_secret
 from ._values_decode import decode_stored
 from ._values_encode import Encoder, encode
-from ._values_format import RECORD, is_equivalent, json_key, plain, select, tag_of, without_layout
+from ._values_format import RECORD, PlainIndex, is_equivalent, json_key, plain, select, tag_of, without_layout
 from ._values_hints import alternatives, field_hints, is_typed_dict, item_hint, split, without_none
-from ._values_template import fingerprint, from_template, to_template
+from ._values_template import fingerprint, from_template, has_plain_index, to_template
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -89,17 +89,19 @@ class Call:
         """Return the expression for an argument. An unchanged argument keeps its form, so that the step is not replaced."""
         data = self.encoded[name]
         expression = to_template(data)
-        if not self.previous or name not in self.previous or isinstance(data, Result):
+        if not self.previous or name not in self.previous:
             return expression
-        new, old = from_template(expression), from_template(self.previous[name])
+        previous = self.step.coerce(name, self.previous[name])
+        new, old = from_template(expression), from_template(previous)
         if is_equivalent(new, old):
-            # References are rebuilt if possible, because earlier releases wrote negative indexes differently.
-            rebuilt = to_template(without_layout(data))
-            return rebuilt if from_template(rebuilt) == old else self.previous[name]
+            if has_plain_index(previous):
+                for result in results_in(data):
+                    result.path = tuple(PlainIndex(part) if isinstance(part, int) and part < 0 else part for part in result.path)
+            return previous
         # For example, the program now passes a `Path` to a `Path` parameter, and previously passed the same string.
         with contextlib.suppress(TypeError, ValueError):
             if is_equivalent(new, encode(self.step.decode_argument(name, old))):
-                return self.previous[name]
+                return previous
         return expression
 
     def label(self, max_arguments: int | None = 1) -> str:
@@ -296,6 +298,7 @@ def _encode_argument(call: Call, name: str, value: Any) -> Any:
         data = _ArgumentEncoder(is_secret=name in step.secret).encode(value)
         if not isinstance(data, Result) and name != call.item_parameter:
             step.check_argument(name, data)
+            data = step.coerce(name, data)
     except (TypeError, ValueError) as error:
         raise TypeError(f"{step.function.__name__}({name}=…): {error}") from None
     return data

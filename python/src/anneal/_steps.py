@@ -5,33 +5,32 @@ from __future__ import annotations
 import difflib
 import functools
 import inspect
-import json
+import logging
 import re
 import typing
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 from . import _identity
-from ._context import Context
 from ._errors import Fail
 from ._loop import run_to_completion
 from ._values_decode import decode, decode_stored
 from ._values_format import tag_of
 from ._values_hints import check_annotation, split
-from ._values_signature import Signature, Stored, to_number
+from ._values_signature import Signature, Stored, coerce_literal, to_number
 from ._wire import work
 
 if TYPE_CHECKING:
     from ._calls import Result
+    from ._context import Context
     from ._flow import Flow
     from ._step_types import StepFactory
-
-__all__ = ["REGISTRY", "Context", "Lost", "Step", "as_json", "step"]
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 Lost = Literal["again", "undo", "ask"]
 _KINDS = {str: 1, int: 2, float: 3, bool: 4, list: 5, tuple: 5, dict: 6}
 REGISTRY: dict[str, Step[Any]] = {}
+_log = logging.getLogger("anneal")
 
 
 class Step(Generic[Function]):
@@ -222,10 +221,18 @@ class Step(Generic[Function]):
         hint = self._signature_of(self.function).hint(name)
         return typing.get_origin(hint) or hint
 
+    def coerce(self, name: str, data: Any) -> Any:
+        """Convert a literal for a required number parameter. Other data and expressions are returned unchanged."""
+        return coerce_literal(data, self._required_class(name))
+
     def check_argument(self, name: str, data: Any) -> None:
         """Raise `ValueError` if an encoded argument is not a valid number for its parameter."""
         if (cls := self._required_class(name)) in (int, float):
-            to_number(data, cls)
+            number = to_number(coerce_literal(data, cls), cls)
+            if number is None:
+                raise ValueError(f"expected {cls.__name__}, found None")
+            if isinstance(data, float) and number != data:
+                _log.warning("%s: argument %s loses its fraction, because the parameter is annotated as int", self.type, name)
         elif tag_of(data) == "float" and split(self._signature_of(self.function).hint(name))[0] is object:
             raise ValueError(f"{data['value']} cannot be represented in JSON: annotate the parameter as `float` to allow it")
 
@@ -340,8 +347,3 @@ def _type_prefix(function: Callable[..., Any]) -> str:
         name = _identity.main_prefix()
     words = [re.sub(r"[^\w-]", "_", word) for word in name.split(".")]
     return "::".join(word if word[:1].isalpha() else f"_{word}" for word in words)
-
-
-def as_json(value: Any) -> str:
-    """Serialize a value as strict JSON, raising an error for NaN, infinity and unsupported types."""
-    return json.dumps(value, allow_nan=False)

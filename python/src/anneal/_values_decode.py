@@ -37,9 +37,9 @@ class _Decoder:
     strict: bool = False
 
     def decode(self, data: Any, hint: Any) -> Any:
-        cls, arguments = split(hint)
-        if type(data) is cls and not isinstance(data, (list, dict)):
+        if (hint is Any or hint is type(data)) and not isinstance(data, (list, dict)):
             return data
+        cls, arguments = split(hint)
         if cls is typing.Union:
             return self._union(data, hint)
         if cls is typing.Literal:

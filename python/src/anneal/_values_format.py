@@ -29,6 +29,16 @@ MODEL_FIELD = "field"
 MIN_INTEGER, MAX_INTEGER = -(1 << 63), (1 << 64) - 1
 
 
+class PlainIndex(int):
+    """A negative index that an earlier release wrote. The index does not skip a tuple's marker, so the tuple must have none."""
+
+    def __eq__(self, other: object) -> bool:
+        """Differ from the same ordinary index, so that a set of paths keeps both."""
+        return isinstance(other, PlainIndex) and int(self) == int(other)
+
+    __hash__ = int.__hash__
+
+
 def tag_of(data: Any) -> str | None:
     """Return the name of the type that the data is marked with, or None for scalars, lists and dictionaries."""
     tag = data.get(MARKER) if isinstance(data, dict) else None

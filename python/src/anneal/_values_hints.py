@@ -7,6 +7,7 @@ import dataclasses
 import enum
 import functools
 import inspect
+import pathlib
 import sys
 import types
 import typing
@@ -28,10 +29,10 @@ def resolve(annotation: Any, names: abc.Mapping[str, Any], local_prefix: str = "
     """
     if annotation is inspect.Parameter.empty:
         return Any
-    holder = types.SimpleNamespace(__annotations__={"hint": annotation})
     found: dict[str, Any] = {}
     while True:
         try:
+            holder = types.SimpleNamespace(__annotations__={"hint": _with_forward_references(annotation)})
             return typing.get_type_hints(holder, {}, found)["hint"]
         except NameError as error:
             if not error.name or error.name in found:
@@ -39,6 +40,14 @@ def resolve(annotation: Any, names: abc.Mapping[str, Any], local_prefix: str = "
             found[error.name] = names.get(error.name, KNOWN_CLASSES.get(local_prefix + error.name, Any))
         except Exception:  # noqa: BLE001 - an annotation is an arbitrary expression
             return Any
+
+
+def _with_forward_references(hint: Any) -> Any:
+    """Convert the strings in `list["Server"]`, which Python 3.10 does not evaluate."""
+    if type(hint) is not types.GenericAlias:
+        return hint
+    arguments = (typing.ForwardRef(item) if isinstance(item, str) else _with_forward_references(item) for item in hint.__args__)
+    return types.GenericAlias(typing.cast("type", hint.__origin__), tuple(arguments))
 
 
 def split(hint: Any) -> tuple[Any, tuple[Any, ...]]:
@@ -126,6 +135,8 @@ def field_hints(cls: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:
 
 def item_hint(hint: Any, key: Any) -> Any:
     """Return the annotation of an item or field of an annotated value."""
+    if hint is Any:
+        return Any
     cls, arguments = split(without_none(hint))
     if cls is object or not isinstance(cls, type):
         return Any
@@ -192,7 +203,7 @@ def _is_storable(cls: type[Any]) -> bool:
     if is_record(cls) or issubclass(cls, (*_BUILT_IN_CLASSES, enum.Enum, abc.Mapping)) or getattr(cls, "_is_protocol", False):
         return True
     # A base class such as `Sequence` is satisfied by values that can be stored.
-    return any(is_subclass(known, cls) for known in _BUILT_IN_CLASSES) or (
+    return any(is_subclass(known, cls) for known in (*_BUILT_IN_CLASSES, pathlib.Path)) or (
         cls.__module__ not in ("builtins", "collections.abc") and any(map(is_record, type.__subclasses__(cls)))
     )
 

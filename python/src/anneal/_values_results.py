@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ._values_decode import decode
 from ._values_encode import encode
-from ._values_format import MARKER, canonical, is_equivalent, plain, select, split_sequence, tag_of, without_layout
+from ._values_format import MARKER, PlainIndex, canonical, is_equivalent, plain, select, split_sequence, tag_of, without_layout
 from ._values_signature import Stored
 from ._wire import work
 
@@ -52,10 +52,7 @@ def encode_result(step: Step[Any], call: Any, result: Any, *, paths: Iterable[tu
             return work.Made(attributes_json=call.known.attributes_json)
         data = _keep_unchanged(data, stored.data)
     for path in paths:
-        try:
-            select(data, path)
-        except LookupError as error:
-            raise ValueError(f"another step uses {error.args[0]}") from None
+        _prepare_path(data, path)
     data = _within_limit(data, call)
     # Expose the keys of a dictionary as attributes, so that templates can reference them by name.
     fields = plain(data)
@@ -63,6 +60,17 @@ def encode_result(step: Step[Any], call: Any, result: Any, *, paths: Iterable[tu
     if step.may_serve_template(call.resource) and fields != data:
         attributes |= {"result": fields, _TYPED_RESULT: data}
     return work.Made(attributes_json=json.dumps(attributes))
+
+
+def _prepare_path(data: Any, path: tuple[Any, ...]) -> None:
+    """Ensure that another step can select `path` in a result, or raise `ValueError`."""
+    for part in path:
+        if isinstance(part, PlainIndex) and isinstance(data, list):
+            data[:] = split_sequence(data)[0]
+        try:
+            data = select(data, (part,))
+        except LookupError as error:
+            raise ValueError(f"another step uses {error.args[0]}") from None
 
 
 def _within_limit(data: Any, call: Any) -> Any:
@@ -92,8 +100,10 @@ def _keep_unchanged(data: Any, stored: Any) -> Any:
     if isinstance(data, dict) and isinstance(stored, dict):
         return {key: item if key == MARKER else _keep_unchanged(item, stored.get(key)) for key, item in data.items()}
     if isinstance(data, list) and isinstance(stored, list):
-        common = list(map(_keep_unchanged, split_sequence(data)[0], split_sequence(stored)[0]))
-        return common + data[len(common) :]
+        items, (stored_items, stored_marker) = split_sequence(data)[0], split_sequence(stored)
+        common = list(map(_keep_unchanged, items, stored_items))
+        # A stored list stays a list, because a `PlainIndex` may refer to the list.
+        return common + (data if stored_marker else items)[len(common) :]
     return data
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._values_codecs import is_record, remember
 from ._values_decode import decode
+from ._values_encode import encode
 from ._values_format import tag_of
 from ._values_hints import resolve, returned_hint, scan
 
@@ -65,3 +66,14 @@ def to_number(data: Any, cls: type[Any]) -> Any:
             if math.isfinite(number := cls(data)):
                 return number
     raise ValueError(f"expected {'an integer' if cls is int else 'a number'}, found {tag_of(data) or type(data).__name__}")
+
+
+def coerce_literal(data: Any, cls: Any) -> Any:
+    """Convert a literal as a member does when it compiles a number property. Earlier releases stored the converted value."""
+    if cls is int and isinstance(data, (bool, float)):
+        return encode(int(data))
+    if cls in (int, float) and isinstance(data, str):
+        for candidate in (int, cls):
+            with contextlib.suppress(ValueError):
+                return encode(to_number(data, candidate))
+    return data

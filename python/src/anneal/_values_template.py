@@ -30,7 +30,7 @@ def _reference(name: str, path: tuple[Any, ...]) -> Any:
             # An index from the end must skip the marker, if the result turns out to be a tuple.
             is_tuple = {"contains": [TUPLE, [{"get_attr": [*parts, -1, MARKER]}]]}
             expression = "$.data.index - switch($.data.is_tuple => 1, true => 0)"
-            parts.append({"yaql": {"expression": expression, "data": {"index": part, "is_tuple": is_tuple}}})
+            parts.append({"yaql": {"expression": expression, "data": {"index": int(part), "is_tuple": is_tuple}}})
         else:
             parts.append(part)
     return {"get_attr": parts}
@@ -51,6 +51,15 @@ def from_template(expression: Any) -> Any:
             case {"get_attr": path}:
                 return {f"{MARKER} reference": from_template(path)}
     return {key: from_template(item) for key, item in expression.items()}
+
+
+def has_plain_index(expression: Any) -> bool:
+    """Return whether an expression contains a negative index in the form that earlier releases wrote."""
+    if isinstance(expression, dict):
+        if expression.keys() == {"get_attr"}:
+            return any(isinstance(part, int) and part < 0 for part in expression["get_attr"])
+        return any(map(has_plain_index, expression.values()))
+    return isinstance(expression, list) and any(map(has_plain_index, expression))
 
 
 def fingerprint(expression: Any) -> str:
