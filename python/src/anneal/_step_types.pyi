@@ -13,7 +13,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, over
 
 from ._calls import Result
 from ._context import Context
-from ._steps import Function, Lost, Step
+from ._steps import Function, Step
 
 P = ParamSpec("P")
 Rest = ParamSpec("Rest")
@@ -143,46 +143,3 @@ class StepDecorator(Protocol):
     ) -> TypedStep[Callable[P, Generator[Any, Any, T]], Callable[P, T]]: ...
     @overload
     def __call__(self, function: Callable[P, T], /) -> TypedStep[Callable[P, T], Callable[P, T]]: ...
-
-class StepFactory(Protocol):
-    """The type of `anneal.step`."""
-
-    @overload
-    def __call__(
-        self, function: WithContext[P, Coroutine[Any, Any, T]], /
-    ) -> TypedStep[WithContext[P, Coroutine[Any, Any, T]], Callable[P, T]]: ...
-    @overload
-    def __call__(
-        self, function: WithContext[P, Generator[Any, Any, T]], /
-    ) -> TypedStep[WithContext[P, Generator[Any, Any, T]], Callable[P, T]]: ...
-    @overload
-    def __call__(self, function: WithContext[P, T], /) -> TypedStep[WithContext[P, T], Callable[P, T]]: ...
-    @overload
-    def __call__(
-        self, function: Callable[P, Coroutine[Any, Any, T]], /
-    ) -> TypedStep[Callable[P, Coroutine[Any, Any, T]], Callable[P, T]]: ...
-    @overload
-    def __call__(
-        self, function: Callable[P, Generator[Any, Any, T]], /
-    ) -> TypedStep[Callable[P, Generator[Any, Any, T]], Callable[P, T]]: ...
-    @overload
-    def __call__(self, function: Callable[P, T], /) -> TypedStep[Callable[P, T], Callable[P, T]]: ...
-    @overload
-    def __call__(
-        self,
-        *,
-        undo: Callable[..., Any] | None = None,
-        read: Callable[..., Any] | None = None,
-        update: Callable[..., Any] | None = None,
-        name: str | None = None,
-        retry: type[BaseException] | tuple[type[BaseException], ...] = (),
-        lost: Lost = "again",
-        secret: str | tuple[str, ...] = (),
-        timeout: float | None = None,
-        concurrency: int | None = None,
-        overlaps: bool = False,
-        stateful: bool = True,
-        previous_names: str | tuple[str, ...] = (),
-        at_a_time: int | None = None,
-        former: str | tuple[str, ...] = (),
-    ) -> StepDecorator: ...

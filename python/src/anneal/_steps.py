@@ -8,8 +8,8 @@ import inspect
 import logging
 import re
 import typing
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
+from collections.abc import Callable, Coroutine, Generator, Mapping
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
 from . import _identity
 from ._errors import Fail
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from ._calls import Result
     from ._context import Context
     from ._flow import Flow
-    from ._step_types import StepFactory
+    from ._step_types import P, StepDecorator, T, TypedStep, WithContext
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 Lost = Literal["again", "undo", "ask"]
@@ -286,12 +286,37 @@ class Step(Generic[Function]):
         return run_to_completion(function(*positional, **keywords), ctx)
 
 
-def _typed(function: Callable[..., Any]) -> StepFactory:
-    return typing.cast("StepFactory", function)
-
-
-@_typed
-def step(function: Function | None = None, /, *, name: str | None = None, **options: Any) -> Any:
+@overload
+def step(function: WithContext[P, Coroutine[Any, Any, T]], /) -> TypedStep[WithContext[P, Coroutine[Any, Any, T]], Callable[P, T]]: ...  # type: ignore[overload-overlap]
+@overload
+def step(function: WithContext[P, Generator[Any, Any, T]], /) -> TypedStep[WithContext[P, Generator[Any, Any, T]], Callable[P, T]]: ...  # type: ignore[overload-overlap]
+@overload
+def step(function: WithContext[P, T], /) -> TypedStep[WithContext[P, T], Callable[P, T]]: ...
+@overload
+def step(function: Callable[P, Coroutine[Any, Any, T]], /) -> TypedStep[Callable[P, Coroutine[Any, Any, T]], Callable[P, T]]: ...
+@overload
+def step(function: Callable[P, Generator[Any, Any, T]], /) -> TypedStep[Callable[P, Generator[Any, Any, T]], Callable[P, T]]: ...
+@overload
+def step(function: Callable[P, T], /) -> TypedStep[Callable[P, T], Callable[P, T]]: ...
+@overload
+def step(
+    *,
+    undo: Callable[..., Any] | None = None,
+    read: Callable[..., Any] | None = None,
+    update: Callable[..., Any] | None = None,
+    name: str | None = None,
+    retry: type[BaseException] | tuple[type[BaseException], ...] = (),
+    lost: Lost = "again",
+    secret: str | tuple[str, ...] = (),
+    timeout: float | None = None,
+    concurrency: int | None = None,
+    overlaps: bool = False,
+    stateful: bool = True,
+    previous_names: str | tuple[str, ...] = (),
+    at_a_time: int | None = None,
+    former: str | tuple[str, ...] = (),
+) -> StepDecorator: ...
+def step(function: Callable[..., Any] | None = None, /, *, name: str | None = None, **options: Any) -> Any:
     """Define a step. Use as `@step` or `@step(option=…)`.
 
     The `undo`, `read` and `update` functions can take any of the step's arguments by name, `ctx`, and the step's result
