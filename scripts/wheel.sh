@@ -36,9 +36,16 @@ machine=$(uname -m)
 if [[ $(readelf --dynamic "$anneal") == *NEEDED* ]]; then
   # auditwheel finds the oldest platform that has all the libraries and symbols that the binary uses.
   set_platforms "linux_$machine"
-  "$python" -m wheel pack --dest-dir "$work" "$root" >/dev/null
-  report=$("$python" -m auditwheel show "$work"/*.whl | tr '\n' ' ')
-  rm "$work"/*.whl
+  draft=$root-py3-none-linux_$machine.whl
+  # Compression takes most of the build time, and `wheel pack` cannot turn it off.
+  "$python" - "$draft" "$root" <<'END'
+import sys, zipfile
+from wheel.wheelfile import WheelFile
+with WheelFile(sys.argv[1], "w", zipfile.ZIP_STORED) as draft:
+    draft.write_files(sys.argv[2])
+END
+  report=$("$python" -m auditwheel show "$draft" | tr '\n' ' ')
+  rm "$draft"
   [[ $report =~ following\ platform\ tag:\ \"(manylinux[a-z0-9_]+)\" ]] ||
     fail "$anneal needs shared libraries that other machines may lack. Run make wheel without ANNEAL to link them statically.
 $(readelf --dynamic "$anneal" | grep NEEDED)"

@@ -56,7 +56,7 @@ class Member:
         with _loop.blocking():
             _test_clock.skip_time(self._file(_CLOCK_FILE), seconds, timeout)
 
-    async def skip_time_async(self, duration: float | timedelta, *, timeout: float = _SKIP_TIMEOUT_SECONDS) -> None:  # noqa: ASYNC109 - ends the thread
+    async def skip_time_async(self, duration: float | timedelta, *, timeout: float = _SKIP_TIMEOUT_SECONDS) -> None:
         """Advance the clock like `skip_time`, while async steps keep running on the caller's event loop."""
         _loop.adopt_running_loop()
         await in_thread(functools.partial(self.skip_time, duration, timeout=timeout))
