@@ -4,9 +4,11 @@ from datetime import date
 from typing import Any
 
 import pytest
-from support import TIMEOUT_SECONDS
+from support import TIMEOUT_SECONDS, wait_until
 
 import anneal
+from anneal._stack import request_id
+from anneal._wire import api
 
 JOURNAL: list[str] = []
 BROKEN: set[str] = set()
@@ -219,3 +221,38 @@ def test_invalid_map_is_rejected() -> None:
         load.map(echo(3))
     with pytest.raises(anneal.StepFailed, match=r"^load.map\(echo\(3\)\): .*received int"):
         flow.wait(TIMEOUT_SECONDS)
+
+
+def test_drift_adds_items_but_only_a_run_removes_them(anneal_member: Any) -> None:
+    inbox = ["a"]
+
+    @anneal.step(read=lambda listed: listed == inbox)
+    def watch_inbox() -> list[str]:
+        return list(inbox)
+
+    def run() -> None:
+        with anneal.flow("job") as flow:
+            load.map(watch_inbox())
+        flow.wait(TIMEOUT_SECONDS)
+
+    run()
+    inbox[0] = "b"
+    anneal_member.cluster.ask("/anneal.v1.Stacks/Check", api.StackVerbRequest(request_id=request_id(), name="job"))
+    wait_until(lambda: "+b" in JOURNAL, "the new item")
+    anneal.attach("job").wait(TIMEOUT_SECONDS)
+    assert effects() == ["+a", "+b"]
+    run()
+    assert effects() == ["-a"]
+
+
+def test_held_sleep_keeps_its_deadline(anneal_member: Any) -> None:
+    for names in ("a", "b"):
+        with anneal.flow("job") as flow:
+            scan("in", names)
+            flow.wait(TIMEOUT_SECONDS)
+            anneal.sleep(3_000)
+            load("x")
+        assert effects() == []
+        anneal_member.skip_time(2_000)
+    flow.wait(TIMEOUT_SECONDS)
+    assert effects() == ["+x"]

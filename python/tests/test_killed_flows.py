@@ -5,6 +5,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import pytest
 from support import Sandbox
 
 from anneal._stack import StackClient
@@ -39,9 +40,9 @@ PROGRAM = """
         return ["a"]
 
     @anneal.step(undo=lambda ctx: effect(ctx, "undo"))
-    def split(ctx, file):
+    def split(ctx, file, numbers):
         effect(ctx, "do")
-        return [file + "1", file + "2"]
+        return [file + number for number in numbers]
 
     @anneal.step(undo=lambda ctx: effect(ctx, "undo"))
     def load(ctx, part):
@@ -54,7 +55,7 @@ PROGRAM = """
     with anneal.flow(name) as flow:
         files = scan()
         for file in flow.wait()[files]:
-            loaded = load.map(split(file))
+            loaded = load.map(split(file, os.environ.get("PARTS", "12")))
     print(flow.wait()[loaded])
     """
 STEPS = {"scan()", "split(a)", "load(a1)", "load(a2)"}
@@ -86,6 +87,18 @@ def test_kill_at_any_point_repeats_and_undoes_no_finished_step(sandbox: Sandbox,
         # An interrupted step may run again, but only with the same idempotency key.
         assert sorted(entry[:2] for entry in entries) == sorted(("do", step) for step in STEPS), (name, entries)
         assert all(count == 1 for (_, step, _), count in entries.items() if step in steps), (name, entries)
+
+
+# The rerun submits (points 1 and 2), replaces `split` (3 to 6), expands (7, 8), and then removes and undoes an item (9 to 12).
+@pytest.mark.parametrize("point", [8, 9, 11])
+def test_kill_while_map_shrinks_undoes_only_the_removed_item(sandbox: Sandbox, anneal_member: Any, point: int) -> None:
+    sandbox.write("job.py", PROGRAM)
+    sandbox.env["ANNEAL_ENDPOINTS"] = anneal_member.address
+    sandbox.run("job.py", "job")
+    assert sandbox.run("job.py", "job", check=False, PARTS="1", DIE_AT=str(point)).returncode == -signal.SIGKILL
+    assert sandbox.run("job.py", "job", PARTS="1").stdout == "['A1']\n"
+    effects = {line.rpartition(" ")[0] for line in sandbox.lines("job")[len(STEPS) :]}
+    assert effects == {"undo split(a)", "do split(a)", "undo load(a2)"}
 
 
 def test_worker_expands_map_without_the_program(sandbox: Sandbox) -> None:

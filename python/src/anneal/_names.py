@@ -125,7 +125,7 @@ def _match_keys(step: Step[Any], properties: Mapping[str, Any], item_parameter: 
     """
     kind = f"{step.type}.map" if item_parameter else step.type
     names = [name for name in step.parameters if name in properties] + sorted(properties.keys() - step.parameters.keys())
-    arguments = [f"{name}={fingerprint(properties[name])}" for name in names if name not in step.secret]
+    arguments = [f"{name}={fingerprint(step.coerce(name, properties[name]))}" for name in names if name not in step.secret]
     # The only map of a step keeps its identity whatever its arguments are, because its items have their own identities.
     depths = range(0 if item_parameter else 1, len(arguments) + 1)
     return [(kind, *arguments[:depth]) for depth in depths] + [(kind, *arguments, "")]
