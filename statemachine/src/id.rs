@@ -44,6 +44,27 @@ number!(
     Revision
 );
 
+/// Marks an instance id as the inbox of a stack. Ids of real instances never reach this bit.
+const INBOX_BIT: u64 = 1 << 63;
+
+impl StackId {
+    /// Returns the id under which signals to the stack itself are stored. The inbox exists as long
+    /// as the stack, so a signal can arrive before its recipient is declared.
+    pub const fn inbox(self) -> InstanceId {
+        InstanceId(self.0 | INBOX_BIT)
+    }
+}
+
+impl InstanceId {
+    /// Returns the stack whose [inbox](StackId::inbox) has this id, or `None` for a real instance.
+    pub const fn inbox_owner(self) -> Option<StackId> {
+        match self.0 & INBOX_BIT {
+            0 => None,
+            _ => Some(StackId(self.0 & !INBOX_BIT)),
+        }
+    }
+}
+
 impl Revision {
     /// Returns the revision that the next accepted change creates.
     pub fn next(self) -> Revision {

@@ -144,6 +144,8 @@ pub enum Feature {
     /// Namespaces can have a policy, secrets, webhooks and plans under review, and credentials can
     /// grant the planner role.
     Namespaces,
+    /// Stacks have an inbox for signals, and an action can poll without using attempts.
+    FlowWaits,
 }
 
 impl Feature {
@@ -196,6 +198,7 @@ impl Feature {
             | Self::Configurations
             | Self::StackOutputs
             | Self::Namespaces
+            | Self::FlowWaits
             | Self::NamedGroupMembers => 2,
         }
     }
@@ -244,6 +247,9 @@ impl CommandKind {
             Self::CreateToken { .. }
             | Self::RevokeToken { .. }
             | Self::RevokeCertificate { .. } => Feature::AccessControl.since(),
+            Self::Signal { instance, .. } if instance.inbox_owner().is_some() => {
+                Feature::FlowWaits.since()
+            }
             Self::Signal { .. } => Feature::Signals.since(),
             Self::ClearHook { .. } => Feature::Hooks.since(),
             Self::PauseCluster { .. } | Self::Rebootstrap => Feature::ClusterPause.since(),
@@ -308,6 +314,13 @@ impl CommandKind {
                 }
             });
         }
+        if level < Feature::FlowWaits.since()
+            && let CommandKind::Report { items } = &mut self
+        {
+            for item in items {
+                downgrade_flow_wait(&mut item.result);
+            }
+        }
         if level < Feature::IdsAreScoped.since()
             && let CommandKind::Report { items } = &mut self
         {
@@ -359,6 +372,19 @@ fn signals_unsupported() -> ActionResult {
         physical_id: None,
         partial_object: None,
     })
+}
+
+/// Turns a poll into an ordinary retry, and fails a wait for the stack's inbox.
+fn downgrade_flow_wait(result: &mut ActionResult) {
+    match result {
+        ActionResult::Failed(failure) if failure.class == ErrorClass::Pending => {
+            failure.class = ErrorClass::Transient;
+        }
+        ActionResult::Done(done) if done.signal_wait.is_some_and(|wait| wait.reads_inbox) => {
+            *result = signals_unsupported();
+        }
+        _ => {}
+    }
 }
 
 /// Downgrades a command to the first release's behaviour, in which a replacement creates the new

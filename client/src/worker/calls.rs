@@ -328,7 +328,12 @@ fn failure(failed: Failed, effect: Effect) -> Answer {
         true => Class::Transient,
         false => Class::Permanent,
     };
+    let effect = match effect {
+        Effect::Unknown if failed.is_pending => Effect::None,
+        effect => effect,
+    };
     Answer::Failure(proto::Failure {
+        pending: failed.is_pending,
         message: failed.message,
         class: class.into(),
         effect: effect.into(),

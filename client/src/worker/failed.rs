@@ -10,6 +10,7 @@ use std::{error::Error, fmt, io, time::Duration};
 pub struct Failed {
     pub(super) message: String,
     pub(super) is_transient: bool,
+    pub(super) is_pending: bool,
     pub(super) after: Duration,
 }
 
@@ -19,7 +20,17 @@ impl Failed {
         Self {
             message: reason.to_string(),
             is_transient: true,
+            is_pending: false,
             after: Duration::ZERO,
+        }
+    }
+
+    /// Reports that the step has had no effect, and is waiting for an external condition. The step
+    /// is called again after `interval`, without using an attempt or occupying a worker meanwhile.
+    pub fn pending(reason: impl fmt::Display, interval: Duration) -> Self {
+        Self {
+            is_pending: true,
+            ..Self::try_again(reason).after(interval)
         }
     }
 

@@ -25,6 +25,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::types::coerce_properties;
 
+/// Interval between the calls of a pending step that specifies no interval.
+const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(5);
+
 /// The outgoing messages and pending calls of one worker.
 pub struct WorkerCalls {
     outbound: mpsc::Sender<Message>,
@@ -434,6 +437,13 @@ fn decode_failure(ctx: &CallContext, failure: proto::Failure) -> Failure {
     };
     if failure.cannot_tell {
         return Failure::cannot_tell(failure.message);
+    }
+    if failure.pending && failure.effect() == failure::Effect::None {
+        let interval = match failure.retry_after_ms {
+            0 => DEFAULT_POLL_INTERVAL,
+            ms => Duration::from_millis(ms),
+        };
+        return Failure::pending(failure.message, interval);
     }
     let verdict = match (failure.effect(), failure.left) {
         (failure::Effect::None, _) => FailureEffect::NothingDone,

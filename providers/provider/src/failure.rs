@@ -87,6 +87,22 @@ impl Failure {
         Self::new(FailureClass::Permanent, FailureEffect::CannotTell, message)
     }
 
+    /// Reports that the call had no effect because an external condition is not met yet. The call
+    /// is repeated after `interval`, and does not count as an attempt.
+    pub fn pending(message: impl Into<String>, interval: Duration) -> Self {
+        Self {
+            retry_after: Some(interval),
+            ..Self::nothing_done(FailureClass::Aborted, message)
+        }
+    }
+
+    /// Returns whether this value was created by [`Self::pending`].
+    pub fn is_pending(&self) -> bool {
+        self.class == FailureClass::Aborted
+            && self.verdict == FailureEffect::NothingDone
+            && self.retry_after.is_some()
+    }
+
     /// Sets the retry delay requested by the external system, capped at one hour.
     #[must_use]
     pub fn after(mut self, wait: Option<Duration>) -> Self {

@@ -6,6 +6,7 @@ mod config;
 mod delay;
 mod deployed_server;
 mod deployment;
+pub mod flow_wait;
 mod group;
 mod internal;
 mod launch_config;
@@ -58,6 +59,7 @@ pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
         Arc::new(access_policy::AccessPolicyProvider::default()),
         Arc::new(WaitHandleProvider::default()),
         Arc::new(WaitConditionProvider::default()),
+        Arc::new(flow_wait::WaitProvider::default()),
     ]
 }
 

@@ -63,7 +63,7 @@ pub use handover::{HandoverRequest, HandoverStep};
 pub use heat::{
     ConfigProvider, DelayProvider, DeploymentProvider, LaunchConfigProvider, NestedProvider,
     NoneProvider, RandomStringProvider, ScalingPolicyProvider, TestResourceProvider, ValueProvider,
-    WaitConditionProvider, WaitHandleProvider,
+    WaitConditionProvider, WaitHandleProvider, flow_wait,
 };
 pub use hidden_modes::companion_main;
 pub use host_lock::HostLock;

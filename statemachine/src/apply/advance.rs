@@ -201,6 +201,7 @@ impl ApplyContext<'_> {
     fn remove_stack(&mut self, id: StackId) {
         self.end_action(id, StackActionResult::Complete);
         self.record_deleted_stack(id);
+        self.remove_signals(id.inbox());
         self.emit(Some(id), EventKind::Deleted, Message::StackDeleted);
         self.edit_stack(id);
         let stack = self.state.stacks.remove(&id).expect("the stack exists");

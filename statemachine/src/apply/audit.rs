@@ -100,9 +100,13 @@ impl ApplyContext<'_> {
             }
             // The signal's id and body are left out: they may contain secrets.
             CommandKind::Signal { instance, .. } if self.state.has(Feature::SignalsAreAudited) => {
-                let instance = self.state.instances.get(instance)?;
-                let resource = &self.state.resource(instance.row.resource).row;
-                (SIGNAL, stack_target(&resource.stack, &resource.name))
+                if let Some(stack) = instance.inbox_owner() {
+                    (SIGNAL, stack_target(&stack, &empty))
+                } else {
+                    let instance = self.state.instances.get(instance)?;
+                    let resource = &self.state.resource(instance.row.resource).row;
+                    (SIGNAL, stack_target(&resource.stack, &resource.name))
+                }
             }
             CommandKind::Import { stack, items, .. } => {
                 let first = items.first().map_or(&empty, |item| &item.resource);

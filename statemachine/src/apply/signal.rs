@@ -1,5 +1,5 @@
-//! Stores signals, the opaque messages that external systems send to an instance. Signals are
-//! retained until the instance is removed.
+//! Stores signals, the opaque messages that external systems send to an instance or to a stack's
+//! inbox. Signals are retained until the instance or the stack is removed.
 //!
 //! All replicas must agree on the limits below, so changing a limit requires a new
 //! [`Feature`](crate::level::Feature).
@@ -27,11 +27,10 @@ impl ApplyContext<'_> {
         id: Option<Text>,
         body: Bytes,
     ) -> Outcome {
-        let Some(found) = self.state.instances.get(&instance) else {
+        let Some(name) = self.recipient_name(instance) else {
             let name = format!("with instance {instance}").into();
             return Outcome::Rejected(Rejection::ResourceNotFound { name });
         };
-        let name = &self.state.resource(found.row.resource).row.name;
         let stored = self.state.signals.get(&instance);
         let id = id.unwrap_or_else(|| stored.map_or_else(|| "1".into(), |stored| stored.next_id()));
         let (other_count, bytes) = stored.map_or((0, 0), |stored| stored.usage_excluding(&id));
@@ -47,9 +46,21 @@ impl ApplyContext<'_> {
             body,
         };
         let message = Message::SignalReceived { id: id.clone() };
-        self.emit_instance(instance, EventKind::Signalled, message);
+        match instance.inbox_owner() {
+            Some(stack) => self.emit(Some(stack), EventKind::Signalled, message),
+            None => self.emit_instance(instance, EventKind::Signalled, message),
+        }
         self.put(RowKey::Signal(instance, id), RowValue::Signal(row));
         self.wake_waiting(instance);
         Outcome::Accepted
+    }
+
+    /// Returns the name of the resource or stack that receives signals under `id`, if it exists.
+    fn recipient_name(&self, id: InstanceId) -> Option<&Text> {
+        if let Some(stack) = id.inbox_owner() {
+            return Some(&self.state.stacks.get(&stack)?.row.name);
+        }
+        let instance = self.state.instances.get(&id)?;
+        Some(&self.state.resource(instance.row.resource).row.name)
     }
 }

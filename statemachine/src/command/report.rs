@@ -58,6 +58,8 @@ pub struct ReportedObject {
 pub struct SignalWait {
     /// Maximum wait, in milliseconds. If `None`, only the stack's timeout applies.
     pub timeout_ms: Option<u64>,
+    /// Whether signals in the stack's inbox also resume the action.
+    pub reads_inbox: bool,
 }
 
 /// The category of a provider error, which determines the number of retries.
@@ -71,6 +73,8 @@ pub enum ErrorClass {
     Permanent,
     /// The object's name is already in use.
     Conflict,
+    /// The action is polling for an external condition. Never counts as an attempt.
+    Pending,
 }
 
 /// An action failure reported by the provider.

@@ -460,10 +460,7 @@ impl ApplyContext<'_> {
         }
         self.clear_retry_state(crate::id::RetrySubject::Instance(id));
         self.end_signal_wait(id);
-        if let Some(signals) = self.state.signals.remove(&id) {
-            let ids = signals.into_ids();
-            ids.for_each(|signal| self.remove(RowKey::Signal(id, signal)));
-        }
+        self.remove_signals(id);
         self.clear_slot_of_instance(id);
         self.count_unwanted(id, false);
         self.finish_deletion_step(id);

@@ -19,6 +19,9 @@ use crate::state::{RetryState, State};
 /// change to see the failure.
 const FAILED_BASE_MS: u64 = 30_000;
 
+/// Shortest interval between polls, in milliseconds. Every poll writes two log entries.
+const MIN_POLL_INTERVAL_MS: u64 = 100;
+
 /// A failed attempt to record in the retry state.
 pub(crate) struct FailedAttempt {
     pub(crate) class: ErrorClass,
@@ -43,6 +46,10 @@ impl ApplyContext<'_> {
     /// Records a failed attempt and schedules the retry. Returns `true` if the subject is now
     /// marked as failed.
     pub(crate) fn count_failure(&mut self, subject: RetrySubject, failure: FailedAttempt) -> bool {
+        if failure.class == ErrorClass::Pending {
+            self.schedule_poll(subject, failure);
+            return false;
+        }
         let before = self.retry_state_of(subject);
         let keeps_retrying = self.state.has(Feature::RetryAfterFailure);
         let failed_before = keeps_retrying && before.is_some_and(|retry_state| retry_state.failed);
@@ -94,6 +101,32 @@ impl ApplyContext<'_> {
             self.on_resource_failed(id);
         }
         failed
+    }
+
+    /// Schedules the next call of a pending action. The attempt count is reset, so that occasional
+    /// errors during days of polling do not add up to a failure.
+    fn schedule_poll(&mut self, subject: RetrySubject, poll: FailedAttempt) {
+        let wait_ms = poll.retry_after_ms.unwrap_or(0).max(MIN_POLL_INTERVAL_MS);
+        let row = RetryRow {
+            attempts: 0,
+            class: poll.class,
+            not_before_ms: self.stamp.state_ms.saturating_add(wait_ms),
+            failed: false,
+            holder: None,
+            message: self.encode(EventKind::Failed, &poll.message).into(),
+        };
+        // An event for every poll would displace the stack's history.
+        if self
+            .retry_state_of(subject)
+            .is_none_or(|before| before.attempts > 0)
+        {
+            let kind = EventKind::Retrying;
+            match subject {
+                RetrySubject::Resource(id) => self.emit_resource(id, kind, poll.message),
+                RetrySubject::Instance(id) => self.emit_instance(id, kind, poll.message),
+            }
+        }
+        self.set_retry_state(subject, row);
     }
 
     /// Makes a resource wait for the deletion of `holder`, an obsolete instance that is using its
@@ -251,6 +284,7 @@ fn attempt_limit(settings: &Settings, class: ErrorClass) -> u32 {
         ErrorClass::Quota => settings.quota_attempts,
         ErrorClass::Permanent => settings.permanent_attempts,
         ErrorClass::Conflict => settings.conflict_attempts,
+        ErrorClass::Pending => u32::MAX,
     }
 }
 

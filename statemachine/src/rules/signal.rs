@@ -12,7 +12,7 @@ use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
-use crate::row::{Action, AssignmentRow, SignalWaitRow};
+use crate::row::{Action, AssignmentRow, RowKey, SignalWaitRow};
 use crate::rules::Readiness;
 use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
@@ -70,6 +70,14 @@ pub(crate) fn signal_readiness(state: &State, id: ResourceId) -> Option<Readines
 }
 
 impl ApplyContext<'_> {
+    /// Removes the signals that an instance or an inbox has received.
+    pub(crate) fn remove_signals(&mut self, id: InstanceId) {
+        if let Some(signals) = self.state.signals.remove(&id) {
+            let ids = signals.into_ids();
+            ids.for_each(|signal| self.remove(RowKey::Signal(id, signal)));
+        }
+    }
+
     /// Re-evaluates the resources that are waiting for signals sent to `source`.
     pub(crate) fn wake_waiting(&mut self, source: InstanceId) {
         let all = (source, InstanceId(0))..=(source, InstanceId(u64::MAX));
@@ -114,7 +122,7 @@ impl ApplyContext<'_> {
         let timed_out = ongoing.is_some() && until_ms.is_some_and(|end| assignment.since_ms >= end);
         let awaits = SignalWaitRow {
             fingerprint,
-            sources: self.signal_sources(id, assignment.definition),
+            sources: self.signal_sources(id, assignment.definition, requested.reads_inbox),
             // The action that starts a wait does not process any signals.
             processed_through: before.as_ref().map_or(0, |_| assignment.token.0),
             until_ms,
@@ -162,9 +170,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instances whose signals can end the wait: the instance itself, and any instance
-    /// that its definition references by id.
-    fn signal_sources(&self, id: InstanceId, definition: Digest) -> Box<[InstanceId]> {
+    /// Returns the instances whose signals can end the wait: the instance itself, any instance
+    /// that its definition references by id, and optionally the stack's inbox.
+    fn signal_sources(
+        &self,
+        id: InstanceId,
+        definition: Digest,
+        reads_inbox: bool,
+    ) -> Box<[InstanceId]> {
         let resource = self.state.resource(self.state.instance(id).row.resource);
         let names = &self.state.stack(resource.row.stack).names;
         let references = &self.state.catalogue.definition(definition).references;
@@ -176,6 +189,7 @@ impl ApplyContext<'_> {
             self.state.resource(*other).current
         });
         let mut sources: Vec<InstanceId> = others.chain([id]).collect();
+        sources.extend(reads_inbox.then(|| resource.row.stack.inbox()));
         sources.sort();
         sources.dedup();
         sources.into()

@@ -301,6 +301,13 @@ impl StateMachine {
             .min()
     }
 
+    /// Returns the instances that are waiting for a signal or a timeout.
+    pub fn waiting_instances(&self) -> impl Iterator<Item = InstanceId> {
+        // Every waiting instance is one of its own signal sources.
+        let waiters = self.state.signal_waiters.iter();
+        waiters.filter_map(|(source, waiter)| (source == waiter).then_some(*waiter))
+    }
+
     /// Returns when the leader must next propose `FireDeadlines`, in milliseconds on the state
     /// machine's clock.
     pub fn deadline_due_ms(&self) -> Option<u64> {

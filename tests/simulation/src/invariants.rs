@@ -130,6 +130,9 @@ fn check_references(rows: &Rows, model: &ReferenceModel) -> Result<(), Violation
                         && matches!(value, RowValue::Attribute(a) if a.digest == o.digest)
                 })
             }),
+            RowKey::Signal(id, _) if id.inbox_owner().is_some() => {
+                model.stacks.keys().any(|stack| stack.inbox() == *id)
+            }
             RowKey::Private(id)
             | RowKey::Properties(id)
             | RowKey::Signal(id, _)

@@ -39,4 +39,5 @@ mod service;
 mod steps;
 mod traces;
 mod viewer;
+mod waits;
 mod workers;

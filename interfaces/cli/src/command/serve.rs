@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anneal_node::access::oidc;
 use anneal_node::backup::BackupSchedule;
+use anneal_node::dispatch::test_clock;
 use anneal_node::lease::table::LeaseSettings;
 use anneal_node::member::{Config, KeySource, Member, TlsFiles};
 use anneal_node::replica::{LogLimits, ReplicaConfig};
@@ -128,6 +129,10 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration_or_never)]
     raise_level_after: DurationOrNever,
 
+    /// For tests only: whenever this file appears, skip the number of milliseconds that it contains
+    #[arg(long, value_name = "FILE", hide = true, conflicts_with_all = ["join", "advertise", "insecure"])]
+    test_clock: Option<PathBuf>,
+
     #[command(flatten)]
     backup: BackupArgs,
 
@@ -207,6 +212,7 @@ impl Serve {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         log::init_for_serve();
         memory::enable_background_purging();
+        let clock_file = self.test_clock.clone();
         #[cfg(feature = "failpoints")]
         let _armed = anneal_node::failpoint::arm();
         #[cfg(feature = "openstack")]
@@ -238,6 +244,7 @@ impl Serve {
         }
         tokio::select! {
             () = interrupts.next() => {}
+            never = test_clock::serve(member.replica(), clock_file.as_deref()) => match never {},
             never = memory::log_usage() => match never {},
             never = hang_ups.on_each(|| member.reload()) => match never {},
             reason = member.failed() => return Err(match member.is_left_out() {

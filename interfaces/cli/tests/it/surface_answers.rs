@@ -74,6 +74,7 @@ const COMMAND_LINES: &[&str] = &[
     "stack pause quiet --wait",
     "stack resume web --wait",
     "stack cancel web",
+    "stack signal web approved --data true",
     "stack rollback web --to 2",
     "stack rollback web --to 2 --preview",
     "resource show web page",

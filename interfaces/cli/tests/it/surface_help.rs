@@ -41,7 +41,7 @@ fn all_expected_subcommands_exist() {
         (
             Some("stack"),
             "create update patch preview import adopt export delete abandon check approve list show resources outputs events history watch \
-             graph explain pause resume suspend cancel rollback snapshot",
+             graph explain pause resume suspend cancel signal rollback snapshot",
         ),
         (Some("heat"), "import export"),
         (

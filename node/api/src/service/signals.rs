@@ -48,7 +48,7 @@ const ID_CHARACTERS: usize = 255;
 /// `cfn-signal`.
 const ID_KEYS: [&str; 2] = ["id", "UniqueId"];
 
-/// The resource instance that receives a signal.
+/// The resource instance or stack inbox that receives a signal.
 struct SignalTarget {
     stack: StackId,
     revision: Revision,
@@ -67,6 +67,16 @@ impl SignalTarget {
             resource: resource.name.clone(),
             instance,
             type_name: state.definition(row.definition)?.0.clone(),
+        })
+    }
+
+    fn for_inbox(state: &StateMachine, stack: StackId) -> Option<Self> {
+        Some(Self {
+            stack,
+            revision: state.stack(stack)?.row.revision,
+            resource: "".into(),
+            instance: stack.inbox(),
+            type_name: "".into(),
         })
     }
 
@@ -261,7 +271,8 @@ impl Api {
             &message.name,
         )?;
         let schema = self.registry.schema(&found.type_name);
-        if schema.is_some_and(|schema| !schema.takes_signals) {
+        let is_inbox = found.instance.inbox_owner().is_some();
+        if !is_inbox && schema.is_some_and(|schema| !schema.takes_signals) {
             let (name, type_name) = (&found.resource, &found.type_name);
             return Err(status(
                 Code::FailedPrecondition,
@@ -342,6 +353,9 @@ impl Api {
         let namespace = namespace(given_namespace).map_err(to_status)?;
         let found = self.replica.read(|state| {
             let stack = state.stack_named(namespace, stack)?;
+            if name.is_empty() {
+                return Some(Some(SignalTarget::for_inbox(state, stack)));
+            }
             let resource = state
                 .resource_named(stack, name)
                 .and_then(|id| state.resource(id));

@@ -22,6 +22,8 @@ pub mod round_robin;
 pub mod scheduler;
 pub mod select;
 mod small_stacks;
+pub mod test_clock;
+mod wall_deadlines;
 mod window;
 
 pub use self::history::HistoryLimits;
@@ -128,6 +130,8 @@ impl Dispatch {
         tasks.spawn(run_logged("queues", advance::advance_queues(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());
         tasks.spawn(run_logged("deadlines", advance::fire_deadlines(r, l)));
+        let (r, l) = (replica.clone(), leadership.clone());
+        tasks.spawn(run_logged("wall deadlines", wall_deadlines::run(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());
         tasks.spawn(run_logged("requests", advance::expire_requests(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());

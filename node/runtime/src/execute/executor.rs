@@ -34,6 +34,7 @@ use super::request::{PreparedAction, ProviderEnv, ProviderRequest};
 use super::traced::TracedAction;
 use super::{cascade, handover, outcome, servers, takeover};
 use crate::lease::Engine;
+use crate::lease::clock::BootTimeExt;
 
 /// State shared by all actions running on this engine.
 pub(super) struct Executor {
@@ -381,9 +382,12 @@ impl Executor {
         cancel: CancellationToken,
         call_progress: Option<Arc<CallProgress>>,
     ) -> anneal_provider::CallContext {
-        let not_after = self
-            .engine
-            .to_boot_time(request.snapshot.assignment.not_after_ms);
+        let assignment = &request.snapshot.assignment;
+        // If a test has skipped time, the conversion is too late until the next heartbeat.
+        let timeout_ms = assignment.not_after_ms.saturating_sub(assignment.since_ms);
+        let latest = BootTime::now().plus_ms(timeout_ms);
+        let not_after = self.engine.to_boot_time(assignment.not_after_ms);
+        let not_after = not_after.map(|time| time.min(latest));
         // Without a lease, the deadline cannot be converted to local time. Use a deadline in the
         // past, which prevents the call.
         let not_after = not_after.unwrap_or(BootTime { boot_ms: 0 });

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use anneal_provider::{
-    Applied, Failure, FailureClass, FailureEffect, ObjectState, Observed, TypeSchema,
+    Applied, Failure, FailureClass, FailureEffect, ObjectState, Observed, TypeSchema, flow_wait,
 };
 use anneal_resource::{
     secrets::{Secrets, contains_secret, masked},
@@ -50,6 +50,7 @@ pub(crate) fn from_apply(
             ActionResult::Done(ReportedObject {
                 signal_wait: Some(SignalWait {
                     timeout_ms: longest.map(millis),
+                    reads_inbox: flow_wait::reads_inbox(&schema.name, &object.private),
                 }),
                 ..reported_object(schema, object, Some(used), &secrets)
             })
@@ -227,13 +228,14 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
     let retry_after_ms = failure
         .retry_after
         .map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
+    let is_pending = failure.is_pending();
     let (before_effect, left) = match failure.verdict {
         // Only `Failed` can carry a retry delay, so use it even though the outcome is unknown.
         FailureEffect::Unknown if retry_after_ms.is_some() => (false, None),
         FailureEffect::Unknown | FailureEffect::CannotTell => {
             return indeterminate(failure.message, None);
         }
-        FailureEffect::NothingDone if failure.class == FailureClass::Aborted => {
+        FailureEffect::NothingDone if failure.class == FailureClass::Aborted && !is_pending => {
             return declined(failure.message);
         }
         FailureEffect::NothingDone => (true, None),
@@ -241,6 +243,7 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
     };
     ActionResult::Failed(Failed {
         class: match failure.class {
+            _ if is_pending => ErrorClass::Pending,
             FailureClass::Transient | FailureClass::Aborted => ErrorClass::Transient,
             FailureClass::Quota => ErrorClass::Quota,
             FailureClass::Permanent => ErrorClass::Permanent,

@@ -347,6 +347,7 @@ pub(super) fn error_class(class: ErrorClass) -> i32 {
         ErrorClass::Quota => proto::ErrorClass::Quota,
         ErrorClass::Permanent => proto::ErrorClass::Permanent,
         ErrorClass::Conflict => proto::ErrorClass::Conflict,
+        ErrorClass::Pending => proto::ErrorClass::Pending,
     };
     class.into()
 }
@@ -359,6 +360,7 @@ pub(super) fn read_error_class(value: i32) -> Result<ErrorClass, DecodeError> {
             proto::ErrorClass::Quota => ErrorClass::Quota,
             proto::ErrorClass::Permanent => ErrorClass::Permanent,
             proto::ErrorClass::Conflict => ErrorClass::Conflict,
+            proto::ErrorClass::Pending => ErrorClass::Pending,
         },
     )
 }

@@ -229,6 +229,7 @@ fn reported_object(done: &ReportedObject) -> proto::Done {
         remark: parts::optional_text(&done.remark),
         waits: done.signal_wait.map(|waits| proto::Waits {
             longest_ms: waits.timeout_ms,
+            reads_inbox: waits.reads_inbox,
         }),
     }
 }
@@ -259,6 +260,7 @@ fn read_reported_object(done: proto::Done) -> Result<ReportedObject, DecodeError
         remark: parts::read_optional_text(done.remark),
         signal_wait: done.waits.map(|waits| SignalWait {
             timeout_ms: waits.longest_ms,
+            reads_inbox: waits.reads_inbox,
         }),
     })
 }

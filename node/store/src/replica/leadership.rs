@@ -3,6 +3,8 @@
 //! An elected member only acts as leader once it has applied an entry from its own term. At that
 //! point it has applied every committed entry and knows the last timestamp in the log.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Instant, UNIX_EPOCH};
 
 use anneal_failpoint as failpoint;
@@ -17,23 +19,38 @@ use crate::types::{LeadershipId, LogId, TypeConfig};
 ///
 /// Proposals bound to a `Leadership` fail once the period ends, even if this member is elected
 /// again.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Leadership {
     /// Unique identifier of this period of leadership.
     pub id: LeadershipId,
     /// Local time at which the leadership began.
     pub since: Instant,
     /// The state machine's clock (state time) at the last command before this member became leader,
-    /// in milliseconds.
-    base_ms: u64,
+    /// plus any skipped time, in milliseconds.
+    base_ms: Arc<AtomicU64>,
 }
+
+impl PartialEq for Leadership {
+    fn eq(&self, other: &Self) -> bool {
+        (self.id, self.since) == (other.id, other.since)
+    }
+}
+
+impl Eq for Leadership {}
 
 impl Leadership {
     /// Returns the current state time in milliseconds: the last timestamp in the log when this
     /// leadership began, plus the monotonic time elapsed since.
     pub fn state_ms(&self) -> u64 {
         let elapsed_ms = self.since.elapsed().as_millis();
-        self.base_ms + u64::try_from(elapsed_ms).expect("elapsed milliseconds fit in a u64")
+        self.base_ms.load(Ordering::Relaxed)
+            + u64::try_from(elapsed_ms).expect("elapsed milliseconds fit in a u64")
+    }
+
+    /// Moves the state time forward. For tests only: a jump also shortens the grace periods that
+    /// protect against late effects of lost calls.
+    pub fn skip_ms(&self, ms: u64) {
+        self.base_ms.fetch_add(ms, Ordering::Relaxed);
     }
 
     /// Returns the timestamp for a command proposed now.
@@ -86,7 +103,7 @@ impl LeadershipView {
 /// waits to apply its first entry.
 pub(super) async fn track(
     raft: RaftHandle,
-    shared: std::sync::Arc<SharedState>,
+    shared: Arc<SharedState>,
     roster: Roster,
     view: watch::Sender<LeadershipView>,
 ) {
@@ -163,7 +180,7 @@ impl ObservedLeader {
                     LeadershipView::Leading(Leadership {
                         id,
                         since: Instant::now(),
-                        base_ms,
+                        base_ms: Arc::new(base_ms.into()),
                     })
                 }
             },

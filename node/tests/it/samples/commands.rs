@@ -131,6 +131,12 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
             },
         ),
         (
+            "report_flow_waits",
+            CommandKind::Report {
+                items: flow_wait_reports(),
+            },
+        ),
+        (
             "report_waiting",
             CommandKind::Report {
                 items: vec![waiting_report()],
@@ -550,12 +556,28 @@ fn waiting_report() -> ReportItem {
     ReportItem {
         result: ActionResult::Done(ReportedObject {
             signal_wait: Some(SignalWait {
+                reads_inbox: false,
                 timeout_ms: Some(3_600_000),
             }),
             ..ReportedObject::default()
         }),
         ..report_with_remark()
     }
+}
+
+fn flow_wait_reports() -> Vec<ReportItem> {
+    let mut items = vec![waiting_report(), tainted_report()];
+    for item in &mut items {
+        match &mut item.result {
+            ActionResult::Done(ReportedObject {
+                signal_wait: Some(wait),
+                ..
+            }) => wait.reads_inbox = true,
+            ActionResult::Failed(failure) => failure.class = ErrorClass::Pending,
+            other => panic!("unexpected sample {other:?}"),
+        }
+    }
+    items
 }
 
 fn tainted_report() -> ReportItem {

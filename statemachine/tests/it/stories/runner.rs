@@ -463,8 +463,9 @@ impl ScenarioRunner {
                 ActionResult::Done(done)
             }
             // `waits ID` waits for a signal. `waits ID 5s` adds a timeout.
-            "waits" => ActionResult::Done(ReportedObject {
+            kind @ ("waits" | "waits_for_inbox") => ActionResult::Done(ReportedObject {
                 signal_wait: Some(SignalWait {
+                    reads_inbox: kind == "waits_for_inbox",
                     timeout_ms: words.get(2).map(|time| milliseconds(time)),
                 }),
                 ..self.reported_object(view, id)
@@ -524,6 +525,7 @@ impl ScenarioRunner {
                 ActionResult::Probed(ProbeResult::Differs(self.reported_object(view, id)))
             }
             "transient" => failure(ErrorClass::Transient, true, false),
+            "pending" => failure(ErrorClass::Pending, true, false),
             "permanent" => failure(ErrorClass::Permanent, true, false),
             "half_way" => match failure(ErrorClass::Permanent, false, true) {
                 ActionResult::Failed(failure) => ActionResult::Failed(Failure {
@@ -631,14 +633,16 @@ impl ScenarioRunner {
         })
     }
 
-    /// Sends a signal to the resource's current instance.
+    /// Sends a signal to the resource's current instance, or to the stack's `@inbox`.
     fn signal(&mut self, name: &str, id: Option<&str>) -> Vec<String> {
         let request = self.request();
-        let resource = self.machine.resource(self.resource(name));
-        let current = resource.expect("the resource should exist").current;
-        let instance = current
-            .expect("the resource should have a current instance")
-            .id;
+        let instance = if name == "@inbox" {
+            self.stack().inbox()
+        } else {
+            let resource = self.machine.resource(self.resource(name));
+            let current = resource.expect("the resource should exist").current;
+            current.expect("the resource should have an instance").id
+        };
         self.apply(CommandKind::Signal {
             request,
             instance,

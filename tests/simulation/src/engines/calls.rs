@@ -394,6 +394,7 @@ pub fn signal_wait_result(
     };
     let wait = |longest_ms| {
         let waits = Some(SignalWait {
+            reads_inbox: false,
             timeout_ms: longest_ms,
         });
         ActionResult::Done(ReportedObject {

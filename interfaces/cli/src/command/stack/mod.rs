@@ -80,6 +80,8 @@ pub(crate) enum Stack {
     Suspend(verb::StackActionArgs),
     /// Cancel the change in progress, and pause or roll back the stack
     Cancel(verb::Cancel),
+    /// Send a named signal to a flow
+    Signal(verb::Signal),
     /// Roll back to the last settled revision or a given revision
     Rollback(rollback::Rollback),
     /// Manage snapshots of a stack's template and inputs
@@ -147,6 +149,7 @@ impl Stack {
             Self::Pause(pause) => pause.limit.timeout,
             Self::Resume(resume) => resume.limit.timeout,
             Self::Cancel(cancel) => cancel.limit.timeout,
+            Self::Signal(signal) => signal.limit.timeout,
             Self::Rollback(rollback) => rollback.limit.timeout,
         }
     }
@@ -191,6 +194,7 @@ impl Stack {
             Self::Pause(pause) => pause.pause(ctx).await,
             Self::Resume(resume) => resume.resume(ctx).await,
             Self::Cancel(cancel) => cancel.run(ctx).await,
+            Self::Signal(signal) => signal.run(ctx).await,
             Self::Rollback(rollback) => rollback.run(ctx).await,
         }
     }

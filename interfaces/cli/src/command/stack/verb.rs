@@ -122,6 +122,45 @@ impl StackActionArgs {
     }
 }
 
+/// Arguments of `anneal stack signal`.
+#[derive(Debug, Args)]
+pub(crate) struct Signal {
+    #[command(flatten)]
+    target: StackArgs,
+
+    /// Signal name. The signal is stored until the flow waits for this name
+    #[arg(value_name = "SIGNAL", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    signal: String,
+
+    /// Signal payload, which can be any JSON value
+    #[arg(long, value_name = "JSON", default_value = "null", value_parser = str::parse::<serde_json::Value>)]
+    data: serde_json::Value,
+
+    #[command(flatten)]
+    wait: WaitArgs,
+
+    #[command(flatten)]
+    pub(crate) limit: RequestTimeout,
+}
+
+impl Signal {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        StackOperation {
+            target: &self.target,
+            wait: &self.wait,
+            verb: "signalled",
+            goal: converged,
+            deletes: false,
+        }
+        .run(ctx, async |client, request, stack| {
+            client
+                .signal_stack(request, stack, &self.signal, &self.data)
+                .await
+        })
+        .await
+    }
+}
+
 /// Arguments of `anneal stack cancel`.
 #[derive(Debug, Args)]
 pub(crate) struct Cancel {

@@ -1,0 +1,216 @@
+//! Durable waits, and handles to flows that another process may have started.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anneal_proto::v1;
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use crate::{
+    client::Client,
+    error::Error,
+    name::{Read, RequestId, ResourceName, StackName},
+    watch::{From, Watch, WatchItem},
+};
+
+/// A template resource that sleeps or waits for a signal. A wait occupies no worker, and keeps its
+/// deadline across restarts. The `result` attribute holds the signal's payload.
+///
+/// ```
+/// # use {anneal_client::Wait, serde_json::json, std::time::Duration};
+/// let resources = json!({
+///     "approval": Wait::signal("approved").timeout(Duration::from_secs(86_400)),
+///     "shipment": {"type": "shop::Ship", "depends_on": "approval"},
+/// });
+/// ```
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(tag = "type", rename = "Anneal::Wait")]
+#[must_use]
+pub struct Wait {
+    properties: Map<String, Value>,
+    depends_on: Vec<String>,
+}
+
+impl Wait {
+    /// Sleeps for `duration`.
+    pub fn sleep(duration: Duration) -> Self {
+        Self::new().timeout(duration)
+    }
+
+    /// Sleeps until `deadline`.
+    pub fn until(deadline: SystemTime) -> Self {
+        let since_epoch = deadline.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self::new().with("until", since_epoch.as_secs_f64())
+    }
+
+    /// Waits for a signal from [`FlowHandle::signal`], which may arrive before the wait starts.
+    pub fn signal(name: &str) -> Self {
+        Self::new().with("signal", name)
+    }
+
+    /// Fails the wait if no signal arrives within `timeout`.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        self.with("seconds", timeout.as_secs_f64())
+    }
+
+    /// Completes with `default`, a template expression, instead of failing on a timeout.
+    pub fn or(self, default: impl Into<Value>) -> Self {
+        self.with("optional", true).with("default", default)
+    }
+
+    /// Starts the wait once `resource` is complete.
+    pub fn after(mut self, resource: &str) -> Self {
+        self.depends_on.push(resource.to_owned());
+        self
+    }
+
+    /// Starts after `wait`, an earlier wait for the same signal name, and receives the next signal.
+    pub fn following(self, wait: &str) -> Self {
+        self.with("cursor", json!({"get_attr": [wait, "cursor"]}))
+    }
+
+    fn new() -> Self {
+        Self {
+            properties: Map::new(),
+            depends_on: Vec::new(),
+        }
+    }
+
+    fn with(mut self, property: &str, value: impl Into<Value>) -> Self {
+        self.properties.insert(property.to_owned(), value.into());
+        self
+    }
+}
+
+impl Client {
+    /// Returns a handle to an existing flow, or to any other stack.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
+    pub async fn attach(&self, stack: StackName) -> Result<FlowHandle, Error> {
+        self.show_stack(&stack, Read::default()).await?;
+        Ok(FlowHandle {
+            client: self.clone(),
+            stack,
+        })
+    }
+
+    /// Queues a named signal for the stack's [`Wait`] resources.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack does not exist, or if the payload exceeds 1 MiB.
+    pub async fn signal_stack(
+        &self,
+        request_id: &RequestId,
+        stack: &StackName,
+        name: &str,
+        payload: &Value,
+    ) -> Result<v1::ChangeReply, Error> {
+        let inbox = ResourceName::new(stack.clone(), "");
+        let body = json!({"signal": name, "payload": payload}).to_string();
+        self.signal_resource(request_id, &inbox, "", &body).await
+    }
+}
+
+/// The way in which a flow ended.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum FlowOutcome {
+    /// All steps are complete. The stack's `outputs` hold the results.
+    Completed(Box<v1::Stack>),
+    /// A step failed. The stack's `reason` has the details.
+    Failed(Box<v1::Stack>),
+    /// The flow was rolled back, after a failure or by [`FlowHandle::cancel`].
+    Undone,
+    /// The flow was paused, and continues after [`Client::resume`].
+    Paused,
+    /// The flow was deleted.
+    Deleted,
+}
+
+impl FlowOutcome {
+    fn of(stack: Box<v1::Stack>) -> Option<Self> {
+        Some(match stack.status.as_str() {
+            "converged" if stack.action == "rollback" => Self::Undone,
+            "converged" => Self::Completed(stack),
+            "failed" => Self::Failed(stack),
+            "deleting" if stack.stuck => Self::Failed(stack),
+            "paused" => Self::Paused,
+            "deleted" => Self::Deleted,
+            _ => return None,
+        })
+    }
+}
+
+/// A handle to a flow. Created by [`Client::attach`].
+#[derive(Debug, Clone)]
+pub struct FlowHandle {
+    client: Client,
+    stack: StackName,
+}
+
+impl FlowHandle {
+    /// Returns the flow's current status and outputs.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::NotFound`] if the flow has been deleted.
+    pub async fn status(&self) -> Result<v1::Stack, Error> {
+        self.client.show_stack(&self.stack, Read::default()).await
+    }
+
+    /// Waits until the flow ends, retrying while the cluster is unavailable. Dropping the future,
+    /// for example in `tokio::time::timeout`, does not affect the flow.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the cluster rejects the watch.
+    pub async fn wait(&self) -> Result<FlowOutcome, Error> {
+        let mut watch = Watch::new(self.client.clone(), self.stack.clone(), From::Now, true);
+        loop {
+            match watch.next().await {
+                Ok(Some(WatchItem::Stack { stack, .. })) => {
+                    if let Some(outcome) = FlowOutcome::of(stack) {
+                        return Ok(outcome);
+                    }
+                }
+                Ok(None) | Err(Error::NotFound(_)) => return Ok(FlowOutcome::Deleted),
+                Ok(Some(_)) | Err(Error::Unavailable(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Stops the flow, and starts to undo the steps of the unfinished run. Returns `false` if the
+    /// run has already completed or been undone.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the flow has been deleted, or is changed concurrently.
+    pub async fn cancel(&self) -> Result<bool, Error> {
+        let stack = self.status().await?;
+        if stack.settled_revision == stack.revision || stack.action == "rollback" {
+            return Ok(false);
+        }
+        let (to, base) = (Some(stack.settled_revision), Some(stack.revision));
+        self.client
+            .rollback(&RequestId::fresh(), &self.stack, to, base)
+            .await?;
+        Ok(true)
+    }
+
+    /// Sends a signal, which is stored until the flow waits for it.
+    ///
+    /// # Errors
+    ///
+    /// Returns any error from [`Client::signal_stack`].
+    pub async fn signal(&self, name: &str, payload: impl Into<Value>) -> Result<(), Error> {
+        let (request, payload) = (RequestId::fresh(), payload.into());
+        self.client
+            .signal_stack(&request, &self.stack, name, &payload)
+            .await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! Ends `Anneal::Wait` resources at their wall-clock deadline.
+//!
+//! Timeouts are scheduled in state time, which stands still while the cluster is down or the
+//! leader's machine is suspended. A wait that spans such a gap would end late, so this task sends
+//! the wait a signal at the original deadline.
+
+use std::time::Duration;
+
+use anneal_provider::flow_wait;
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::{CommandKind, Stamp};
+use anneal_statemachine::id::{InstanceId, RequestId};
+use anneal_store::replica::{Leadership, ProposeError, Replica};
+use futures_util::future::try_join_all;
+use serde_json::json;
+
+/// Interval between checks. A check without a due wait only compares the two clocks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Lag of the state time that is not worth a correction, in milliseconds.
+const TOLERATED_LAG_MS: u64 = 500;
+/// Maximum number of concurrent proposals. Many waits can be due after a long outage.
+const MAX_CONCURRENT_SIGNALS: usize = 256;
+
+pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), ProposeError> {
+    let mut scanned_offset_ms: Option<u64> = None;
+    let mut delayed = Vec::new();
+    loop {
+        let now = leadership.stamp();
+        let offset_ms = now.wall_ms.saturating_sub(now.state_ms);
+        if scanned_offset_ms.is_none_or(|before| before.abs_diff(offset_ms) > TOLERATED_LAG_MS) {
+            scanned_offset_ms = Some(offset_ms);
+            delayed = delayed_waits(&replica, now);
+        }
+        let count = delayed.partition_point(|(deadline_ms, _)| *deadline_ms <= now.wall_ms);
+        let mut due: Vec<_> = delayed.drain(..count).collect();
+        due.retain(|(_, id)| {
+            replica
+                .read(|machine| scheduled_end_ms(machine, *id))
+                .is_some()
+        });
+        for batch in due.chunks(MAX_CONCURRENT_SIGNALS) {
+            let mut proposals = Vec::new();
+            for &(deadline_ms, instance) in batch {
+                let signal = deadline_signal(instance, deadline_ms);
+                proposals.push(replica.propose_until_applied(&leadership, signal));
+            }
+            try_join_all(proposals).await?;
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Returns the waits that are scheduled to end after their deadline, ordered by that deadline.
+fn delayed_waits(replica: &Replica, now: Stamp) -> Vec<(u64, InstanceId)> {
+    let scheduled: Vec<_> = replica.read(|machine| {
+        let waiting = machine.waiting_instances();
+        waiting
+            .filter_map(|id| Some((id, scheduled_end_ms(machine, id)?)))
+            .collect()
+    });
+    let reader = replica.rows();
+    let if_delayed = |(id, end_ms): (InstanceId, u64)| {
+        let deadline_ms = flow_wait::deadline_ms(&reader.newest().private(id).ok()??)?;
+        let wall_end_ms = now
+            .wall_ms
+            .saturating_add(end_ms.checked_sub(now.state_ms)?);
+        (wall_end_ms.saturating_sub(deadline_ms) > TOLERATED_LAG_MS).then_some((deadline_ms, id))
+    };
+    let mut delayed: Vec<_> = scheduled.into_iter().filter_map(if_delayed).collect();
+    delayed.sort_unstable();
+    delayed
+}
+
+/// Returns the state time at which an unfinished `Anneal::Wait` times out.
+fn scheduled_end_ms(machine: &StateMachine, id: InstanceId) -> Option<u64> {
+    let row = machine.instance(id)?.row;
+    let is_wait = machine.definition(row.definition)?.0.as_ref() == flow_wait::TYPE;
+    row.signal_wait.as_ref()?.until_ms.filter(|_| is_wait)
+}
+
+fn deadline_signal(instance: InstanceId, deadline_ms: u64) -> CommandKind {
+    let body = json!({ flow_wait::DEADLINE_FIELD: deadline_ms });
+    CommandKind::Signal {
+        request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+        instance,
+        id: Some("deadline".into()),
+        body: body.to_string().into(),
+    }
+}

@@ -1,0 +1,296 @@
+//! `Anneal::Wait`: sleeps, or waits for a named signal, without occupying an engine.
+//!
+//! Signals come from the stack's inbox, as `{"signal": NAME, "payload": VALUE}`. The inbox keeps
+//! every signal, so a wait stores a cursor: the number of the last signal that was consumed.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::internal::{InternalProvider, plan_by_digests};
+use super::{id_of, mark_internal};
+use crate::call::CallContext;
+use crate::compare::PropertyDigests;
+use crate::failure::{Failure, FailureClass};
+use crate::path::PropertyPath;
+use crate::read_values::{
+    boolean, from_private, number, optional_seconds, optional_text, to_private,
+};
+use crate::request::{
+    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, ReceivedSignals, Values,
+};
+use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
+
+/// The name of the resource type.
+pub const TYPE: &str = "Anneal::Wait";
+/// The field of the signal with which the leader reports that a wall-clock deadline has passed. The
+/// value is the result of [`deadline_ms`].
+pub const DEADLINE_FIELD: &str = "deadline_ms";
+
+/// Returns the deadline in a wait's private data, in milliseconds since the Unix epoch.
+pub fn deadline_ms(private: &[u8]) -> Option<u64> {
+    from_private::<WaitState>(private)?.deadline_ms
+}
+
+/// Returns whether an object waits for signals from its stack's inbox.
+pub fn reads_inbox(type_name: &str, private: &[u8]) -> bool {
+    type_name == TYPE
+        && from_private::<WaitState>(private).is_some_and(|state| state.signal.is_some())
+}
+
+pub(super) struct WaitProvider {
+    schema: TypeSchema,
+}
+
+impl Default for WaitProvider {
+    fn default() -> Self {
+        let mut schema = TypeSchema::new(
+            TYPE,
+            "Delays dependent resources until a deadline, or until the stack receives a named signal.",
+        );
+        let property = |name, kind, text| PropertySchema::new(name, &[kind], text);
+        let number = |name, text| property(name, Kind::Number, text).at_least(0.0);
+        schema.properties = vec![
+            property(
+                "signal",
+                Kind::String,
+                "The name of the signal. Omit the name to sleep.",
+            ),
+            number(
+                "seconds",
+                "The duration of the sleep, or the signal's timeout.",
+            ),
+            number("until", "The deadline, in seconds since the Unix epoch."),
+            property(
+                "optional",
+                Kind::Boolean,
+                "Whether to continue if the signal times out.",
+            )
+            .default(false),
+            property(
+                "default",
+                Kind::Any,
+                "The result if an optional signal times out.",
+            ),
+            property(
+                "after",
+                Kind::Any,
+                "A value to wait for first. A change restarts the wait.",
+            ),
+            number(
+                "cursor",
+                "The `cursor` of the previous wait for the same signal.",
+            ),
+        ];
+        schema.attributes = vec![
+            AttributeSchema::new(
+                "result",
+                Kind::Any,
+                "The signal's payload or `default`. For a sleep, `after`.",
+            ),
+            AttributeSchema::new(
+                "cursor",
+                Kind::Integer,
+                "The position of the last consumed signal.",
+            ),
+        ];
+        schema.stateful = false;
+        mark_internal(&mut schema);
+        Self { schema }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum Phase {
+    Waiting,
+    Complete,
+    TimedOut,
+}
+
+#[derive(Serialize, Deserialize)]
+struct WaitState {
+    digests: PropertyDigests,
+    phase: Phase,
+    signal: Option<String>,
+    deadline_ms: Option<u64>,
+    cursor: u64,
+}
+
+impl WaitState {
+    /// Starts a wait at the Unix time `now`. Signals up to the number `consumed` are ignored.
+    fn start(properties: &Values, consumed: u64, now: Duration) -> Result<Self, Failure> {
+        let relative = optional_seconds(properties, "seconds")?;
+        let relative = relative.map(|duration| now.saturating_add(duration));
+        let deadline = relative
+            .into_iter()
+            .chain(optional_seconds(properties, "until")?)
+            .min();
+        Ok(Self {
+            digests: PropertyDigests::of(properties),
+            phase: Phase::Waiting,
+            signal: optional_text(properties, "signal")?,
+            deadline_ms: deadline.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
+            cursor: consumed.max(number(properties, "cursor", 0.0)? as u64),
+        })
+    }
+
+    /// Ends the wait with the first signal or with the deadline, whichever came first in the log.
+    /// Returns the result, which is null unless the wait is now complete.
+    fn advance(
+        &mut self,
+        properties: &Values,
+        received: ReceivedSignals<'_>,
+    ) -> Result<Value, Failure> {
+        let mut is_due = received.time_is_over;
+        for signal in received.signals {
+            let body = &signal.said;
+            if self
+                .deadline_ms
+                .is_some_and(|ms| body[DEADLINE_FIELD] == ms)
+            {
+                is_due = true;
+                break;
+            }
+            let is_awaited = self
+                .signal
+                .as_deref()
+                .is_some_and(|name| body["signal"] == name);
+            if is_awaited && signal.number > self.cursor {
+                (self.phase, self.cursor) = (Phase::Complete, signal.number);
+                return Ok(body["payload"].clone());
+            }
+        }
+        let (phase, result) = match &self.signal {
+            _ if !is_due => (Phase::Waiting, None),
+            None => (Phase::Complete, properties.get("after")),
+            Some(_) if boolean(properties, "optional", false)? => {
+                (Phase::Complete, properties.get("default"))
+            }
+            Some(_) => (Phase::TimedOut, None),
+        };
+        self.phase = phase;
+        Ok(result.cloned().unwrap_or_default())
+    }
+
+    fn into_response(
+        self,
+        physical_id: String,
+        result: Value,
+        now: Duration,
+    ) -> Result<Applied, Failure> {
+        let attributes = [
+            ("result".into(), result),
+            ("cursor".into(), self.cursor.into()),
+        ];
+        let object = ObjectState {
+            physical_id,
+            attributes: attributes.into_iter().collect(),
+            private: to_private(&self),
+            ..ObjectState::default()
+        };
+        let deadline = self.deadline_ms.map(Duration::from_millis);
+        match self.phase {
+            Phase::Complete => Ok(Applied::Done(object)),
+            Phase::Waiting => Ok(Applied::Waits {
+                made: object,
+                longest: deadline.map(|deadline| deadline.saturating_sub(now)),
+            }),
+            // Store the phase, so that a late signal cannot complete an automatic retry.
+            Phase::TimedOut => {
+                let name = self.signal.unwrap_or_default();
+                let message = format!("timed out waiting for signal {name:?}");
+                Err(Failure::left_behind(
+                    FailureClass::Permanent,
+                    object,
+                    message,
+                ))
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl InternalProvider for WaitProvider {
+    fn schemas(&self) -> &[TypeSchema] {
+        std::slice::from_ref(&self.schema)
+    }
+
+    fn validate(&self, _: &str, properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {
+        let mut diagnostics = self.schema.check(properties, unknown);
+        let ends = ["signal", "seconds", "until"];
+        if !ends.iter().any(|name| properties.contains_key(*name)) {
+            diagnostics.push(Diagnostic {
+                path: PropertyPath::property("seconds"),
+                message: "the wait would never end: set `seconds`, `until` or `signal`".to_owned(),
+            });
+        }
+        diagnostics
+    }
+
+    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+        let digests = |state: WaitState| state.digests;
+        Ok(plan_by_digests(
+            &request,
+            &self.schema,
+            OnChange::InPlace,
+            digests,
+        ))
+    }
+
+    async fn apply(
+        &self,
+        ctx: &CallContext,
+        request: ApplyRequest<'_>,
+    ) -> Result<Applied, Failure> {
+        let (prior, properties, mut received) = match request {
+            ApplyRequest::Delete { .. } => return Ok(Applied::Deleted),
+            ApplyRequest::Create { properties, .. } => (None, properties, None),
+            ApplyRequest::Update {
+                prior,
+                properties,
+                heard,
+                ..
+            } => (Some(prior), properties, heard),
+        };
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let id = id_of(ctx, prior);
+        let Some(mut state) = prior.and_then(|prior| from_private::<WaitState>(prior.private))
+        else {
+            return WaitState::start(properties, 0, now)?.into_response(id, Value::Null, now);
+        };
+        let changed = state.digests.changed(&self.schema, properties);
+        let has_changed = |name| changed.contains(&PropertyPath::property(name));
+        let restarts = match state.phase {
+            _ if has_changed("signal") || has_changed("after") => true,
+            Phase::Complete => false,
+            Phase::Waiting => ["seconds", "until", "cursor"].into_iter().any(has_changed),
+            // Only an explicit retry arrives without the received signals.
+            Phase::TimedOut => received.is_none() || !changed.is_empty(),
+        };
+        if restarts {
+            let consumed = if has_changed("signal") {
+                0
+            } else {
+                state.cursor
+            };
+            state = WaitState::start(properties, consumed, now)?;
+            received = received.map(|received| ReceivedSignals {
+                time_is_over: false,
+                ..received
+            });
+        }
+        state.digests = PropertyDigests::of(properties);
+        let result = match state.phase {
+            Phase::Waiting => state.advance(properties, received.unwrap_or_default())?,
+            Phase::Complete | Phase::TimedOut => {
+                let stored = prior.and_then(|prior| prior.attributes?.get("result"));
+                stored.cloned().unwrap_or_default()
+            }
+        };
+        state.into_response(id, result, now)
+    }
+}
