@@ -137,3 +137,15 @@ def test_child_keeps_the_member_after_its_parent_has_exited(sandbox: Sandbox) ->
         """
     run(sandbox, body)
     wait_until(lambda: sandbox.lines("journal") == ["parent", "daemon"], "the child's flow")
+
+
+def test_child_of_a_step_exits_with_its_own_status(sandbox: Sandbox) -> None:
+    body = """
+        @anneal.step
+        def status_of_child():
+            return os.waitstatus_to_exitcode(os.waitpid(fork(sys.exit, 3), 0)[1])
+        with anneal.flow("raw") as flow:
+            status = status_of_child()
+        print(flow.wait(80)[status])
+        """
+    assert run(sandbox, body) == "3\n"

@@ -78,9 +78,9 @@ def test_streams_exceed_the_limit_of_a_connection_and_are_cancelled_when_dropped
     def hold(request: bytes, context: Any) -> Iterator[bytes]:
         ended = threading.Event()
         context.add_callback(ended.set)
+        context.add_callback(cancelled.release)
         yield request
         ended.wait()
-        cancelled.release()
 
     with fake_member({EXPORT: hold}) as cluster:
         streams = []
