@@ -107,6 +107,20 @@ def test_blocking_wait_works_on_a_running_loop(*, has_awaited: bool) -> None:
     asyncio.run(main())
 
 
+def test_explicit_worker_uses_the_callers_loop() -> None:
+    def run_flow() -> None:
+        with anneal.flow("explicit", work=False) as flow:
+            echo("a")
+        flow.wait(TIMEOUT_SECONDS)
+
+    async def main() -> asyncio.AbstractEventLoop:
+        async with anneal.worker([echo]):
+            await asyncio.to_thread(run_flow)
+        return asyncio.get_running_loop()
+
+    assert [asyncio.run(main())] == loops
+
+
 def test_async_step_can_block_on_another_flow() -> None:
     with anneal.flow("parent") as flow:
         result = run_child_flow()
@@ -157,7 +171,7 @@ def test_cancelling_the_flow_cancels_the_task() -> None:
     with anneal.flow("cancelled"):
         hang()
     wait_until(lambda: keys, "the step to start")
-    anneal.attach("cancelled").cancel()
+    anneal.attach("cancelled").cancel(timeout=TIMEOUT_SECONDS)
     wait_until(lambda: cancelled, "the cancellation")
     assert len(keys) == 1
 

@@ -65,6 +65,11 @@ def test_cached_failure_applies_only_to_its_definition(*, is_redefined: bool) ->
     assert execute(executor, action=CREATE, key="second").HasField("made") == is_redefined
 
 
+def test_lost_call_that_is_pending_is_not_reported_as_absent() -> None:
+    step = run_cell("@anneal.step\ndef cell(): raise anneal.Pending('not yet')")
+    assert execute(Executor(None, lambda _: step), action=READ, lost=CREATE, key="lost").failure.pending
+
+
 def test_flows_leave_no_loggers_and_a_bounded_number_of_errors(caplog: pytest.LogCaptureFixture) -> None:
     step = run_cell("@anneal.step\ndef cell(ctx): ctx.log('working'); raise ValueError")
     executor = Executor(None, lambda _: step)
@@ -89,10 +94,11 @@ def test_outcome_cache_is_limited_in_bytes() -> None:
 @pytest.mark.usefixtures("anneal_member")
 def test_closed_worker_leaves_no_threads() -> None:
     step = run_cell("@anneal.step\ndef cell(): return 1")
+    existing = set(threading.enumerate())
     worker = anneal.resume()
     run_flow("before", step)
     worker.shutdown()
-    wait_until(lambda: not any(thread.name in ("anneal-step", "anneal-worker") for thread in threading.enumerate()))
+    wait_until(lambda: not any(thread.name in ("anneal-step", "anneal-worker") for thread in set(threading.enumerate()) - existing))
     assert run_flow("after", step) == 1
 
 

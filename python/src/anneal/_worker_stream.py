@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import grpc
 
 from ._context import Context
+from ._embedded import is_embedded
 from ._errors import ClusterError
 from ._flow_hints import WATCHED_FLOWS
 from ._threads import DaemonPool
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
     from ._rpc import Outbox
 
 _METHOD = "/anneal.worker.v1.Workers/Serve"
+# An embedded member disconnects a worker whose step holds the GIL for long, and the lease expires in the meantime.
+_EMBEDDED_GRACE_SECONDS = 5.0
 _RECONNECT_DELAY_SECONDS = 0.5
 _REJECTION_CODES = (grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED)
 _log = logging.getLogger("anneal")
@@ -113,7 +116,8 @@ class WorkerStream:
     def _cancel_at_lease_expiry(self) -> None:
         """Let running steps continue only if the worker reconnects in time, because they may be reassigned otherwise."""
         if self._running:
-            timer = threading.Timer(max(self._lease_expiry - time.monotonic(), 0), self._cancel_unless_reconnected)
+            grace = _EMBEDDED_GRACE_SECONDS if is_embedded(self._cluster.endpoints[0]) else 0
+            timer = threading.Timer(max(self._lease_expiry - time.monotonic(), grace), self._cancel_unless_reconnected)
             timer.daemon = True
             timer.start()
 
