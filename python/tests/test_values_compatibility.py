@@ -88,7 +88,10 @@ def test_flow_in_the_released_format_repeats_no_step(sandbox: Sandbox) -> None:
         @anneal.step
         def resize(name, size: int, share: float): print("resize")
         resize._has_type_name = sys.argv[1] == "released"
-        with anneal.flow("upgrade") as flow:
+        # A flow with `work=False` passes no hints to the worker, like a flow in another process.
+        if is_separate := sys.argv[1] == "separate":
+            anneal.worker().ready()
+        with anneal.flow("upgrade", work=not is_separate) as flow:
             take(give("pair", sys.argv[2])[-2])
             take({"z": (1,), "a": 2}, ("x", "y"))
             resize("disk", "2", "1")
@@ -99,3 +102,4 @@ def test_flow_in_the_released_format_repeats_no_step(sandbox: Sandbox) -> None:
     assert sandbox.run("app.py", "released", "one").stdout.count("\n") == 4
     assert sandbox.run("app.py", "current", "one").stdout == ""
     assert sandbox.run("app.py", "current", "two").stdout == "take two\n"
+    assert sandbox.run("app.py", "separate", "three").stdout == "take three\n"

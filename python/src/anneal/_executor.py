@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import json
 import logging
@@ -15,11 +16,12 @@ from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, PERMANENT, R
 from ._flow_hints import used_paths
 from ._loop import Interrupted, TimedOut
 from ._outcomes import Outcome, OutcomeCache
+from ._released_indexes import plain_index_paths
 from ._values_results import encode_result, stored_result
 from ._wire import work
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from ._cluster import Cluster
     from ._steps import Step
@@ -93,10 +95,10 @@ class Executor:
                 ctx.key = call.key
                 changed = step.call(step.update, ctx, arguments, stored)
                 # If `update` returns None, keep the stored result, which `undo` needs to find the object.
-                answer.made.CopyFrom(encode_result(step, call, stored if changed is None else changed))
+                answer.made.CopyFrom(self._encode(step, call, stored if changed is None else changed))
             else:
                 # The arguments are unchanged and the object has drifted, so run the step again.
-                answer.made.CopyFrom(encode_result(step, call, step.call(step.function, ctx, arguments)))
+                answer.made.CopyFrom(self._encode(step, call, step.call(step.function, ctx, arguments)))
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
             return self._failed(step, ctx, call, error)
         self.errors.pop((call.stack, call.resource), None)
@@ -126,11 +128,15 @@ class Executor:
         """Run the step. If its result is unusable, undo the step immediately, because a later undo would lack the result."""
         result = step.call(step.function, ctx, arguments)
         try:
-            answer.made.CopyFrom(encode_result(step, call, result, paths=self._used_paths(call)))
+            answer.made.CopyFrom(self._encode(step, call, result, self._used_paths(call)))
         except (TypeError, ValueError) as error:
             if step.undo:
                 step.call(step.undo, _cleanup_context(call, ctx), arguments, result)
             raise Fail(f"cannot store the step's result{', so the step was undone' if step.undo else ''}: {error}") from error
+
+    def _encode(self, step: Step[Any], call: Any, result: Any, paths: Iterable[tuple[str | int, ...]] = ()) -> Any:
+        find_plain_indexes = functools.partial(plain_index_paths, self._cluster, call.stack, call.resource)
+        return encode_result(step, call, result, paths=paths, find_plain_indexes=find_plain_indexes)
 
     def _used_paths(self, call: Any) -> set[tuple[str | int, ...]]:
         return used_paths(self._cluster, call.stack, call.resource)
@@ -185,7 +191,7 @@ class Executor:
         if found is True and is_result_lost and self._used_paths(call):
             # Dependent steps would receive None, and running the step again could create a duplicate.
             raise Fail("the object exists, but other steps need its result, which was lost: return the result from `read` instead of True")
-        answer.made.CopyFrom(encode_result(step, call, stored if found is True else found))
+        answer.made.CopyFrom(self._encode(step, call, stored if found is True else found))
         if call.lost == UPDATE:
             self._report_difference(step, answer)
         return True
@@ -215,7 +221,7 @@ class Executor:
             # Report the object as absent, so that the cluster issues a normal create, which reports the failure.
             answer.absent.SetInParent()
         else:
-            answer.made.CopyFrom(encode_result(step, call, stored_result(call)))
+            answer.made.CopyFrom(self._encode(step, call, stored_result(call)))
             self._report_difference(step, answer)
 
     def _report_difference(self, step: Step[Any], answer: Any) -> None:

@@ -15,7 +15,7 @@ from ._values_signature import Stored
 from ._wire import work
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
     from ._steps import Step
 
@@ -31,7 +31,15 @@ def stored_result(call: Any) -> Stored | None:
     return None if data is None else Stored(data)
 
 
-def encode_result(step: Step[Any], call: Any, result: Any, *, paths: Iterable[tuple[Any, ...]] = (), partial: bool = False) -> Any:
+def encode_result(
+    step: Step[Any],
+    call: Any,
+    result: Any,
+    *,
+    paths: Iterable[tuple[Any, ...]] = (),
+    partial: bool = False,
+    find_plain_indexes: Callable[[], Iterable[tuple[Any, ...]]] = tuple,
+) -> Any:
     """Return the message that stores a result, which must contain the `paths` that other steps use.
 
     Raises:
@@ -53,6 +61,10 @@ def encode_result(step: Step[Any], call: Any, result: Any, *, paths: Iterable[tu
         data = _keep_unchanged(data, stored.data)
     for path in paths:
         _prepare_path(data, path)
+    # The lookup can need a request, and matters only for tuples.
+    for path in find_plain_indexes() if _has_tuple(data) else ():
+        with contextlib.suppress(ValueError):
+            _prepare_path(data, path)
     data = _within_limit(data, call)
     # Expose the keys of a dictionary as attributes, so that templates can reference them by name.
     fields = plain(data)
@@ -60,6 +72,12 @@ def encode_result(step: Step[Any], call: Any, result: Any, *, paths: Iterable[tu
     if step.may_serve_template(call.resource) and fields != data:
         attributes |= {"result": fields, _TYPED_RESULT: data}
     return work.Made(attributes_json=json.dumps(attributes))
+
+
+def _has_tuple(data: Any) -> bool:
+    if isinstance(data, dict):
+        return any(map(_has_tuple, data.values()))
+    return isinstance(data, list) and (split_sequence(data)[1] is not None or any(map(_has_tuple, data)))
 
 
 def _prepare_path(data: Any, path: tuple[Any, ...]) -> None:
