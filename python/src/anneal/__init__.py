@@ -6,9 +6,16 @@ that rolls it back when the flow fails.
 
 from ._calls import Result
 from ._cluster import Cluster, connect
-from ._errors import AnnealError, ClusterError, Fail, Retry, StepFailed
-from ._flow import Change, Flow, Results, flow
-from ._steps import Context, Step, step
+from ._context import Context
+from ._errors import AnnealError, ClusterError, Fail, FlowCancelled, Pending, Retry, StepFailed
+from ._flow import Flow, flow
+from ._handle import FlowHandle, FlowStatus, attach
+from ._identity import identify
+from ._results import Change, Results
+from ._serving import lifespan, resume
+from ._steps import Step, step
+from ._values import register_type
+from ._waits import sleep, wait_for_signal
 from ._worker import Worker, worker
 
 __all__ = [
@@ -19,14 +26,25 @@ __all__ = [
     "Context",
     "Fail",
     "Flow",
+    "FlowCancelled",
+    "FlowHandle",
+    "FlowStatus",
+    "Pending",
     "Result",
     "Results",
     "Retry",
     "Step",
     "StepFailed",
     "Worker",
+    "attach",
     "connect",
     "flow",
+    "identify",
+    "lifespan",
+    "register_type",
+    "resume",
+    "sleep",
     "step",
+    "wait_for_signal",
     "worker",
 ]

@@ -38,5 +38,13 @@ class Retry(AnnealError):
         self.after = after
 
 
+class Pending(Retry):
+    """Raised by a step that has had no effect and must be called again later. Unlike `Retry`, uses no attempt."""
+
+
 class Fail(AnnealError):
     """Raised by a step to report a permanent failure that a retry would not fix."""
+
+
+class FlowCancelled(AnnealError):
+    """The flow was paused, rolled back or deleted before it finished."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
 from . import _identity
 from ._errors import Fail
+from ._fork import call_in_this_process
 from ._loop import run_to_completion
 from ._values_decode import decode, decode_stored
 from ._values_format import tag_of
@@ -283,7 +284,7 @@ class Step(Generic[Function]):
                 positional.append(value)
             else:
                 keywords[parameter.name] = value
-        return run_to_completion(function(*positional, **keywords), ctx)
+        return call_in_this_process(lambda: run_to_completion(function(*positional, **keywords), ctx))
 
 
 @overload

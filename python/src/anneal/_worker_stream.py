@@ -139,7 +139,10 @@ class WorkerStream:
         elif kind == "lease":
             self._lease_expiry = time.monotonic() + message.lease.ends_in_ms / 1000
             if message.lease.ends_in_ms == 0:
-                self.cancel()
+                # A new stream can report this before its first lease, which must not cancel the steps of the previous stream.
+                for (origin, _), ctx in list(self._running.items()):
+                    if origin is self._outbox:
+                        ctx.cancel()
 
     def _handle_call(self, call: Any, ctx: Context, outbox: Outbox) -> None:
         answer = self._execute(call, ctx)
