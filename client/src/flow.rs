@@ -9,9 +9,13 @@ use serde_json::{Map, Value, json};
 use crate::{
     client::Client,
     error::Error,
+    follow::Goal,
     name::{Read, RequestId, ResourceName, StackName},
     watch::{From, Watch, WatchItem},
 };
+
+/// Time for a cancellation to reach the workers. The rollback then waits for any remaining steps.
+const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A template resource that sleeps or waits for a signal. A wait occupies no worker, and keeps its
 /// deadline across restarts. The `result` attribute holds the signal's payload.
@@ -194,11 +198,23 @@ impl FlowHandle {
         if stack.settled_revision == stack.revision || stack.action == "rollback" {
             return Ok(false);
         }
+        if stack.counts.is_some_and(|counts| counts.in_flight > 0) {
+            self.interrupt_steps().await?;
+        }
         let (to, base) = (Some(stack.settled_revision), Some(stack.revision));
         self.client
             .rollback(&RequestId::fresh(), &self.stack, to, base)
             .await?;
         Ok(true)
+    }
+
+    /// Pauses the flow and cancels its running steps, which a rollback alone would let finish.
+    async fn interrupt_steps(&self) -> Result<(), Error> {
+        let request = RequestId::fresh();
+        let reply = self.client.cancel(&request, &self.stack, false).await?;
+        let mut follow = self.client.follow(&self.stack, Goal::Quiet, reply.index);
+        follow.to_end(Some(INTERRUPT_TIMEOUT)).await?;
+        Ok(())
     }
 
     /// Sends a signal, which is stored until the flow waits for it.

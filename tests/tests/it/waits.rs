@@ -111,3 +111,23 @@ fn pending_step_uses_no_attempts() {
         worker.leave().await;
     });
 }
+
+#[test]
+fn cancel_interrupts_a_running_step() {
+    #[derive(Deserialize)]
+    struct NoArguments {}
+    static STARTED: tokio::sync::Notify = tokio::sync::Notify::const_new();
+    with_client(async |client| {
+        let step = Step::new(|ctx: Context, _: NoArguments| async move {
+            STARTED.notify_one();
+            ctx.cancelled().await;
+            Ok(0)
+        });
+        let worker = Worker::named("slow").step("shop::Slow", step);
+        let _worker = worker.serve(client).await.unwrap();
+        let flow = start(client, json!({"last": {"type": "shop::Slow"}})).await;
+        STARTED.notified().await;
+        assert!(flow.cancel().await.unwrap());
+        assert_eq!(flow.wait().await.unwrap(), FlowOutcome::Undone);
+    });
+}
