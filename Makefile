@@ -192,11 +192,15 @@ cluster: build ## Run a local three-member cluster until Ctrl-C
 
 bench: setup ## Run the main benchmarks (N=100000 resources)
 	@$(CARGO) build --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- --resources $(N)
+	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
+
+.PHONY: bench-compare
+bench-compare: build ## Compare wall time, CPU time and memory with a released commit (RELEASE=4b966fbe N=100000)
+	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
 
 bench-curves: setup ## Measure and plot how each operation scales with graph shape and size (SIZES=1000,10000,100000)
 	@$(CARGO) build --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- curves --sizes $(SIZES) \
+	@$(CARGO) run --release --locked -p anneal-bench -- curves --sizes $(SIZES) \
 		--json "$(CARGO_TARGET_DIR)/curves.json" --svg "$(CARGO_TARGET_DIR)/curves.svg"
 
 bench-reaction: ## Measure the latency of updates and of small stacks while N=100000 resources converge
@@ -208,11 +212,11 @@ bench-profile: ## Profile CPU time by stage while N=100000 resources are created
 bench-browser: ## Measure web UI load time and responsiveness for a stack of N=100000 (needs chromium-driver)
 bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser: bench-%: setup
 	@$(CARGO) build --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- $* --resources $(N)
+	@$(CARGO) run --release --locked -p anneal-bench -- $* --resources $(N)
 
 bench-heat: setup ## Benchmark the Heat API: create 10,000 small stacks concurrently, list them, and query a large stack
 	@$(CARGO) build --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- heat
+	@$(CARGO) run --release --locked -p anneal-bench -- heat
 
 bench-flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with Temporal and TaskFlow (FLOWS=3000 CONCURRENCY=32; needs temporal or micromamba)
 	@temporal=$$(scripts/temporal.sh "$(CARGO_TARGET_DIR)/temporal") && python=$$(scripts/venv.sh bench) && \
@@ -223,20 +227,20 @@ bench-flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with 
 bench-calls: setup ## Measure call concurrency against the simulated cloud, and check for duplicate calls
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) build --release --locked -p anneal-tests --bin cloud
-	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- calls
+	@$(CARGO) run --release --locked -p anneal-bench -- calls
 
 bench-beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
 	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
 
 bench-beside-graphs: build ## Compare templates with Terraform or OpenTofu, if installed, on the same dependency graphs
-	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- beside
+	@$(CARGO) run --release --locked -p anneal-bench -- beside
 
 bench-hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
 	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
 
 bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; FAKE=yes uses a fake cloud)
 	@$(CARGO) build --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
+	@$(CARGO) run --release --locked -p anneal-bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
 		$(if $(FAKE),--fake) --json "$(CARGO_TARGET_DIR)/openstack.json"
 
 bench-beside-heat: openstack-cloud build $(CALLERS_VENV)/ready ## Compare with the Heat of OS_CLOUD on the OpenStack examples (START_HEAT and STOP_HEAT also count Heat's API calls)

@@ -4,7 +4,6 @@
 //! effects in a simulated cloud, and waits for conditions with a timeout. It treats each member as
 //! a black box, and only starts, signals and queries it as an operator would.
 
-pub mod bench;
 mod browser;
 pub mod chaos;
 pub mod checker;

@@ -20,7 +20,7 @@ use openstack_sdk::{
 };
 use serde_json::{Map, Value, json};
 
-pub(crate) use self::find::{NETWORK, ObjectKind, PORT, SERVER, SUBNET, VOLUME};
+pub use self::find::{FoundObject, NETWORK, ObjectKind, PORT, SERVER, SUBNET, VOLUME};
 use crate::Variables;
 
 /// Environment variable that selects a real cloud from `clouds.yaml` for tests that otherwise use

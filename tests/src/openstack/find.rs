@@ -15,33 +15,33 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// An OpenStack object kind: its service, collection path, and JSON key in request and response
 /// bodies.
 #[derive(Debug)]
-pub(crate) struct ObjectKind {
-    pub(crate) service: ServiceType,
-    pub(crate) path: &'static str,
-    pub(crate) key: &'static str,
+pub struct ObjectKind {
+    pub service: ServiceType,
+    pub path: &'static str,
+    pub key: &'static str,
 }
 
-pub(crate) static NETWORK: ObjectKind = ObjectKind {
+pub static NETWORK: ObjectKind = ObjectKind {
     service: ServiceType::Network,
     path: "networks",
     key: "network",
 };
-pub(crate) static SUBNET: ObjectKind = ObjectKind {
+pub static SUBNET: ObjectKind = ObjectKind {
     service: ServiceType::Network,
     path: "subnets",
     key: "subnet",
 };
-pub(crate) static PORT: ObjectKind = ObjectKind {
+pub static PORT: ObjectKind = ObjectKind {
     service: ServiceType::Network,
     path: "ports",
     key: "port",
 };
-pub(crate) static SERVER: ObjectKind = ObjectKind {
+pub static SERVER: ObjectKind = ObjectKind {
     service: ServiceType::Compute,
     path: "servers",
     key: "server",
 };
-pub(crate) static VOLUME: ObjectKind = ObjectKind {
+pub static VOLUME: ObjectKind = ObjectKind {
     service: ServiceType::BlockStorage,
     path: "volumes",
     key: "volume",
@@ -52,10 +52,10 @@ static KINDS: [&ObjectKind; 5] = [&SERVER, &VOLUME, &PORT, &SUBNET, &NETWORK];
 
 /// An object whose name matched the prefix.
 #[derive(Debug)]
-pub(crate) struct FoundObject {
+pub struct FoundObject {
     kind: &'static ObjectKind,
     id: String,
-    pub(crate) name: String,
+    pub name: String,
 }
 
 impl OpenStack {
@@ -64,7 +64,7 @@ impl OpenStack {
     /// # Errors
     ///
     /// Returns an error if a list request fails.
-    pub(crate) async fn find(&self, prefix: &str) -> Result<Vec<FoundObject>, String> {
+    pub async fn find(&self, prefix: &str) -> Result<Vec<FoundObject>, String> {
         let mut found = Vec::new();
         for kind in KINDS {
             let path = format!("{}?limit={PAGE}", kind.path);
@@ -85,7 +85,7 @@ impl OpenStack {
     /// # Errors
     ///
     /// Returns an error if objects remain after `timeout`.
-    pub(crate) async fn sweep(&self, prefix: &str, timeout: Duration) -> Result<(), String> {
+    pub async fn sweep(&self, prefix: &str, timeout: Duration) -> Result<(), String> {
         let start = Instant::now();
         loop {
             let remaining = match self.find(prefix).await {

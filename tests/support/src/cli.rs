@@ -41,6 +41,8 @@ pub fn isolated_command(program: impl AsRef<Path>) -> Command {
 /// Runs `anneal` commands with a fixed working directory and fixed endpoints.
 #[derive(Clone, Debug)]
 pub struct Anneal {
+    /// The CLI to run instead of the current build.
+    binary: Option<PathBuf>,
     dir: PathBuf,
     endpoints: Option<String>,
     /// Additional environment variables, such as credentials.
@@ -62,6 +64,7 @@ impl Anneal {
     /// Creates a runner that uses the local state in `dir` instead of a remote cluster.
     pub fn in_dir(dir: &Path) -> Self {
         Self {
+            binary: None,
             dir: dir.to_owned(),
             endpoints: None,
             variables: Variables::new(),
@@ -72,6 +75,7 @@ impl Anneal {
     /// `dir`.
     pub fn against(endpoints: &str, dir: &Path) -> Self {
         Self {
+            binary: None,
             dir: dir.to_owned(),
             endpoints: Some(endpoints.to_owned()),
             variables: Variables::new(),
@@ -85,9 +89,16 @@ impl Anneal {
         self
     }
 
+    /// Selects the CLI of another build.
+    #[must_use]
+    pub fn with_binary(mut self, binary: &Path) -> Self {
+        self.binary = Some(binary.to_owned());
+        self
+    }
+
     /// Builds the command without running it.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = isolated_command(binary());
+        let mut command = isolated_command(self.binary.as_deref().unwrap_or_else(|| binary()));
         command
             .args(args)
             .current_dir(&self.dir)

@@ -311,6 +311,7 @@ const RULES: &[Rule] = &[
             "anneal-test-support",
         ],
     ),
+    ("anneal-bench", &["anneal-tests"]),
     ("anneal-openstack-fake", &[]),
     ("anneal-simulation", &["anneal-statemachine"]),
     (

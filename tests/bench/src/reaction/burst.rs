@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use crate::bench::{
+use crate::{
     idle::SMALL_STACK_SIZE,
     markdown::{figure, head, row},
     shape::{Change, Shape},

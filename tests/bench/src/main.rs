@@ -3,13 +3,11 @@
 
 use std::process::ExitCode;
 
-use anneal_tests::{
-    bench::{
-        beside, browser, calls, curves, heat, idle, interrupt, openstack, patch, profile, reaction,
-        restart, secure, table,
-    },
-    interrupted,
+use anneal_bench::{
+    beside, browser, calls, compare, curves, heat, idle, interrupt, openstack, patch, profile,
+    reaction, restart, secure, table,
 };
+use anneal_tests::interrupted;
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -28,6 +26,8 @@ struct Cli {
 enum Command {
     /// Measure four graph shapes on one and three members (the default)
     Table(table::Flags),
+    /// Compare wall time, CPU time and memory with those of a released build
+    Compare(compare::Flags),
     /// Measure every operation by shape and size, with growth exponents and a plot
     Curves(curves::Flags),
     /// Measure change latency and the slowdown of small stacks while a large stack converges
@@ -59,6 +59,7 @@ enum Command {
 fn run(cli: Cli) -> Result<(), String> {
     match cli.command.unwrap_or(Command::Table(cli.table)) {
         Command::Table(flags) => table::run(&flags),
+        Command::Compare(flags) => compare::run(&flags),
         Command::Curves(flags) => curves::run(&flags),
         Command::Reaction(flags) => reaction::run(&flags),
         Command::Patch(flags) => patch::run(&flags),

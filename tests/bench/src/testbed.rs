@@ -11,7 +11,7 @@ use std::{
 use clap::{Args, builder::RangedU64ValueParser};
 use serde_json::Value;
 
-use crate::{Anneal, Cluster, CommandOutput, Variables};
+use anneal_tests::{Anneal, Build, Cluster, CommandOutput, Variables};
 
 /// Minimum interval between polls. Each poll spawns a CLI process.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -95,6 +95,13 @@ impl Testbed {
         })
     }
 
+    /// Starts a cluster whose members and CLI are both from `build`.
+    pub(super) fn of_build(build: &Build, members: &ClusterFlags) -> Result<Self, String> {
+        Self::launch(members, |size| {
+            Cluster::start_as(build.clone(), None, false, Variables::new(), size, &[])
+        })
+    }
+
     fn launch(
         members: &ClusterFlags,
         start: impl FnOnce(usize) -> Cluster,
@@ -107,7 +114,7 @@ impl Testbed {
         let cluster = catch_panic(|| start(members))
             .map_err(|error| format!("failed to start {members} members: {error}"))?;
         Ok(Self {
-            anneal: cluster.anneal(),
+            anneal: cluster.anneal().with_binary(&cluster.build.binary),
             cluster,
             timeout: Duration::from_secs(timeout_seconds),
         })

@@ -7,6 +7,7 @@
 pub mod beside;
 pub mod browser;
 pub mod calls;
+pub mod compare;
 pub mod curves;
 pub mod heat;
 pub mod idle;

@@ -19,7 +19,7 @@ use super::{
     operation::STACK,
     testbed::{ClusterFlags, Testbed, at_least_one},
 };
-use crate::openstack::OpenStack;
+use anneal_tests::openstack::OpenStack;
 use floor::FloorRun;
 use timings::{RunTimings, StepTiming};
 

@@ -13,7 +13,7 @@ use super::{
     markdown::{head, row},
     testbed::{ClusterFlags, Testbed, at_least_one},
 };
-use crate::{
+use anneal_tests::{
     chaos::content::{CloudConfig, CloudProtocol, Content, Item, template},
     checker::{Call, calls, duplicate_creates, out_of_order},
     cloud::{Behaviour, CloudProcess},
@@ -46,7 +46,7 @@ pub struct Flags {
 pub fn run(flags: &Flags) -> Result<(), String> {
     let testbed = Testbed::start(&flags.members)?;
     let cloud = CloudProcess::start(
-        &crate::binary().with_file_name("cloud"),
+        &anneal_tests::binary().with_file_name("cloud"),
         testbed.dir(),
         "127.0.0.1",
     )?;
@@ -170,7 +170,7 @@ fn peak_concurrency<'a>(calls: impl Iterator<Item = &'a Call>) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{chaos::content::Patch, cloud::Record};
+    use anneal_tests::{chaos::content::Patch, cloud::Record};
 
     #[test]
     fn stack_is_valid_and_update_changes_every_tenth_object() {

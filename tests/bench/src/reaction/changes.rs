@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::bench::{
+use crate::{
     operation::STACK,
     patch::patch_document,
     shape::{Change, Shape},

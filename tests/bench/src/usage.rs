@@ -1,6 +1,6 @@
 //! Reads the members' cumulative resource usage from the kernel and from `cluster status`.
 
-use crate::{Cluster, MemberProcess};
+use anneal_tests::{Cluster, MemberProcess};
 
 use super::testbed::Testbed;
 

@@ -1,6 +1,6 @@
 //! Measures the latency of a small stack while a large stack converges.
 
-use crate::bench::{
+use crate::{
     idle::time_small_stacks,
     markdown::{figure, head, row},
     shape::{Change, Shape},

@@ -343,7 +343,7 @@ fn write_file(path: &Path, text: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::pace::PeakLatencies;
+    use crate::pace::PeakLatencies;
 
     fn measured(shape: Shape, resources: usize, seconds: f64) -> Measurement {
         Measurement {
