@@ -6,6 +6,7 @@
 mod edit;
 mod finish;
 mod holder;
+mod pending;
 mod refcount;
 
 use crate::command::{StackAction, Stamp};
@@ -16,7 +17,8 @@ use crate::level::Feature;
 use crate::message::{Message, stored};
 use crate::row::{RowKey, RowValue, StackActionResult, StackRow};
 use crate::state::State;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use pending::{DirtyIds, PendingRows};
+use std::collections::{BTreeSet, VecDeque};
 
 pub(crate) use finish::put_retry_row;
 
@@ -27,7 +29,7 @@ pub(crate) struct ApplyContext<'s> {
     pub(crate) stamp: Stamp,
     touched: DirtyKeys,
     /// Pending writes of rows that are not held in memory, and pending row deletions.
-    rows: BTreeMap<RowKey, Option<RowValue>>,
+    rows: PendingRows,
     events: Vec<Event>,
     /// Resources to evaluate before the entry finishes.
     pub(crate) to_evaluate: VecDeque<ResourceId>,
@@ -66,9 +68,9 @@ struct DirtyKeys {
     stacks: BTreeSet<StackId>,
     /// Stacks to check when the entry finishes, including those where only in-memory counts
     /// changed.
-    to_check: BTreeSet<StackId>,
-    resources: BTreeSet<ResourceId>,
-    instances: BTreeSet<InstanceId>,
+    to_check: DirtyIds<StackId>,
+    resources: DirtyIds<ResourceId>,
+    instances: DirtyIds<InstanceId>,
     engines: BTreeSet<u64>,
     requests: BTreeSet<RequestId>,
     stages: BTreeSet<RequestId>,
@@ -87,7 +89,7 @@ impl<'s> ApplyContext<'s> {
             index,
             stamp,
             touched: DirtyKeys::default(),
-            rows: BTreeMap::new(),
+            rows: PendingRows::default(),
             events: Vec::new(),
             to_evaluate: VecDeque::new(),
             retaining: BTreeSet::new(),

@@ -2,11 +2,36 @@
 //! domain separator, so digests of different kinds never collide.
 
 use crate::id::Text;
+use std::cmp::Ordering;
 use std::fmt;
 
 /// A 32-byte BLAKE3 digest.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Digest(pub [u8; 32]);
+
+impl Digest {
+    /// Returns the digest as big-endian words, which sort like its bytes.
+    #[inline]
+    pub(crate) fn words(&self) -> (u64, u64, u64, u64) {
+        let word = |at: usize| u64::from_be_bytes(self.0.as_chunks().0[at]);
+        (word(0), word(1), word(2), word(3))
+    }
+}
+
+// The derived order is the same, but calls `memcmp` for every key that a tree lookup passes.
+impl Ord for Digest {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.words().cmp(&other.words())
+    }
+}
+
+impl PartialOrd for Digest {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl fmt::Debug for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -153,6 +178,14 @@ mod tests {
             resource: resource.into(),
             attribute: attribute.map(Into::into),
             digest: value_digest(value),
+        }
+    }
+
+    #[test]
+    fn digests_sort_like_their_bytes() {
+        let with_byte = |at: usize| Digest(std::array::from_fn(|n| u8::from(n == at)));
+        for at in 0..32 {
+            assert!(with_byte(at) > with_byte(at + 1));
         }
     }
 

@@ -111,16 +111,7 @@ impl ApplyContext<'_> {
                 self.state.add_to_host(host, id, stack);
             }
         }
-        if definitions_before != definitions_after {
-            definitions_after
-                .iter()
-                .flatten()
-                .for_each(|digest| self.hold_definition(*digest));
-            definitions_before
-                .iter()
-                .flatten()
-                .for_each(|digest| self.drop_definition(*digest));
-        }
+        self.replace_definitions(definitions_before, definitions_after);
         if holder_before != holder_after {
             let engines = &mut self.state.engines;
             if let Some(engine) = holder_before.and_then(|engine| engines.get_mut(&engine.member)) {

@@ -3,7 +3,7 @@
 use crate::context::ApplyContext;
 use crate::id::RetrySubject;
 use crate::outcome::{Applied, Outcome};
-use crate::row::{RetryRow, RowChange, RowKey, RowValue};
+use crate::row::{RetryRow, RowKey, RowValue};
 
 /// Writes a retry row immediately. Unlike other rows, it cannot be built when the entry finishes,
 /// because the error message is not held in memory.
@@ -20,22 +20,16 @@ impl ApplyContext<'_> {
         );
         self.collect_content();
         self.write_touched();
-        let rows = std::mem::take(&mut self.rows)
-            .into_iter()
-            .map(|(key, value)| RowChange { key, value })
-            .collect();
         Applied {
             outcome,
-            rows,
+            rows: self.rows.into_changes(),
             events: self.events,
         }
     }
 
     /// Removes and returns the stacks that must be checked when the entry finishes.
     pub(crate) fn take_stacks_to_check(&mut self) -> Vec<crate::id::StackId> {
-        std::mem::take(&mut self.touched.to_check)
-            .into_iter()
-            .collect()
+        std::mem::take(&mut self.touched.to_check).into_sorted()
     }
 
     fn write_touched(&mut self) {
@@ -60,12 +54,12 @@ impl ApplyContext<'_> {
             let value = stack.map(|stack| RowValue::Stack(Box::new(stack.row.clone())));
             rows.insert(RowKey::Stack(id), value);
         }
-        for id in touched.resources {
+        for id in touched.resources.into_sorted() {
             let resource = state.resources.get(&id);
             let value = resource.map(|resource| RowValue::Resource(Box::new(resource.row.clone())));
             rows.insert(RowKey::Resource(id), value);
         }
-        for id in touched.instances {
+        for id in touched.instances.into_sorted() {
             let instance = state.instances.get(&id);
             let value = instance.map(|instance| RowValue::Instance(Box::new(instance.row.clone())));
             rows.insert(RowKey::Instance(id), value);

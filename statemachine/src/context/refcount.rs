@@ -44,6 +44,21 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Moves an instance's references from `before` to `after`, skipping unchanged references.
+    pub(super) fn replace_definitions(
+        &mut self,
+        before: [Option<Digest>; 3],
+        after: [Option<Digest>; 3],
+    ) {
+        let changed = before.iter().zip(&after).filter(|(old, new)| old != new);
+        for digest in changed.clone().filter_map(|(_, new)| *new) {
+            self.hold_definition(digest);
+        }
+        for digest in changed.filter_map(|(old, _)| *old) {
+            self.drop_definition(digest);
+        }
+    }
+
     pub(crate) fn hold_blob(&mut self, digest: Digest) {
         self.state.catalogue.hold_blob(digest);
     }

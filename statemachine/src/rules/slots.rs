@@ -121,6 +121,7 @@ impl ApplyContext<'_> {
             return;
         }
         let stack = self.state.stack_mut(id);
+        let lists_before = (stack.is_idle(), !stack.later.is_empty());
         let last = stack.remove_work(before, &work);
         let first = stack.add_work(after, &work);
         let (is_idle, has_later) = (stack.is_idle(), !stack.later.is_empty());
@@ -136,6 +137,10 @@ impl ApplyContext<'_> {
         if let Some(type_name) = first {
             waiting.entry(type_name).or_default().insert(id);
         }
+        self.schedule_stack_check(id);
+        if lists_before == (is_idle, has_later) {
+            return;
+        }
         match is_idle {
             true => self.state.active.remove(&id),
             false => self.state.active.insert(id),
@@ -144,7 +149,6 @@ impl ApplyContext<'_> {
             true => self.state.timed_work.insert(id),
             false => self.state.timed_work.remove(&id),
         };
-        self.schedule_stack_check(id);
     }
 }
 

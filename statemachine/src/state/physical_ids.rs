@@ -26,35 +26,36 @@ pub(crate) fn is_same_object(type_name: &str, first: &str, second: &str) -> bool
     first == second || (!display.is_empty() && display == display_id(type_name, second))
 }
 
+/// A 128-bit digest. Two words need less alignment padding than a `u128`.
+type IdKey = (u64, u64);
+
 /// An index from physical ids to the instances that hold them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PhysicalIdIndex {
     /// Instances whose ids have no scope, keyed by a 128-bit digest of the type, host and id. The
     /// risk of a collision is negligible at a million ids.
-    by_name: BTreeMap<[u8; 16], InstanceId>,
+    by_name: BTreeMap<IdKey, InstanceId>,
     /// Instances whose ids have a suffix but no scope, keyed by display id.
-    by_display_id: BTreeSet<([u8; 16], InstanceId)>,
+    by_display_id: BTreeSet<(IdKey, InstanceId)>,
     /// Instances whose ids have a scope. These do not appear in the other two indexes.
-    scoped: BTreeSet<([u8; 16], IdScope, InstanceId)>,
+    scoped: BTreeSet<(IdKey, IdScope, InstanceId)>,
 }
 
 /// Returns the index key of the display id, if the display id differs from the physical id.
-fn display_id_key(type_name: &str, physical_id: &str) -> Option<[u8; 16]> {
+fn display_id_key(type_name: &str, physical_id: &str) -> Option<IdKey> {
     let display = display_id(type_name, physical_id);
     let has_suffix = !display.is_empty() && display.len() < physical_id.len();
     has_suffix.then(|| key(type_name, None, display))
 }
 
-fn key(type_name: &str, host: Option<&str>, physical_id: &str) -> [u8; 16] {
+fn key(type_name: &str, host: Option<&str>, physical_id: &str) -> IdKey {
     let mut hasher = blake3::Hasher::new();
     for part in [type_name, host.unwrap_or_default(), physical_id] {
         hasher.update(&(part.len() as u64).to_le_bytes());
         hasher.update(part.as_bytes());
     }
-    let digest = Digest(*hasher.finalize().as_bytes());
-    let mut key = [0; 16];
-    key.copy_from_slice(&digest.0[..16]);
-    key
+    let (high, low, ..) = Digest(*hasher.finalize().as_bytes()).words();
+    (high, low)
 }
 
 /// Returns the inclusive ranges of scopes that overlap `scope`. Searching by range keeps lookups

@@ -1,11 +1,13 @@
 //! A paged map for sequentially allocated ids that are never reused. Adjacent ids are adjacent in
-//! memory, and a lookup visits few tree nodes.
+//! memory, and a lookup takes nearly constant time.
 //!
 //! A hash map would have nondeterministic iteration order, and a single vector would grow without
 //! bound. A page is freed when its last id is removed.
 
+mod directory;
+
 use crate::id::{InstanceId, ResourceId};
-use std::collections::BTreeMap;
+use directory::Directory;
 
 /// Maximum size of a page in bytes, chosen so that allocators waste no space.
 const PAGE_BYTES: usize = 16 << 10;
@@ -38,7 +40,7 @@ impl Key for InstanceId {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Table<K, V> {
-    pages: BTreeMap<u64, Page<V>>,
+    pages: Directory<Page<V>>,
     ids: std::marker::PhantomData<K>,
 }
 
@@ -74,21 +76,23 @@ impl<V> Page<V> {
 impl<K, V> Default for Table<K, V> {
     fn default() -> Self {
         Table {
-            pages: BTreeMap::new(),
+            pages: Directory::default(),
             ids: std::marker::PhantomData,
         }
     }
 }
 
 impl<K: Key, V> Table<K, V> {
+    #[inline]
     pub(crate) fn get(&self, id: &K) -> Option<&V> {
         let (page, slot) = Page::<V>::locate(*id);
-        self.pages.get(&page)?.slots[slot].as_ref()
+        self.pages.get(page)?.slots[slot].as_ref()
     }
 
+    #[inline]
     pub(crate) fn get_mut(&mut self, id: &K) -> Option<&mut V> {
         let (page, slot) = Page::<V>::locate(*id);
-        self.pages.get_mut(&page)?.slots[slot].as_mut()
+        self.pages.get_mut(page)?.slots[slot].as_mut()
     }
 
     pub(crate) fn contains_key(&self, id: &K) -> bool {
@@ -98,7 +102,7 @@ impl<K: Key, V> Table<K, V> {
     /// Inserts a value and returns the previous value, if any.
     pub(crate) fn insert(&mut self, id: K, value: V) -> Option<V> {
         let (page, slot) = Page::<V>::locate(id);
-        let page = self.pages.entry(page).or_insert_with(Page::new);
+        let page = self.pages.get_or_insert_with(page, Page::new);
         let before = page.slots[slot].replace(value);
         page.used += usize::from(before.is_none());
         before
@@ -106,11 +110,11 @@ impl<K: Key, V> Table<K, V> {
 
     pub(crate) fn remove(&mut self, id: &K) -> Option<V> {
         let (number, slot) = Page::<V>::locate(*id);
-        let page = self.pages.get_mut(&number)?;
+        let page = self.pages.get_mut(number)?;
         let before = page.slots[slot].take()?;
         page.used -= 1;
         if page.used == 0 {
-            self.pages.remove(&number);
+            self.pages.remove(number);
         }
         Some(before)
     }
@@ -119,7 +123,9 @@ impl<K: Key, V> Table<K, V> {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (K, &V)> {
         self.pages.iter().flat_map(|(page, content)| {
             let slots = content.slots.iter().enumerate();
-            slots.filter_map(|(slot, value)| Some((Page::<V>::id_at(*page, slot), value.as_ref()?)))
+            slots.filter_map(move |(slot, value)| {
+                Some((Page::<V>::id_at(page, slot), value.as_ref()?))
+            })
         })
     }
 
@@ -127,7 +133,9 @@ impl<K: Key, V> Table<K, V> {
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (K, &mut V)> {
         self.pages.iter_mut().flat_map(|(page, content)| {
             let slots = content.slots.iter_mut().enumerate();
-            slots.filter_map(|(slot, value)| Some((Page::<V>::id_at(*page, slot), value.as_mut()?)))
+            slots.filter_map(move |(slot, value)| {
+                Some((Page::<V>::id_at(page, slot), value.as_mut()?))
+            })
         })
     }
 
@@ -141,6 +149,7 @@ impl<K: Key, V> Table<K, V> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
 
     /// A value large enough that a page holds only a few entries.
     type Wide = [u8; 255];
@@ -193,7 +202,7 @@ mod tests {
             prop_assert!(map.keys().all(|id| table.contains_key(id)));
             let pages: std::collections::BTreeSet<u64> =
                 map.keys().map(|id| Page::<Wide>::locate(*id).0).collect();
-            prop_assert!(table.pages.keys().eq(&pages), "an empty page is kept");
+            prop_assert!(table.pages.iter().map(|(page, _)| page).eq(pages), "an empty page is kept");
         }
     }
 }

@@ -40,7 +40,8 @@ pub(super) fn read_request(bytes: &[u8]) -> Result<RequestId, DecodeError> {
 }
 
 pub(super) fn text(text: &Text) -> String {
-    text.to_string()
+    // `to_string` would go through the formatter, because `Text` is not a `str`.
+    String::from(&**text)
 }
 
 pub(super) fn texts(texts: &[Text]) -> Vec<String> {

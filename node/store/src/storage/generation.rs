@@ -1,7 +1,7 @@
 //! In-memory buffer of row changes from multiple entries that have not been written yet.
 //! Independent of the database.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{borrow::Borrow, collections::BTreeMap, ops::Range};
 
 use bytes::Bytes;
 
@@ -11,7 +11,33 @@ use super::state::AppliedPosition;
 const ROW_OVERHEAD: usize = 64;
 
 /// Buffered rows for each column family. A `None` value marks a deletion.
-type RowsByFamily = Vec<BTreeMap<Vec<u8>, Option<Bytes>>>;
+type RowsByFamily = Vec<BTreeMap<BufferedKey, Option<Bytes>>>;
+
+/// A row key that sorts like its bytes. Most comparisons need only the inline prefix.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BufferedKey {
+    /// The first bytes of the key, padded with zeros.
+    prefix: u128,
+    pub(super) bytes: Box<[u8]>,
+}
+
+impl From<Vec<u8>> for BufferedKey {
+    fn from(bytes: Vec<u8>) -> Self {
+        let mut prefix = [0; 16];
+        let length = bytes.len().min(prefix.len());
+        prefix[..length].copy_from_slice(&bytes[..length]);
+        Self {
+            prefix: u128::from_be_bytes(prefix),
+            bytes: bytes.into(),
+        }
+    }
+}
+
+impl Borrow<[u8]> for BufferedKey {
+    fn borrow(&self) -> &[u8] {
+        &self.bytes
+    }
+}
 
 /// A single operation in a row batch.
 pub(super) enum RowOp {
@@ -57,13 +83,13 @@ impl Generation {
                 let size = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
                 self.bytes += size(&value);
                 let key_bytes = key.len() + ROW_OVERHEAD;
-                match self.rows[family].insert(key, value) {
+                match self.rows[family].insert(key.into(), value) {
                     Some(before) => self.bytes -= size(&before),
                     None => self.bytes += key_bytes,
                 }
             }
             RowOp::RemoveRange { family, keys } => {
-                self.rows[family].retain(|key, _| !covers(&keys, key));
+                self.rows[family].retain(|key, _| !covers(&keys, &key.bytes));
                 self.bytes += keys.start.len() + keys.end.len() + ROW_OVERHEAD;
                 self.removed.push((family, keys));
             }

@@ -71,7 +71,7 @@ impl RowSnapshot<'_> {
                 false => Some(rows.range::<[u8], _>(within)),
             };
             let rows = within.into_iter().flatten();
-            buffered.extend(rows.map(|(key, value)| (&**key, value.as_deref())));
+            buffered.extend(rows.map(|(key, value)| (&*key.bytes, value.as_deref())));
         }
         let mut options = rocksdb::ReadOptions::default();
         options.set_iterate_lower_bound(from);

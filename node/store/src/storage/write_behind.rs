@@ -319,6 +319,7 @@ impl WriteBehindShared {
                     if later.iter().any(|it| it.rows[number].contains_key(key)) {
                         continue;
                     }
+                    let key = &key.bytes;
                     match value {
                         Some(value) => {
                             let value = self.cipher.seal(&self.families[number], key, value);
