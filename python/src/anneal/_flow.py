@@ -65,6 +65,7 @@ class Flow:
         self._completion: _watch.Completion | None = None
         # Set instead of `_completion` if an earlier run has completed all steps that are declared so far.
         self._replayed: _watch.Outputs | None = None
+        self._replayed_snapshot: Any = None
         # Tasks of one block can add calls while another thread submits the flow.
         self._calls: list[Call] = []
         self._start_lock = threading.RLock()
@@ -106,6 +107,10 @@ class Flow:
         if kind is not None:
             return False
         self._is_open = False
+        if self._completion and self._completion.is_rolled_back and self._declaration.submitted == len(self._calls):
+            # The block has caught the failure of an inner wait. Another submission would repeat the undone steps.
+            self._completion.is_open = False
+            return False
         # If the block has started all of its calls, the flow must not remain open.
         return self._auto_start or (self._partial_starts > 0 and self._declaration.submitted == len(self._calls))
 
@@ -161,7 +166,7 @@ class Flow:
 
     def _follow(self, reply: Any, *, is_open: bool) -> None:
         """Run the steps of a submission. Tasks that already wait for this flow now wait for that submission."""
-        self._replayed = None
+        self._replayed = self._replayed_snapshot = None
         self._completion = self._completion or _watch.Completion(self._stack, lock=self._start_lock)
         self._completion.follow(reply, is_open=is_open)
         if self._runs_steps:
@@ -193,8 +198,11 @@ class Flow:
             snapshot = self._load(checks_owner=True)
             if snapshot and self._completion and self._completion.is_open:
                 self._completion.reject_cancelled(snapshot)
+            elif snapshot and self._replayed_snapshot:
+                _watch.reject_cancelled_since(self._stack, self._replayed_snapshot, snapshot)
             template = self._build(is_open=is_open)
             if is_open and self._completion is None and self._replay(template):
+                self._replayed_snapshot = snapshot
                 return None
             try:
                 return self._send(self._submission(UP, template, base_revision=snapshot.revision if snapshot else None))
@@ -206,12 +214,13 @@ class Flow:
     def _load(self, *, checks_owner: bool) -> Any:
         """Load the stored flow. For a dynamic flow, return the `Stack` message on which the next submission is based."""
         stack = self._stack
-        is_continued = self._completion is not None and self._completion.is_open
+        is_continued = self._replayed_snapshot is not None or (self._completion is not None and self._completion.is_open)
         is_dynamic = self._is_open or is_continued or bool(self._declaration.maps)
         try:
             snapshot = stack.show() if is_dynamic else None
             has_failed = snapshot is not None and snapshot.status == "failed"
-            self._stored = StoredFlow(stack.load(with_secrets=is_dynamic), stack.pending_undos(), has_failed)
+            template = stack.load(with_secrets=True) if is_dynamic else stack.load_for_matching()
+            self._stored = StoredFlow(template, stack.pending_undos(), has_failed)
         except ClusterError as error:
             if error.reason != "stack_not_found":
                 raise
@@ -332,6 +341,7 @@ class Flow:
     def _prepare_undo(self) -> None:
         with self._start_lock:
             self._partial_starts = 0
+            self._replayed_snapshot = None
             if self._completion:
                 self._completion.is_open = False
             self._register_types()

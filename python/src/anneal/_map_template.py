@@ -30,6 +30,7 @@ EXPAND_TYPE, COLLECT_TYPE, SWEEP_TYPE = "anneal::map::Expand", "anneal::map::Col
 # Every expansion submits the whole template, and the collector depends on every item.
 MAX_ITEMS = 10_000
 _MAX_LABEL_LENGTH = 100
+_SECRET_ITEM_PREFIX = "secret_item_"  # noqa: S105 - the name of a parameter
 _NAMESPACE = {"get_param": "OS::project_id"}
 
 
@@ -153,7 +154,8 @@ def expand(template: Template, name: str, items: list[Any], pending_undos: Mappi
     """Give a map an item for each distinct value. Return its old and new items that no declared map contains."""
     collector = template.resources[name]
     call = ItemCall.of(collector)
-    existing = {**pending_undos, **template.resources}
+    existing = {**pending_undos, **reveal_items(template)}
+    secret_strings = _secret_strings(template)
     reusable = _reusable_steps(template, name, existing)
     sources = _source_items(template, name)
     keys = [canonical(without_layout(item)) for item in items]
@@ -161,17 +163,66 @@ def expand(template: Template, name: str, items: list[Any], pending_undos: Mappi
     for key, position in {key: position for position, key in enumerate(keys)}.items():
         item = items[position]
         properties = {call.parameter: to_template(item), **call.shared}
+        is_secret = any(secret in text for text in _strings(plain(item)) for secret in secret_strings)
         if key not in names:
-            names[key] = _new_name(call, item, existing)
+            # Not a digest, with which a reader could verify guesses of the secret.
+            names[key] = _new_name(call, f"secret {secrets.token_hex(4)}" if is_secret else item, existing)
         elif call.matches(old := existing[names[key]]) and is_equivalent(call.item(old), item):
             # Equal values can have several spellings, and a new spelling would replace the step.
             properties = old["properties"]
+        parameter = _SECRET_ITEM_PREFIX + digest([names[key]])
+        # Hiding or revealing an argument of an existing step would repeat the step.
+        if (is_secret and names[key] not in template.resources) or parameter in template.secrets:
+            template.secrets[parameter] = "json", json.dumps([from_template(properties[call.parameter])])
+            properties = {**properties, call.parameter: {"get_param": [parameter, 0]}}
         resource = {"type": call.type, "properties": properties, "depends_on": sources[position : position + 1]}
         existing[names[key]] = template.resources[names[key]] = resource
     results = [result_of(names[key]) for key in keys]
     changes = {"results": results, "former": [], "expanded": digest(items)}
     template.resources[name] = {**collector, "properties": collector["properties"] | changes}
     return sorted({*items_of(collector), *names.values()} - _link_items(template))
+
+
+def reveal_items(template: Template) -> dict[str, Resource]:
+    """Return the resources with the values of secret items in place of their hidden parameters, for matching."""
+    resources = dict(template.resources)
+    for name, resource in template.resources.items():
+        for argument, expression in (resource.get("properties") or {}).items():
+            match expression:
+                case {"get_param": [str(parameter), 0]} if parameter.startswith(_SECRET_ITEM_PREFIX) and parameter in template.secrets:
+                    item = to_template(json.loads(template.secrets[parameter][1])[0])
+                    resources[name] = {**resource, "properties": {**resource["properties"], argument: item}}
+    return resources
+
+
+def keep_items_hidden(template: Template, previous: Template) -> None:
+    """Restore the hidden parameter of each secret item that has become an ordinary call, so that the step is not repeated."""
+    for name, revealed in reveal_items(previous).items():
+        if name not in template.resources or revealed is previous.resources[name]:
+            continue
+        properties, parameter = template.resources[name]["properties"], _SECRET_ITEM_PREFIX + digest([name])
+        for argument, expression in previous.resources[name]["properties"].items():
+            if expression != revealed["properties"][argument] == properties.get(argument):
+                properties[argument] = expression
+                template.secrets[parameter] = previous.secrets[parameter]
+
+
+def has_secret_items(template: Template) -> bool:
+    """Return whether `reveal_items` needs the template's secrets."""
+    parameters = (name for resource in template.resources.values() for name in references(resource.get("properties"), "get_param"))
+    return any(str(name).startswith(_SECRET_ITEM_PREFIX) for name in parameters)
+
+
+def _secret_strings(template: Template) -> set[str]:
+    arguments = [secret for name, secret in template.secrets.items() if not name.startswith(_SECRET_ITEM_PREFIX)]
+    return {text for kind, value in arguments for text in _strings(plain(json.loads(value)) if kind == "json" else value) if text}
+
+
+def _strings(value: Any) -> list[str]:
+    """Return the strings and numbers in a JSON value, as strings."""
+    if isinstance(value, (dict, list)):
+        return [text for item in (value.values() if isinstance(value, dict) else value) for text in _strings(item)]
+    return [] if value is None or isinstance(value, bool) else [str(value)]
 
 
 def _match_items(call: ItemCall, items: dict[str, Any], reusable: list[str], existing: Mapping[str, Resource]) -> dict[str, str]:
@@ -202,7 +253,8 @@ def _reusable_steps(template: Template, name: str, existing: Mapping[str, Resour
     own = set(items_of(collector))
     ranked: list[tuple[int, str]] = []
     for step, resource in existing.items():
-        if resource["type"] != call.type or call.parameter not in resource["properties"]:
+        # A former item has another type if the step was renamed.
+        if (resource["type"] != call.type and step not in former) or call.parameter not in resource["properties"]:
             continue
         is_item = any(other.startswith(EXPANDER_PREFIX) for other in dependencies(resource))
         is_unused = step not in stages and (is_item or is_held(resource) or step not in template.resources)

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
+from ._barriers import WAIT_TYPE
 from ._calls import Call, fingerprint, results_in, to_template
 from ._errors import AnnealError
 from ._map_calls import MapCall
-from ._map_template import ItemCall, collectors, items_of
+from ._map_template import COLLECT_TYPE, ItemCall, collectors, items_of
 from ._template import EXPANDER_PREFIX
 
 if TYPE_CHECKING:
@@ -23,9 +24,12 @@ KeyedCall = tuple[Call, list[MatchKey]]
 class _StoredCalls:
     """An index of the stored resources whose names calls can reclaim."""
 
-    def __init__(self, calls: Sequence[Call], previous: Mapping[str, Any], *, is_open: bool) -> None:
+    def __init__(self, calls: Sequence[Call], previous: Mapping[str, Any], *, submitted: int, is_open: bool) -> None:
         steps = {name: call.step for call in calls for name in (call.step.type, *call.step.previous_names)}
         mapped_types = {call.step.type for call in calls if isinstance(call, MapCall)}
+        # A call that follows a wait must not take an item from an earlier map, which would repeat the item before the wait.
+        last_wait = max([submitted, *(position for position, call in enumerate(calls) if call.step.type == WAIT_TYPE)])
+        awaited_types = {call.step.type for call in calls[:last_wait] if isinstance(call, MapCall)}
         maps = collectors(previous)
         self.items = {item for collector in maps.values() for item in items_of(collector)}
         self.by_key: dict[MatchKey, list[str]] = defaultdict(list)
@@ -38,11 +42,11 @@ class _StoredCalls:
                 item_call = ItemCall.of(maps[name])
                 type_name, item_parameter = item_call.type, item_call.parameter
                 self.properties[name] = {item_parameter: self.properties.get(EXPANDER_PREFIX + name, {}).get("items"), **item_call.shared}
-            if type_name not in steps or (name in self.items and type_name in mapped_types):
+            if type_name not in steps or (name in self.items and type_name in awaited_types):
                 continue
             keys = _match_keys(steps[type_name], self.properties[name], item_parameter)
             # The map of an item may still be declared, so a different call must not replace the item.
-            for key in keys[-1:] if is_open and name in self.items else keys:
+            for key in keys[-1:] if name in self.items and (is_open or type_name in mapped_types) else keys:
                 self.by_key[key].append(name)
         self.names = {name for names in self.by_key.values() for name in names}
 
@@ -60,7 +64,7 @@ def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitte
     Names must be stable: a renamed call could run again, and the undo of its old name would then remove the object.
     The first `submitted` calls keep their names. If `is_open` is set, more calls may follow.
     """
-    stored = _StoredCalls(calls, previous, is_open=is_open)
+    stored = _StoredCalls(calls, previous, submitted=submitted, is_open=is_open)
     # Until names are assigned, referenced calls are identified by their position.
     for position, call in enumerate(calls[submitted:]):
         call.name, call.previous = call.explicit_name or f"/{position}", None
@@ -91,6 +95,17 @@ def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitte
             taken.add(name)
     for call in calls:
         call.previous = stored.properties.get(call.name)
+
+
+def changes_stored_call(call: Call, stored: dict[str, Any]) -> bool:
+    """Return whether a call has other identifying arguments than the stored resource whose name the call has reclaimed."""
+    if isinstance(call, MapCall):
+        if stored.get("type") != COLLECT_TYPE:
+            return True
+        old, new = ItemCall.of(stored).shared, call.item_call().shared
+    else:
+        old, new = stored.get("properties") or {}, call.properties()
+    return _match_keys(call.step, old, None)[-1] != _match_keys(call.step, new, None)[-1]
 
 
 def _layers(calls: Sequence[Call], unnamed: Sequence[KeyedCall]) -> list[list[KeyedCall]]:

@@ -13,6 +13,7 @@ import uuid
 from typing import TYPE_CHECKING, Any
 
 from ._errors import ClusterError
+from ._map_template import has_secret_items, reveal_items
 from ._template import Resource, Template
 from ._wire import api
 
@@ -99,6 +100,11 @@ class StackClient:
                     template.secrets[name] = kind, values[name] if kind == "string" else json.dumps(values[name])
         return template
 
+    def load_for_matching(self, revision: int = 0) -> Template:
+        """Return the template of a revision, with its secrets only if they identify items of a map."""
+        template = self.load(revision)
+        return self.load(revision, with_secrets=True) if has_secret_items(template) else template
+
     def pending_undos(self) -> dict[str, Resource]:
         """Return the calls of earlier runs whose undo is pending.
 
@@ -109,7 +115,7 @@ class StackClient:
         revision = self.show().revision if names else 0
         while names and (revision := revision - 1) > 0:
             try:
-                resources = self.load(revision).resources
+                resources = reveal_items(self.load_for_matching(revision))
             except ClusterError as error:
                 if error.reason != "revision_gone":
                     raise

@@ -53,7 +53,7 @@ class Completion:
         self._stack_id: int = reply.stack_id if reply else 0
         self._revision: int = reply.revision if reply else 0
         self._start_index: int = reply.index if reply else 0
-        self._is_rolled_back = False
+        self.is_rolled_back = False
         self.index = self._start_index
         """The log index up to which events have been received."""
 
@@ -85,7 +85,7 @@ class Completion:
         if snapshot.status == "failed":
             raise self.failure(snapshot)
         if snapshot.status == "converged":
-            if self._is_rolled_back:
+            if self.is_rolled_back:
                 raise self._step_failure() or FlowCancelled(f"flow {name} was cancelled and rolled back")
             if all(item.json and not item.hidden and _MASK not in item.json for item in snapshot.outputs):
                 return {item.name: json.loads(item.json) for item in snapshot.outputs}
@@ -98,7 +98,7 @@ class Completion:
 
     def reject_cancelled(self, snapshot: Any) -> None:
         """Raise an error if another client has cancelled this run, which a further submission would restart."""
-        if snapshot.status == "deleting" or snapshot.id != self._stack_id:
+        if snapshot.status == "deleting" or self._stack_id not in (0, snapshot.id):
             raise deleted_error(self.stack.name)
         is_rolled_back = snapshot.action == "rollback" and self._step_failure() is None
         if is_rolled_back or (snapshot.paused and self._is_cancelled()):
@@ -108,8 +108,8 @@ class Completion:
         for revision in self.stack.changes_after(self._revision):
             if revision.revision > latest:
                 break
-            self._is_rolled_back = revision.change == "rollback"
-            if not self._is_rolled_back and not self._is_attached:
+            self.is_rolled_back = revision.change == "rollback"
+            if not self.is_rolled_back and not self._is_attached:
                 raise AnnealError(f"flow {self.stack.name} was changed concurrently by another client")
         self._revision = latest
 
@@ -202,6 +202,14 @@ class Watch:
             raise ClusterError(f"cannot reach a member at {endpoints}; run the program again to resume the flow")
         if time.monotonic() >= self._deadline:
             raise TimeoutError(f"flow {self._stack.name} is still running")
+
+
+def reject_cancelled_since(stack: StackClient, earlier: Any, snapshot: Any) -> None:
+    """Raise an error if another client has cancelled or deleted the flow between two snapshots."""
+    if snapshot.status == "deleting" or snapshot.id != earlier.id:
+        raise deleted_error(stack.name)
+    if (snapshot.revision, snapshot.paused) != (earlier.revision, earlier.paused):
+        Completion(stack).reject_cancelled(snapshot)
 
 
 def deleted_error(flow: str) -> FlowCancelled:

@@ -1,0 +1,118 @@
+"""Edits and races in which a dynamic flow could undo or repeat a step that the program still declares."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from support import TIMEOUT_SECONDS
+
+import anneal
+from anneal._stack import StackClient
+
+JOURNAL: list[str] = []
+
+
+@pytest.fixture(autouse=True)
+def _fresh(anneal_member: object) -> object:
+    JOURNAL.clear()
+    return anneal_member
+
+
+@anneal.step(undo=lambda user: JOURNAL.append(f"-{user}"))
+def enrol(group: str, user: str) -> str:
+    JOURNAL.append(f"+{user}")
+    return group + user
+
+
+@anneal.step(undo=lambda user: JOURNAL.append(f"-{user}"), previous_names=enrol.type)
+def register(group: str, user: str) -> str:
+    return enrol.function(group, user)
+
+
+@anneal.step(update=lambda: JOURNAL.append("update"))
+def prepare() -> None:
+    JOURNAL.append("prepare")
+
+
+@anneal.step(secret="token")
+def sign(pages: str, token: str) -> list[str]:
+    return [f"{page}?{token}" for page in pages]
+
+
+def wait() -> None:
+    anneal.Flow.present().wait(TIMEOUT_SECONDS)
+
+
+def run(block: Callable[[], object]) -> list[str]:
+    """Run a block to completion, and return its effects in order."""
+    JOURNAL.clear()
+    with anneal.flow("job") as flow:
+        block()
+    flow.wait(TIMEOUT_SECONDS)
+    return list(JOURNAL)
+
+
+@pytest.mark.parametrize("had_wait", [False, True])
+@pytest.mark.parametrize("call", [lambda user: enrol("club", user), lambda user: enrol.map(["club"], user=user)])
+def test_inner_wait_does_not_replace_call_that_may_follow(call: Any, *, had_wait: bool) -> None:
+    run(lambda: (prepare(), had_wait and wait(), call("ann")))
+    with pytest.raises(anneal.AnnealError, match="may still follow"):
+        run(lambda: (prepare(), call("bob"), wait(), call("ann")))
+    assert JOURNAL == []
+    assert run(lambda: (prepare(), enrol.named("bob")("club", "bob"), wait(), call("ann"))) == ["+bob"]
+
+
+def test_edited_call_before_the_same_wait_is_replaced_in_order() -> None:
+    def block(user: str) -> None:
+        first = enrol("club", user)
+        wait()
+        enrol(first, "guest")
+
+    run(lambda: block("ann"))
+    assert run(lambda: block("bob")) == ["-guest", "-ann", "+bob", "+guest"]
+
+
+def test_item_that_becomes_a_call_beside_its_map_is_kept() -> None:
+    run(lambda: enrol.map(["ann", "bob"], group="club"))
+    assert run(lambda: (enrol.map(["bob"], group="club"), enrol("club", "ann"))) == []
+
+
+def test_items_of_renamed_step_are_replaced_in_order() -> None:
+    run(lambda: enrol.map(["ann"], group="club"))
+    assert run(lambda: register.map(["ann"], group="club")) == ["-ann", "+ann"]
+    # Only the shared name guarantees this order.
+    assert "enrol(ann)" in anneal.attach("job").results()
+
+
+@pytest.mark.parametrize("stop", [lambda: anneal.attach("job").cancel(), lambda: anneal.flow("job").undo()])
+def test_resumed_block_does_not_restart_cancelled_flow(stop: Any) -> None:
+    with pytest.raises(KeyError):
+        run(lambda: (enrol("club", "ann"), wait(), {}["crash"]))
+    with pytest.raises(anneal.FlowCancelled):
+        run(lambda: (enrol("club", "ann"), wait(), stop()))
+    assert JOURNAL == ["-ann"]
+
+
+def test_items_that_contain_a_secret_stay_out_of_the_template(anneal_member: Any) -> None:
+    def block(pages: str) -> None:
+        enrol.map(sign(pages, "swordfish"), group="club")
+
+    assert sorted(run(lambda: block("ab"))) == ["+a?swordfish", "+b?swordfish"]
+    assert "swordfish" not in repr(StackClient(anneal_member.cluster, "job").load(with_secrets=True).resources)
+    assert run(lambda: block("ab")) == []
+    assert sorted(run(lambda: block("bc"))) == ["+c?swordfish", "-a?swordfish"]
+    assert run(lambda: [enrol("club", f"{page}?swordfish") for page in "bc"]) == []
+
+
+def test_caught_failure_does_not_repeat_rolled_back_run() -> None:
+    @anneal.step
+    def decline(member: str) -> None:
+        raise ValueError(member)
+
+    with anneal.flow("job", on_failure="undo") as flow:
+        decline(enrol("club", "ann"))
+        with pytest.raises(anneal.StepFailed):
+            wait()
+    with pytest.raises(anneal.StepFailed):
+        flow.wait(TIMEOUT_SECONDS)
+    assert JOURNAL == ["+ann", "-ann"]
