@@ -14,6 +14,7 @@ use crate::rules::probe::probe_readiness;
 use crate::state::Slot;
 use crate::state::displacement::may_delete_before_create;
 use crate::state::resource::WorkKind;
+use crate::state::schedule::ScheduleKey;
 use crate::state::work::Work;
 
 impl ApplyContext<'_> {
@@ -121,10 +122,11 @@ impl ApplyContext<'_> {
             return;
         }
         let stack = self.state.stack_mut(id);
-        let lists_before = (stack.is_idle(), !stack.later.is_empty());
+        let key_before = ScheduleKey::of(stack);
         let last = stack.remove_work(before, &work);
         let first = stack.add_work(after, &work);
-        let (is_idle, has_later) = (stack.is_idle(), !stack.later.is_empty());
+        let key_after = ScheduleKey::of(stack);
+        self.state.schedule.update(id, key_before, key_after);
         let waiting = &mut self.state.waiting;
         if let Some(type_name) = last
             && let Some(stacks) = waiting.get_mut(&type_name)
@@ -138,17 +140,6 @@ impl ApplyContext<'_> {
             waiting.entry(type_name).or_default().insert(id);
         }
         self.schedule_stack_check(id);
-        if lists_before == (is_idle, has_later) {
-            return;
-        }
-        match is_idle {
-            true => self.state.active.remove(&id),
-            false => self.state.active.insert(id),
-        };
-        match has_later {
-            true => self.state.timed_work.insert(id),
-            false => self.state.timed_work.remove(&id),
-        };
     }
 }
 

@@ -13,6 +13,7 @@ pub(crate) mod physical_ids;
 pub(crate) mod queue;
 mod records;
 pub(crate) mod resource;
+pub(crate) mod schedule;
 mod signals;
 pub(crate) mod stack;
 mod table;
@@ -88,12 +89,9 @@ pub(crate) struct State {
     pub(crate) types: Arc<BTreeMap<Text, Bytes>>,
     /// Name conflicts, as `(holder of the name, blocked resource)`.
     pub(crate) blocked: BTreeSet<(InstanceId, ResourceId)>,
-    /// Stacks with ready or scheduled work.
-    pub(crate) active: BTreeSet<StackId>,
+    pub(crate) schedule: schedule::Schedule,
     /// Stacks with ready or scheduled work, by resource type.
     pub(crate) waiting: BTreeMap<Text, BTreeSet<StackId>>,
-    /// Stacks with work scheduled for a later time.
-    pub(crate) timed_work: BTreeSet<StackId>,
     /// Stacks with queued work for `Advance` to process.
     pub(crate) queues: BTreeSet<StackId>,
     /// Stacks with a running timeout.

@@ -55,7 +55,9 @@ impl StateMachine {
         within: impl RangeBounds<StackId>,
         now_ms: u64,
     ) -> impl Iterator<Item = StackId> {
-        let active = self.state.active.range(within).copied();
+        let within = (within.start_bound().cloned(), within.end_bound().cloned());
+        let schedule = &self.state.schedule;
+        let active = schedule.candidates(&schedule.active, within, now_ms);
         active.filter(move |id| self.is_ready(*id, now_ms))
     }
 
@@ -68,11 +70,9 @@ impl StateMachine {
         now_ms: u64,
     ) -> impl Iterator<Item = StackId> {
         let waiting = self.state.waiting.get(type_name).into_iter();
-        let waiting = waiting.flat_map(move |stacks| {
-            stacks.range((within.start_bound().cloned(), within.end_bound().cloned()))
-        });
+        let within = (within.start_bound().cloned(), within.end_bound().cloned());
         waiting
-            .copied()
+            .flat_map(move |stacks| self.state.schedule.candidates(stacks, within, now_ms))
             .filter(move |id| self.is_ready(*id, now_ms))
     }
 
@@ -290,15 +290,18 @@ impl StateMachine {
     /// Returns when the next scheduled work becomes ready, in milliseconds on the state machine's
     /// clock.
     pub fn work_due_ms(&self) -> Option<u64> {
-        let startable = self
-            .state
-            .timed_work
-            .iter()
-            .map(|id| self.state.stack(*id))
-            .filter(|stack| stack.blocker().is_none());
-        startable
-            .filter_map(|stack| self.next_scheduled_ms(stack))
-            .min()
+        let mut due_ms: Option<u64> = None;
+        for (earliest_ms, id) in &self.state.schedule.timed {
+            if due_ms.is_some_and(|due_ms| due_ms <= *earliest_ms) {
+                break;
+            }
+            let stack = self.state.stack(*id);
+            if stack.blocker().is_none() {
+                let next_ms = self.next_scheduled_ms(stack);
+                due_ms = due_ms.into_iter().chain(next_ms).min();
+            }
+        }
+        due_ms
     }
 
     /// Returns the instances that are waiting for a signal or a timeout.
