@@ -38,7 +38,7 @@ def join(*pids):
 
 @pytest.fixture(params=["local", "cluster"])
 def anywhere(request: pytest.FixtureRequest, sandbox: Sandbox) -> Iterator[Sandbox]:
-    """Cover both transports of the parent's worker stream."""
+    """Cover both local state and a configured cluster."""
     if request.param == "local":
         yield sandbox
         return

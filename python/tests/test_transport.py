@@ -6,6 +6,7 @@ import os
 import select
 import signal
 import socket
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -17,7 +18,7 @@ import pytest
 from support import TIMEOUT_SECONDS, Sandbox, processes_using
 
 import anneal
-from anneal import _cluster, _http2
+from anneal import _cluster, _http2, _native_stream
 from anneal._embedded import find_binary, private_member
 from anneal._wire import api
 
@@ -165,3 +166,36 @@ def test_tls_authenticates_both_sides_and_carries_large_messages(sandbox: Sandbo
         monkeypatch.setenv("ANNEAL_TLS_CA", environment["ANNEAL_TLS_CERT"])
         with pytest.raises(anneal.ClusterError, match="certificate verify failed"):
             user(endpoint)
+
+
+def test_local_worker_stays_connected_while_a_step_holds_the_gil(sandbox: Sandbox) -> None:
+    source = """
+        import anneal, ctypes, logging, time
+        logging.basicConfig()
+        logging.getLogger("anneal").setLevel(logging.DEBUG)
+        @anneal.step
+        def compute(ctx):
+            # Longer than the member's ping interval and timeout together. `PyDLL` does not release the GIL.
+            ctypes.PyDLL(None).sleep(18)
+            time.sleep(0.5)
+            print("cancelled" if ctx.cancelled else "computed")
+        with anneal.flow("busy") as flow:
+            compute()
+        flow.wait(80)
+        """
+    program = sandbox.run(sandbox.write("busy.py", source))
+    assert program.stdout == "computed\n"
+    assert "lost the connection" not in program.stderr
+
+
+def test_local_worker_ignores_the_http_proxy(sandbox: Sandbox) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        url = f"http://127.0.0.1:{proxy.getsockname()[1]}"
+        sandbox.run(sandbox.write("flow.py", FLOW), "direct", 1, http_proxy=url, https_proxy=url, no_proxy="")
+        assert not select.select([proxy], [], [], 0)[0]
+
+
+@pytest.mark.parametrize("module", ["gevent.monkey", "eventlet"])
+def test_green_threads_avoid_grpcio(module: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, module, object())
+    assert not _native_stream.is_safe()

@@ -119,3 +119,10 @@ def test_server_exits_although_a_step_ignores_cancellation(sandbox: Sandbox) -> 
 
 def test_resume_without_steps_is_rejected(sandbox: Sandbox) -> None:
     assert "import the modules that define the steps" in sandbox.run("-c", "import anneal; anneal.resume()", check=False).stderr
+
+
+@pytest.mark.usefixtures("anneal_member")
+@pytest.mark.parametrize(("value", "found"), [(b"data", "bytes"), ("\udcff", "a string that is not valid Unicode")])
+def test_str_parameter_reports_the_type_that_it_received(value: object, found: str) -> None:
+    with pytest.raises((TypeError, anneal.AnnealError), match=f"expected str, found {found}"):
+        run_flow("text", run_cell("@anneal.step\ndef cell(text: str): pass"), value)

@@ -31,6 +31,8 @@ _UNARY_TIMEOUT_SECONDS = 10.0
 _STREAM_TIMEOUT_SECONDS = 60.0
 # Submissions reuse a member's status for this long, instead of doubling the number of calls.
 _STATUS_TTL_SECONDS = 1.0
+# The resolver would wrap a larger number around to another port.
+_MAX_PORT = 65_535
 _SUBMIT = "/anneal.v1.Stacks/Submit"
 _STATUS = "/anneal.v1.Cluster/Status"
 # The base revision that turns a submission into an inquiry about its request id.
@@ -53,8 +55,12 @@ class Cluster:
         self.token = token
         self.endpoints = [endpoint.strip() for endpoint in endpoints]
         for endpoint in self.endpoints:
-            if not re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[^\s:/]+):\d{1,5}", endpoint):
+            if not re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[^\s:/]+):\d{1,5}", endpoint) or int(endpoint.rpartition(":")[2]) > _MAX_PORT:
                 raise ClusterError(f"invalid member address {endpoint!r}: expected HOST:PORT")
+        # HTTP/2 forbids line breaks and surrounding whitespace in a header, and a token file usually ends with a newline.
+        token = (token or "").strip()
+        if not (token.isascii() and token.isprintable()):
+            raise ClusterError("invalid token: expected one line of printable ASCII. Check ANNEAL_TOKEN or the `token` argument")
         self._metadata = (("authorization", f"Bearer {token}"),) if token else ()
         self._tls = None if all(map(_embedded.is_embedded, self.endpoints)) else tls_from_environment()
         self._channels: dict[str, Channel] = {}
@@ -122,8 +128,7 @@ class Cluster:
         """Open a bidirectional stream to the member that responded last, and return its outbox and its cancellable responses."""
         index = self._current
         address, channel = self.endpoints[index], self._channel(index)
-        # Programs with local state avoid grpcio's core entirely: a disconnected worker has no other host to lose its steps to.
-        if _embedded.is_embedded(address) or not _native_stream.is_safe():
+        if not _native_stream.is_safe():
             stream = channel.call(method, [], None, is_request_complete=False)
             return stream, stream
         outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()

@@ -76,7 +76,7 @@ def dial(address: str, tls: Tls | None) -> socket.socket:
     """Connect to `HOST:PORT` and return a non-blocking socket."""
     host, _, port = address.rpartition(":")
     host = host.strip("[]")
-    proxy = _proxy_for(host)
+    proxy = proxy_for(host)
     connection = _connect(proxy.hostname or "", proxy.port or 443) if proxy else _connect(host, int(port))
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -112,7 +112,7 @@ def _connect(host: str, port: int) -> socket.socket:
     raise failure
 
 
-def _proxy_for(host: str) -> SplitResult | None:
+def proxy_for(host: str) -> SplitResult | None:
     """Apply the proxy variables that gRPC libraries use. Only `grpc_proxy` applies to loopback addresses."""
     is_loopback = any(_matches(host, pattern) for pattern in ("localhost", "127.0.0.0/8", "::1"))
     names = ("grpc_proxy",) if is_loopback else ("grpc_proxy", "https_proxy", "http_proxy")

@@ -13,6 +13,8 @@ if TYPE_CHECKING:
 # Successful responses repeat the same few blocks.
 _MAX_CACHED_BLOCKS = 64
 MAX_HEADER_BYTES = 1 << 20
+#: Starts a connection's first block. A server that reduces its table size requires this update (RFC 9113, section 4.3.1).
+DISABLE_DYNAMIC_TABLE = b"\x20"
 
 
 def encode(headers: Iterable[tuple[str, str]]) -> bytes:

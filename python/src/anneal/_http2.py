@@ -51,6 +51,13 @@ _DATA, _HEADERS, _RST_STREAM, _SETTINGS, _PING, _GOAWAY, _WINDOW_UPDATE, _CONTIN
 _END_STREAM, _ACK, _END_HEADERS, _PADDED, _PRIORITY = 1, 1, 4, 8, 32
 _HEADER_TABLE_SIZE, _ENABLE_PUSH, _MAX_CONCURRENT_STREAMS, _INITIAL_WINDOW_SIZE = 1, 2, 3, 4
 _REFUSED_STREAM, _CANCEL = 7, 8
+# gRPC's statuses for RST_STREAM codes. Unlike in gRPC, NO_ERROR, INTERNAL_ERROR and CANCEL are retried as UNAVAILABLE, because
+# they can mean that the member behind a proxy has stopped.
+_RESET_STATUSES = {
+    **dict.fromkeys((1, 3, 4, 6, 9, 10), grpc.StatusCode.INTERNAL),
+    11: grpc.StatusCode.RESOURCE_EXHAUSTED,
+    12: grpc.StatusCode.PERMISSION_DENIED,
+}
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
@@ -66,7 +73,7 @@ class Connection:
         self._commands: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         self._wake_reader, self._wake_writer = socket_pair()
         self._is_sleeping = False
-        self._is_established = False
+        self._is_established = self._has_settings = False
         self._streams: dict[int, Rpc] = {}
         self._blocked: dict[int, Rpc] = {}
         self._next_stream_id = 1
@@ -183,7 +190,7 @@ class Connection:
         self._next_stream_id += 2
         if self._next_stream_id > _MAX_STREAM_ID:
             self.is_usable = False
-        block = rpc.request_headers
+        block = _hpack.DISABLE_DYNAMIC_TABLE + rpc.request_headers if rpc.stream_id == 1 else rpc.request_headers
         for start in range(0, len(block), _MAX_FRAME_BYTES):
             end = start + _MAX_FRAME_BYTES
             self._write(_CONTINUATION if start else _HEADERS, _END_HEADERS if end >= len(block) else 0, rpc.stream_id, block[start:end])
@@ -268,9 +275,15 @@ class Connection:
             self.is_usable = False
             for rpc in [rpc for stream_id, rpc in self._streams.items() if stream_id > _integer(payload)]:
                 self._finish(rpc, NotSentError(grpc.StatusCode.UNAVAILABLE, "the member is closing the connection"), is_stream_closed=True)
+            if code := _integer(payload[4:]):
+                raise ConnectionError(f"the connection was closed with HTTP/2 error {code} {payload[8:].decode('latin-1')!r}")
 
     def _on_settings(self, settings: dict[int, int]) -> None:
-        self._max_calls = settings.get(_MAX_CONCURRENT_STREAMS, self._max_calls if self._is_established else _MAX_STREAM_ID)
+        self._max_calls = settings.get(_MAX_CONCURRENT_STREAMS, self._max_calls if self._has_settings else _MAX_STREAM_ID)
+        self._has_settings = True
+        if not self._max_calls:
+            # Otherwise every retry would leave another idle connection open.
+            self.is_usable = False
         change = settings.get(_INITIAL_WINDOW_SIZE, self._initial_stream_window) - self._initial_stream_window
         self._initial_stream_window += change
         for rpc in self._streams.values():
@@ -291,7 +304,8 @@ class Connection:
         elif kind == _RST_STREAM:
             code = _integer(payload)
             error = NotSentError if code == _REFUSED_STREAM else CallError
-            self._finish(rpc, error(grpc.StatusCode.UNAVAILABLE, f"the stream was reset with HTTP/2 error {code}"), is_stream_closed=True)
+            status = _RESET_STATUSES.get(code, grpc.StatusCode.UNAVAILABLE)
+            self._finish(rpc, error(status, f"the stream was reset with HTTP/2 error {code}"), is_stream_closed=True)
 
     def _on_data(self, flags: int, rpc: Rpc | None, payload: bytes) -> None:
         # The data of cancelled calls also counts against the connection's window.

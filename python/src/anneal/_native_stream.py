@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import ctypes
 import os
+import sys
 import weakref
 from typing import TYPE_CHECKING, Any
 
 import grpc
 
+from ._dial import proxy_for
 from ._fork import after_fork, is_forked
 from ._rpc import MAX_MESSAGE_BYTES
 from ._wire import response_class
@@ -22,7 +24,12 @@ if TYPE_CHECKING:
 
     from ._dial import Tls
 
-_OPTIONS = [("grpc.max_receive_message_length", MAX_MESSAGE_BYTES), ("grpc.keepalive_time_ms", 10_000)]
+_OPTIONS = [
+    ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
+    ("grpc.keepalive_time_ms", 10_000),
+    # A shared subchannel would carry its backoff, which grows to two minutes, from one reconnection to the next.
+    ("grpc.use_local_subchannel_pool", 1),
+]
 _CALLS: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
@@ -35,15 +42,21 @@ def _leak_inherited_calls() -> None:
 
 def is_safe() -> bool:
     """Return whether this process can use grpcio. With grpcio's fork support enabled, an open stream stalls every fork."""
+    # grpcio's blocking calls would stop all green threads.
+    if "gevent.monkey" in sys.modules or "eventlet" in sys.modules:
+        return False
     return not is_forked() and os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "0").lower() in ("0", "false")
 
 
 def open_stream(address: str, tls: Tls | None, metadata: Sequence[tuple[str, str]], method: str, requests: Iterable[Any]) -> Any:
     """Open a bidirectional stream on a connection that lives as long as the stream."""
+    # By itself, grpcio would apply `http_proxy` to loopback addresses too.
+    uses_proxy = proxy_for(address.rpartition(":")[0].strip("[]")) is not None
+    options = [*_OPTIONS, ("grpc.enable_http_proxy", int(uses_proxy))]
     if tls:
-        channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(*tls.pem), _OPTIONS)
+        channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(*tls.pem), options)
     else:
-        channel = grpc.insecure_channel(address, _OPTIONS)
+        channel = grpc.insecure_channel(address, options)
     start: Any = channel.stream_stream(method, lambda message: message.SerializeToString(), response_class(method).FromString)
     call = start(iter(requests), metadata=metadata)
     _CALLS.add(call)

@@ -18,6 +18,7 @@ PREFIX_BYTES = 5
 _CODES = {str(code.value[0]): code for code in grpc.StatusCode}
 # For responses of a proxy, which carry no gRPC status.
 _HTTP_CODES = {
+    "400": grpc.StatusCode.INTERNAL,
     "401": grpc.StatusCode.UNAUTHENTICATED,
     "403": grpc.StatusCode.PERMISSION_DENIED,
     "404": grpc.StatusCode.UNIMPLEMENTED,
@@ -94,9 +95,13 @@ class Rpc:
         """Deliver the messages that `data` completes, or return the reason to abort the call."""
         if self.response_headers.get(":status") != "200":
             return self.outcome()
+        if not (content_type := self.response_headers.get("content-type", "")).startswith("application/grpc"):
+            return CallError(grpc.StatusCode.UNKNOWN, f"expected a gRPC response, but received {content_type!r}: check the address")
         partial = self._partial
         partial += data
         while len(partial) >= PREFIX_BYTES:
+            if partial[0]:
+                return CallError(grpc.StatusCode.INTERNAL, "the response is compressed, which this client did not request")
             size = int.from_bytes(partial[:PREFIX_BYTES], "big")
             if size > MAX_MESSAGE_BYTES:
                 return CallError(grpc.StatusCode.RESOURCE_EXHAUSTED, f"a response exceeds the limit of {MAX_MESSAGE_BYTES} bytes")

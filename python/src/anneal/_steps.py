@@ -227,13 +227,16 @@ class Step(Generic[Function]):
         return coerce_literal(data, self._required_class(name))
 
     def check_argument(self, name: str, data: Any) -> None:
-        """Raise `ValueError` if an encoded argument is not a valid number for its parameter."""
+        """Raise `ValueError` if an encoded argument is not a valid number or string for its parameter."""
         if (cls := self._required_class(name)) in (int, float):
             number = to_number(coerce_literal(data, cls), cls)
             if number is None:
                 raise ValueError(f"expected {cls.__name__}, found None")
             if isinstance(data, float) and number != data:
                 _log.warning("%s: argument %s loses its fraction, because the parameter is annotated as int", self.type, name)
+        elif cls is str and name not in self.secret and (tag := tag_of(data)):
+            found = "a string that is not valid Unicode" if tag == "str" else tag
+            raise ValueError(f"expected str, found {found}: convert the value, or change the parameter's annotation")
         elif tag_of(data) == "float" and split(self._signature_of(self.function).hint(name))[0] is object:
             raise ValueError(f"{data['value']} cannot be represented in JSON: annotate the parameter as `float` to allow it")
 

@@ -10,6 +10,7 @@ import fractions
 import ipaddress
 import json
 import pathlib
+import re
 import sys
 import uuid
 import weakref
@@ -46,9 +47,14 @@ def _format_time(value: dt.datetime | dt.time) -> str:
 
 def _parse_time(cls: type[dt.datetime | dt.time], text: str) -> dt.datetime | dt.time:
     stamp, *suffixes = text.replace("]", "").split("[")
-    value = cls.fromisoformat(stamp.replace("Z", "+00:00"))
+    # Python 3.10 accepts only three or six fractional digits.
+    stamp = re.sub(r"(?<=:\d\d\.)\d+", lambda digits: digits[0][:6].ljust(6, "0"), stamp)
+    value = written = cls.fromisoformat(stamp.replace("Z", "+00:00"))
     for suffix in suffixes:
         value = value.replace(fold=1) if suffix == "fold=1" else value.replace(tzinfo=zoneinfo.ZoneInfo(suffix))
+    # The offset determines the instant. Other languages write no `fold`, and can combine `Z` with any zone.
+    if isinstance(written, dt.datetime) and written.tzinfo and written.utcoffset() != value.utcoffset():
+        return written.astimezone(value.tzinfo)
     return value
 
 

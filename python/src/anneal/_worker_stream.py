@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from ._rpc import Outbox
 
 _METHOD = "/anneal.worker.v1.Workers/Serve"
-# An embedded member disconnects a worker whose step holds the GIL for long, and the lease expires in the meantime.
+# Without grpcio, a member disconnects a worker whose step holds the GIL for long, and the lease expires in the meantime.
 _EMBEDDED_GRACE_SECONDS = 5.0
 _RECONNECT_DELAY_SECONDS = 0.5
 _REJECTION_CODES = (grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED)
