@@ -148,6 +148,20 @@ def test_changed_subject_needs_a_new_signal(member: Member) -> None:
         assert flow.wait(TIMEOUT_SECONDS)[answer] == amount
 
 
+def test_restarted_wait_does_not_receive_the_signal_of_another_wait() -> None:
+    def run(subjects: str, *payloads: str) -> list[str]:
+        with anneal.flow("subjects") as flow:
+            answers = [anneal.wait_for_signal("ok", after=subject) for subject in subjects]
+        for payload in payloads:
+            flow.signal("ok", payload)
+        results = flow.wait(TIMEOUT_SECONDS)
+        return [results[answer] for answer in answers]
+
+    assert run("ab", "a", "b") == ["a", "b"]
+    assert run("cb", "c") == ["c", "b"]
+    assert run("cbd", "d") == ["c", "b", "d"]
+
+
 def test_polling_uses_no_attempts(member: Member) -> None:
     with anneal.flow("polling") as flow:
         poll(21)

@@ -101,6 +101,8 @@ impl ActionSnapshot {
 /// The signals that an instance is waiting for.
 #[derive(Clone, Debug)]
 pub(crate) struct AwaitedSignals {
+    /// The waits that consume signals from the same inbox.
+    pub(crate) inbox_readers: Vec<InstanceId>,
     /// The instances whose signals are passed to the provider.
     pub(crate) sources: Box<[InstanceId]>,
     pub(crate) timed_out: bool,
@@ -187,6 +189,7 @@ pub(crate) fn check_and_snapshot(
         desired: resource.desired.and_then(|desired| desired.definition),
         import: current.and(resource.import).cloned(),
         signal_wait: row.signal_wait.as_deref().map(|awaits| AwaitedSignals {
+            inbox_readers: super::signals::inbox_readers(machine, &awaits.sources),
             sources: awaits.sources.clone(),
             is_delete: awaits.action == Action::Delete,
             timed_out: awaits

@@ -19,7 +19,8 @@ use crate::read_values::{
     boolean, from_private, number, optional_seconds, optional_text, to_private,
 };
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, ReceivedSignals, Values,
+    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, ReceivedSignals, Signal,
+    Values,
 };
 use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 
@@ -38,6 +39,15 @@ pub fn deadline_ms(private: &[u8]) -> Option<u64> {
 pub fn reads_inbox(type_name: &str, private: &[u8]) -> bool {
     type_name == TYPE
         && from_private::<WaitState>(private).is_some_and(|state| state.signal.is_some())
+}
+
+/// Removes the signals that the wait with this private data has consumed or skipped.
+pub fn remove_consumed(signals: &mut Vec<Signal>, private: &[u8]) {
+    if let Some(state) = from_private::<WaitState>(private)
+        && let Some(name) = &state.signal
+    {
+        signals.retain(|signal| signal.number > state.cursor || signal.said["signal"] != *name);
+    }
 }
 
 pub(super) struct WaitProvider {
