@@ -52,14 +52,18 @@ def run(block: Callable[[], object]) -> list[str]:
     return list(JOURNAL)
 
 
-@pytest.mark.parametrize("had_wait", [False, True])
 @pytest.mark.parametrize("call", [lambda user: enrol("club", user), lambda user: enrol.map(["club"], user=user)])
-def test_inner_wait_does_not_replace_call_that_may_follow(call: Any, *, had_wait: bool) -> None:
-    run(lambda: (prepare(), had_wait and wait(), call("ann")))
+def test_inner_wait_does_not_replace_call_that_may_follow(call: Any) -> None:
+    run(lambda: (prepare(), wait(), call("ann")))
     with pytest.raises(anneal.AnnealError, match="may still follow"):
         run(lambda: (prepare(), call("bob"), wait(), call("ann")))
     assert JOURNAL == []
     assert run(lambda: (prepare(), enrol.named("bob")("club", "bob"), wait(), call("ann"))) == ["+bob"]
+
+
+def test_call_that_was_stored_without_a_wait_number_can_change_before_a_wait() -> None:
+    run(lambda: enrol("club", "ann"))
+    assert run(lambda: (enrol("club", "bob"), wait())) == ["-ann", "+bob"]
 
 
 def test_edited_call_before_the_same_wait_is_replaced_in_order() -> None:

@@ -88,10 +88,8 @@ class Declaration:
             if call.explicit_name or stored is None:
                 continue
             stored_wait = (stored.get("metadata") or {}).get(_WAIT_KEY)
-            if stored_wait is None:
-                is_unsafe = call.step.undo is not None or call.step.update is not None
-            else:
-                is_unsafe = stored_wait == _END_OF_BLOCK or stored_wait > wait
+            # Earlier releases stored no number, and their programs can change an argument before a wait in every run.
+            is_unsafe = stored_wait is not None and (stored_wait == _END_OF_BLOCK or stored_wait > wait)
             if is_unsafe and changes_stored_call(call, stored):
                 function = call.step.function.__name__
                 advice = f"To change that step, call {function}.named({call.name!r})(…). To add a step, pass a new name"
