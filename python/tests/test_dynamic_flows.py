@@ -7,7 +7,7 @@ import pytest
 from support import TIMEOUT_SECONDS, wait_until
 
 import anneal
-from anneal._stack import request_id
+from anneal._stacks._stack import request_id
 from anneal._wire import api
 
 JOURNAL: list[str] = []

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from support import Sandbox
 
-from anneal._stack import StackClient
+from anneal._stacks._stack import StackClient
 
 # Passes a numbered point before and after every submission and every effect, and kills itself at the point DIE_AT.
 PROGRAM = """

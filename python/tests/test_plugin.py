@@ -92,6 +92,18 @@ def test_member_stops_when_pytest_is_killed(sandbox: Sandbox) -> None:
     wait_until(lambda: not processes_using(sandbox.path), "the member to stop")
 
 
+@pytest.mark.usefixtures("anneal_member")
+@pytest.mark.parametrize("number", [1, 2])
+def test_repeated_test_can_define_a_step_in_its_body(number: int) -> None:
+    @anneal.step
+    def local() -> int:
+        return number
+
+    with anneal.flow("local") as flow:
+        result = local()
+    assert flow.wait(60)[result] == number
+
+
 @anneal.step
 def echo(text: str) -> str:
     return text

@@ -18,8 +18,9 @@ import pytest
 from support import TIMEOUT_SECONDS, Sandbox, processes_using
 
 import anneal
-from anneal import _cluster, _http2, _native_stream
+from anneal import _cluster
 from anneal._embedded import find_binary, private_member
+from anneal._transport import _http2, _native_stream
 from anneal._wire import api
 
 STATUS, EXPORT, SUBMIT = "/anneal.v1.Cluster/Status", "/anneal.v1.Stacks/Export", "/anneal.v1.Stacks/Submit"

@@ -7,7 +7,7 @@ import pytest
 from support import TIMEOUT_SECONDS
 
 import anneal
-from anneal._stack import StackClient
+from anneal._stacks._stack import StackClient
 
 JOURNAL: list[str] = []
 

@@ -9,8 +9,8 @@ from support import Sandbox
 import anneal
 from anneal._calls import Call
 from anneal._values import encode
-from anneal._values_results import encode_result, stored_result
 from anneal._wire import work
+from anneal._workers._values_results import encode_result, stored_result
 
 
 @anneal.step(name="compatibility::Step", secret="hidden")
@@ -77,7 +77,10 @@ def test_flow_in_the_released_format_repeats_no_step(sandbox: Sandbox) -> None:
         import json, sys, anneal
         if sys.argv[1] == "released":
             # Write as the released package did: no markers, plain indexes, and numbers that the member converts.
-            from anneal import _calls, _values_format, _values_results, _values_template
+            from anneal import _calls
+            from anneal._values import _format as _values_format
+            from anneal._workers import _values_results
+            from anneal._values import _template as _values_template
             _calls._encode_argument = lambda call, name, value: _values_format.plain(_calls._ArgumentEncoder(is_secret=True).encode(value))
             _values_results.encode = lambda value: json.loads(json.dumps(value))
             _values_template._reference = lambda name, path: {"get_attr": [name, "result", *path]}

@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from anneal._values_decode import decode
+from anneal._values._decode import decode
 
 
 @pytest.mark.parametrize(

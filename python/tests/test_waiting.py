@@ -162,6 +162,12 @@ def test_restarted_wait_does_not_receive_the_signal_of_another_wait() -> None:
     assert run("cbd", "d") == ["c", "b", "d"]
 
 
+def test_step_is_named_after_the_signal_that_it_receives() -> None:
+    with anneal.flow("labels", start=False) as flow:
+        record(anneal.wait_for_signal("go"))
+    assert list(flow.template["resources"]) == ["signal(go)", "record(signal(go))"]
+
+
 def test_polling_uses_no_attempts(member: Member) -> None:
     with anneal.flow("polling") as flow:
         poll(21)

@@ -8,10 +8,10 @@ import pytest
 from support import TIMEOUT_SECONDS, Sandbox, wait_until
 
 import anneal
-from anneal._executor import Executor
-from anneal._failures import CREATE, READ
-from anneal._outcomes import Outcome, OutcomeCache
 from anneal._wire import work
+from anneal._workers._executor import Executor
+from anneal._workers._failures import CREATE, READ
+from anneal._workers._outcomes import Outcome, OutcomeCache
 
 
 def run_cell(source: str, **variables: Any) -> Any:

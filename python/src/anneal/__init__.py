@@ -8,15 +8,15 @@ from ._calls import Result
 from ._cluster import Cluster, connect
 from ._context import Context
 from ._errors import AnnealError, ClusterError, Fail, FlowCancelled, Pending, Retry, StepFailed
-from ._flow import Flow, flow
-from ._handle import FlowHandle, FlowStatus, attach
+from ._flows._flow import Flow, flow
+from ._flows._handle import FlowHandle, FlowStatus, attach
+from ._flows._results import Change, Results
+from ._flows._waits import sleep, wait_for_signal
 from ._identity import identify
-from ._results import Change, Results
 from ._serving import lifespan, resume
 from ._steps import Step, step
 from ._values import register_type
-from ._waits import sleep, wait_for_signal
-from ._worker import Worker, worker
+from ._workers._worker import Worker, worker
 
 __all__ = [
     "AnnealError",

@@ -9,12 +9,12 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, overload
 
-from ._values_codecs import is_named_tuple, is_pydantic_secret
-from ._values_decode import decode_stored
-from ._values_encode import Encoder, encode
-from ._values_format import RECORD, PlainIndex, is_equivalent, json_key, plain, select, tag_of, without_layout
-from ._values_hints import alternatives, field_hints, is_typed_dict, item_hint, split, without_none
-from ._values_template import fingerprint, from_template, has_plain_index, to_template
+from ._values._codecs import is_named_tuple, is_pydantic_secret
+from ._values._decode import decode_stored
+from ._values._encode import Encoder, encode
+from ._values._format import RECORD, PlainIndex, is_equivalent, json_key, plain, select, tag_of, without_layout
+from ._values._hints import alternatives, field_hints, is_typed_dict, item_hint, split, without_none
+from ._values._template import fingerprint, from_template, has_plain_index, to_template
 
 if TYPE_CHECKING:
     import typing_extensions

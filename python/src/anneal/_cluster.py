@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import grpc
 
-from . import _embedded, _native_stream
-from ._channel import Channel, Stream
-from ._dial import tls_from_environment
+from . import _embedded
 from ._errors import ClusterError
 from ._fork import after_fork
-from ._rpc import CallError, NotSentError, Outbox
+from ._transport import _native_stream
+from ._transport._channel import Channel, Stream
+from ._transport._dial import tls_from_environment
+from ._transport._rpc import CallError, NotSentError, Outbox
 from ._wire import api
 
 if TYPE_CHECKING:

@@ -6,15 +6,15 @@ import contextlib
 import functools
 from typing import TYPE_CHECKING
 
-from . import _exit
 from ._cluster import Cluster, connect
 from ._errors import AnnealError
-from ._local_worker import DEFAULT_CAPACITY, start_serving, stop_serving
+from ._flows import _exit
 from ._loop import adopt_running_loop
 from ._ownership import previous_clusters
 from ._steps import REGISTRY
 from ._threads import in_thread
-from ._worker import GRACE_SECONDS, Worker
+from ._workers._local_worker import DEFAULT_CAPACITY, start_serving, stop_serving
+from ._workers._worker import GRACE_SECONDS, Worker
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

@@ -15,16 +15,16 @@ from . import _identity
 from ._errors import Fail
 from ._fork import call_in_this_process
 from ._loop import run_to_completion
-from ._values_decode import decode, decode_stored
-from ._values_format import tag_of
-from ._values_hints import check_annotation, split
-from ._values_signature import Signature, Stored, coerce_literal, to_number
+from ._values._decode import decode, decode_stored
+from ._values._format import tag_of
+from ._values._hints import check_annotation, split
+from ._values._signature import Signature, Stored, coerce_literal, to_number
 from ._wire import work
 
 if TYPE_CHECKING:
     from ._calls import Result
     from ._context import Context
-    from ._flow import Flow
+    from ._flows._flow import Flow
     from ._step_types import P, StepDecorator, T, TypedStep, WithContext
 
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -365,7 +365,7 @@ def _as_tuple(value: Any) -> tuple[Any, ...]:
 
 
 def _current_flow() -> Flow:
-    from ._flow import Flow  # noqa: PLC0415 - avoids an import cycle
+    from ._flows._flow import Flow  # noqa: PLC0415 - avoids an import cycle
 
     return Flow.present()
 

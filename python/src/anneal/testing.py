@@ -14,6 +14,7 @@ from . import _loop, _test_clock
 from ._cluster import Cluster, default_cluster
 from ._embedded import private_member
 from ._errors import AnnealError
+from ._steps import REGISTRY
 from ._threads import in_thread
 
 if TYPE_CHECKING:
@@ -78,9 +79,22 @@ def member() -> Iterator[Member]:
         with (
             private_member(directory, ["--test-clock", str(directory / _CLOCK_FILE)]) as address,
             _connection_environment(address),
+            _temporary_local_steps(),
             default_cluster(address) as cluster,
         ):
             yield Member(cluster, directory)
+
+
+@contextlib.contextmanager
+def _temporary_local_steps() -> Iterator[None]:
+    """Forget the steps that a test defines in its body, so that the test can define them again when it is repeated."""
+    existing = set(REGISTRY)
+    try:
+        yield
+    finally:
+        for name in REGISTRY.keys() - existing:
+            if "<locals>" in REGISTRY[name].function.__qualname__:
+                del REGISTRY[name]
 
 
 @contextlib.contextmanager

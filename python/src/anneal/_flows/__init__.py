@@ -1,0 +1,1 @@
+"""Declares, submits and waits for flows."""

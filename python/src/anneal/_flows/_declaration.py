@@ -1,0 +1,120 @@
+"""Combines the calls that a program has declared with the stored template. This module performs no I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from anneal._calls import Call, results_in
+from anneal._errors import AnnealError
+from anneal._stacks import _map_template
+from anneal._stacks._template import OPEN, Resource, Template, is_internal
+
+from ._barriers import WAIT_TYPE, add_barriers
+from ._map_calls import MapCall
+from ._names import assign_names, changes_stored_call
+
+# Stored in a step's metadata: the number of the inner wait that submitted the step, or `_END_OF_BLOCK`.
+_WAIT_KEY = "anneal:wait"
+_END_OF_BLOCK = 0
+
+
+@dataclass
+class StoredFlow:
+    """The state that earlier submissions left in the cluster."""
+
+    template: Template = field(default_factory=Template)
+    pending_undos: dict[str, Resource] = field(default_factory=dict)
+    has_failed: bool = False
+
+    def step_types(self) -> set[str]:
+        """Return the types of the stored steps that a program defines."""
+        return _map_template.step_types(self.pending_undos | self.template.resources)
+
+
+class Declaration:
+    """The calls of one run of a flow, in program order."""
+
+    def __init__(self, flow: str) -> None:
+        """Start without calls."""
+        self._flow = flow
+        self.calls: list[Call] = []
+        self.submitted = 0
+        """The number of leading calls that were submitted, and whose names are therefore final."""
+        self._wait_numbers: list[int] = []
+
+    @property
+    def maps(self) -> list[MapCall]:
+        """The calls that are maps."""
+        return [call for call in self.calls if isinstance(call, MapCall)]
+
+    def build(self, description: str, stored: StoredFlow, *, is_open: bool) -> Template:
+        """Return the template to submit. If `is_open` is set, the template keeps every stored step."""
+        self._check_explicit_names()
+        previous = stored.template
+        assign_names(self.calls, stored.pending_undos | _map_template.reveal_items(previous), submitted=self.submitted, is_open=is_open)
+        del self._wait_numbers[self.submitted :]
+        wait = max(self._wait_numbers, default=0) + 1 if is_open else _END_OF_BLOCK
+        self._wait_numbers += [wait] * (len(self.calls) - self.submitted)
+        if is_open:
+            self._reject_early_replacements(_map_template.reveal_items(previous), wait)
+        resources = {call.name: {"type": call.step.type, "properties": call.properties()} for call in self.calls}
+        add_barriers(self.calls, resources)
+        template = Template(description, resources, {name: (kind, text) for call in self.calls for name, kind, text in call.secrets()})
+        _map_template.keep_items_hidden(template, previous)
+        maps = self.maps
+        for position, call in enumerate(maps):
+            _map_template.declare(template, call.name, call.item_call(), position=position, stage=call.stage)
+        if any(self._wait_numbers):
+            for declared, number in zip(self.calls, self._wait_numbers, strict=True):
+                if not declared.explicit_name and declared.step.type != WAIT_TYPE:
+                    resources[declared.name]["metadata"] = {_WAIT_KEY: number}
+        if maps:
+            _map_template.keep_expansions(template, previous, expands_again=stored.has_failed)
+        if is_open:
+            template.hold(template.retain(previous, previous.resources), OPEN)
+            template.resources[OPEN] = {"type": "OS::Heat::None", "depends_on": [call.name for call in self.calls]}
+        elif maps:
+            types = {name for call in maps for name in (call.step.type, *call.step.previous_names)}
+            if undecided := template.retain(previous, [name for name, item in previous.resources.items() if item.get("type") in types]):
+                _map_template.hold_until_expanded(template, undecided)
+        return template
+
+    def _reject_early_replacements(self, previous: dict[str, Resource], wait: int) -> None:
+        """Reject a call that would replace a stored call which the rest of the block may declare.
+
+        Adding the call is no safer: if both calls describe one object, undoing the stored call would delete that object.
+        """
+        for call in self.calls[self.submitted :]:
+            stored = previous.get(call.name)
+            if call.explicit_name or stored is None:
+                continue
+            stored_wait = (stored.get("metadata") or {}).get(_WAIT_KEY)
+            # Earlier releases stored no number, and their programs can change an argument before a wait in every run.
+            is_unsafe = stored_wait is not None and (stored_wait == _END_OF_BLOCK or stored_wait > wait)
+            if is_unsafe and changes_stored_call(call, stored):
+                function = call.step.function.__name__
+                advice = f"To change that step, call {function}.named({call.name!r})(…). To add a step, pass a new name"
+                if isinstance(call, MapCall):
+                    advice = "Run the flow once with all maps of this step after the last wait"
+                raise AnnealError(
+                    f"flow {self._flow}: {call.label(None)} before a wait would replace the step {call.name}, "
+                    f"which has other arguments and may still follow in the block. {advice}"
+                )
+
+    def _check_explicit_names(self) -> None:
+        names = {call.name for call in self.calls[: self.submitted]}
+        for name in filter(None, (call.explicit_name for call in self.calls[self.submitted :])):
+            if name in names:
+                raise AnnealError(f"two steps of flow {self._flow} have the same name: {name}")
+            if is_internal(name):
+                raise AnnealError(f"the step name {name!r} in flow {self._flow} is reserved: choose another name")
+            names.add(name)
+
+    def used_paths(self) -> dict[str, set[tuple[str | int, ...]]]:
+        """Return the items of each result that other steps use."""
+        used: dict[str, set[tuple[str | int, ...]]] = {}
+        for call in self.calls:
+            for result in results_in(call.encoded):
+                if result.path:
+                    used.setdefault(result.name, set()).add(result.path)
+        return used

@@ -1,0 +1,61 @@
+"""The call that `Step.map` adds to a flow."""
+
+from __future__ import annotations
+
+import types
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from anneal._calls import Call, Result, unwrap
+from anneal._stacks._map_template import MAX_ITEMS, ItemCall
+
+if TYPE_CHECKING:
+    from anneal._steps import Step
+
+
+class MapCall(Call):
+    """A call whose first argument is a list, for each item of which the step runs."""
+
+    def __init__(self, step: Step[Any], items: Any, shared: Mapping[str, Any], stage: int) -> None:
+        """Validate the arguments. `stage` is the number of waits that precede the map."""
+        where = f"{step.function.__name__}.map"
+        free = [name for name, parameter in step.parameters.items() if name not in shared and parameter.kind != parameter.VAR_KEYWORD]
+        if not free:
+            raise TypeError(f"{where}: the step has no parameter left to receive the items")
+        self.item_parameter = free[0]
+        self.stage = stage
+        if self.item_parameter in step.secret:
+            raise TypeError(f"{where}: items identify their steps, so they cannot be passed to the secret parameter {free[0]!r}")
+        items = _checked_items(unwrap(items), where)
+        arguments = step.bind((), {self.item_parameter: items, **shared})
+        if isinstance(items, Result):
+            super().__init__(step, None, {self.item_parameter: items} | arguments)
+        else:
+            # The parameter's annotation applies to each item, not to the list.
+            super().__init__(step, None, {name: value for name, value in arguments.items() if name != free[0]})
+            self.encoded[free[0]] = [Call(step, None, {free[0]: item}).encoded[free[0]] for item in items]
+        self.hint = types.GenericAlias(list, (self.hint,))
+
+    def label(self, max_arguments: int | None = 1) -> str:
+        """Return a label that does not change with the items of a literal list."""
+        function = self.step.function.__name__
+        if self.item_parameter not in self.arguments:
+            return f"{function}.map(…)"
+        return f"{function}.map{super().label(max_arguments).removeprefix(function)}"
+
+    def item_call(self) -> ItemCall:
+        """Return the call for each item. Names must have been assigned."""
+        shared = {name: value for name, value in self.properties().items() if name != self.item_parameter}
+        return ItemCall(self.step.type, self.step.function.__name__, self.item_parameter, shared)
+
+
+def _checked_items(items: Any, where: str) -> Any:
+    if isinstance(items, Result):
+        return items
+    if isinstance(items, (str, bytes, Mapping)) or not isinstance(items, Iterable):
+        raise TypeError(f"{where} needs a list or the result of a step, not {type(items).__name__}")
+    # The order of a set differs between runs, which would repeat the steps that use the map's result.
+    listed = sorted(items, key=repr) if isinstance(items, (set, frozenset)) else list(items)
+    if len(listed) > MAX_ITEMS:
+        raise ValueError(f"{where}: the list has {len(listed)} items, but the limit is {MAX_ITEMS}: map over batches of items")
+    return listed

@@ -1,0 +1,147 @@
+"""Matches the calls of a flow to those of the previous run by their arguments, regardless of order or other calls."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING, Any
+
+from anneal._calls import Call, fingerprint, results_in, to_template
+from anneal._errors import AnnealError
+from anneal._stacks._map_template import COLLECT_TYPE, ItemCall, collectors, items_of
+from anneal._stacks._template import EXPANDER_PREFIX
+
+from ._barriers import WAIT_TYPE
+from ._map_calls import MapCall
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from anneal._steps import Step
+
+MatchKey = tuple[str, ...]
+KeyedCall = tuple[Call, list[MatchKey]]
+
+
+class _StoredCalls:
+    """An index of the stored resources whose names calls can reclaim."""
+
+    def __init__(self, calls: Sequence[Call], previous: Mapping[str, Any], *, submitted: int, is_open: bool) -> None:
+        steps = {name: call.step for call in calls for name in (call.step.type, *call.step.previous_names)}
+        mapped_types = {call.step.type for call in calls if isinstance(call, MapCall)}
+        # A call that follows a wait must not take an item from an earlier map, which would repeat the item before the wait.
+        last_wait = max([submitted, *(position for position, call in enumerate(calls) if call.step.type == WAIT_TYPE)])
+        awaited_types = {call.step.type for call in calls[:last_wait] if isinstance(call, MapCall)}
+        maps = collectors(previous)
+        self.items = {item for collector in maps.values() for item in items_of(collector)}
+        self.by_key: dict[MatchKey, list[str]] = defaultdict(list)
+        self.properties = {name: resource.get("properties") or {} for name, resource in previous.items()}
+        names = previous.keys() - {call.explicit_name for call in calls}
+        # Sort by length first, so that among identical calls number 10 follows number 9.
+        for name in sorted(names, key=lambda name: (name in self.items, len(name), name)):
+            type_name, item_parameter = previous[name].get("type"), None
+            if name in maps:
+                item_call = ItemCall.of(maps[name])
+                type_name, item_parameter = item_call.type, item_call.parameter
+                self.properties[name] = {item_parameter: self.properties.get(EXPANDER_PREFIX + name, {}).get("items"), **item_call.shared}
+            if type_name not in steps or (name in self.items and type_name in awaited_types):
+                continue
+            keys = _match_keys(steps[type_name], self.properties[name], item_parameter)
+            # The map of an item may still be declared, so a different call must not replace the item.
+            for key in keys[-1:] if name in self.items and (is_open or type_name in mapped_types) else keys:
+                self.by_key[key].append(name)
+        self.names = {name for names in self.by_key.values() for name in names}
+
+    def candidates(self, call: Call, unique_depth: int) -> list[str]:
+        """Return the names that a call may reclaim, best first. Keys before `unique_depth` also match other calls."""
+        *prefix_matches, exact_matches = [self.by_key.get(key, []) for key in _keys_of(call)[unique_depth:]]
+        # Among identical calls, only the first can have been given the short label.
+        first = [call.short_label] if call.short_label in exact_matches and call.short_label not in self.items else []
+        return [*first, *exact_matches, *(names[0] for names in prefix_matches if len(names) == 1)]
+
+
+def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitted: int = 0, is_open: bool = False) -> None:
+    """Give each call the name that it has among the `previous` resources, or else a new name.
+
+    Names must be stable: a renamed call could run again, and the undo of its old name would then remove the object.
+    The first `submitted` calls keep their names. If `is_open` is set, more calls may follow.
+    """
+    stored = _StoredCalls(calls, previous, submitted=submitted, is_open=is_open)
+    # Until names are assigned, referenced calls are identified by their position.
+    for position, call in enumerate(calls[submitted:]):
+        call.name, call.previous = call.explicit_name or f"/{position}", None
+    taken = {call.name for call in calls}
+    unnamed = [(call, _keys_of(call)) for call in calls if not call.explicit_name]
+    key_counts = Counter(key for _, keys in unnamed for key in keys)
+    label_counts = Counter(call.short_label for call in calls)
+    _reject_ambiguous_calls(unnamed)
+
+    for layer in _layers(calls, [(call, keys) for call, keys in unnamed if call.name.startswith("/")]):
+        # Existing calls reclaim their names before any new name is assigned.
+        new = []
+        for call, keys in layer:
+            unique_depth = next((depth for depth, key in enumerate(keys) if key_counts[key] == 1), len(keys) - 1)
+            if name := next((name for name in stored.candidates(call, unique_depth) if name not in taken), ""):
+                call.name = name
+                taken.add(name)
+            else:
+                new.append(call)
+        for call in new:
+            is_unique = label_counts[call.short_label] == 1 and not (is_open and call.short_label in stored.names)
+            number, name = 1, (label := call.short_label if is_unique else call.label(None))
+            # A previously used name may belong to a call in a later layer, or to a call that is not declared yet.
+            while name in taken or name in stored.items or (name in stored.names and not is_unique):
+                number += 1
+                name = f"{label} {number}"
+            call.name = name
+            taken.add(name)
+    for call in calls:
+        call.previous = stored.properties.get(call.name)
+
+
+def changes_stored_call(call: Call, stored: dict[str, Any]) -> bool:
+    """Return whether a call has other identifying arguments than the stored resource whose name the call has reclaimed."""
+    if isinstance(call, MapCall):
+        if stored.get("type") != COLLECT_TYPE:
+            return True
+        old, new = ItemCall.of(stored).shared, call.item_call().shared
+    else:
+        old, new = stored.get("properties") or {}, call.properties()
+    return _match_keys(call.step, old, None)[-1] != _match_keys(call.step, new, None)[-1]
+
+
+def _layers(calls: Sequence[Call], unnamed: Sequence[KeyedCall]) -> list[list[KeyedCall]]:
+    """Group calls by dependency depth, because a call's match keys contain the names of its dependencies."""
+    depths: dict[Call, int] = {}
+    for call in calls:
+        depths[call] = max((depths.get(used.call, 0) + 1 for used in results_in(call.encoded)), default=0)
+    layers: dict[int, list[KeyedCall]] = defaultdict(list)
+    for call, keys in unnamed:
+        layers[depths[call]].append((call, keys))
+    return [layers[depth] for depth in sorted(layers)]
+
+
+def _reject_ambiguous_calls(unnamed: Sequence[KeyedCall]) -> None:
+    """Reject calls that differ only in secret arguments, because stored state could not show which was removed."""
+    first: dict[MatchKey, Call] = {}
+    for call, keys in unnamed:
+        other = first.setdefault(keys[-1], call)
+        if any(to_template(call.encoded.get(name)) != to_template(other.encoded.get(name)) for name in call.step.secret):
+            function = call.step.function.__name__
+            raise AnnealError(f"two calls of {function} differ only in secret arguments: name them with {function}.named(NAME)(…)")
+
+
+def _keys_of(call: Call) -> list[MatchKey]:
+    return _match_keys(call.step, call.properties(), call.item_parameter if isinstance(call, MapCall) else None)
+
+
+def _match_keys(step: Step[Any], properties: Mapping[str, Any], item_parameter: str | None) -> list[MatchKey]:
+    """Return the keys that identify a call, from least to most specific. A map has an `item_parameter`.
+
+    The keys cover the first argument, the first two, and so on. The last key matches only the complete argument list.
+    """
+    kind = f"{step.type}.map" if item_parameter else step.type
+    names = [name for name in step.parameters if name in properties] + sorted(properties.keys() - step.parameters.keys())
+    arguments = [f"{name}={fingerprint(step.coerce(name, properties[name]))}" for name in names if name not in step.secret]
+    # The only map of a step keeps its identity whatever its arguments are, because its items have their own identities.
+    depths = range(0 if item_parameter else 1, len(arguments) + 1)
+    return [(kind, *arguments[:depth]) for depth in depths] + [(kind, *arguments, "")]

@@ -1,0 +1,49 @@
+"""Finds the negative indexes that an earlier release stored in a flow. See `PlainIndex`."""
+
+from __future__ import annotations
+
+import functools
+from typing import TYPE_CHECKING, Any
+
+from anneal._errors import ClusterError
+from anneal._values._format import PlainIndex
+
+from ._stack import StackClient
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from anneal._cluster import Cluster
+
+# This release writes no new plain indexes, so a cached entry is never incomplete.
+_MAX_CACHED_FLOWS = 1_000
+
+
+def plain_index_paths(cluster: Cluster, flow: str, step: str) -> list[tuple[Any, ...]]:
+    """Return the stored paths into a step's result that contain a `PlainIndex`."""
+    try:
+        return _paths_by_step(cluster, flow).get(step, [])
+    except ClusterError:
+        # The flow may be in another namespace. The step has had its effect, so its result must still be stored.
+        return []
+
+
+@functools.lru_cache(_MAX_CACHED_FLOWS)
+def _paths_by_step(cluster: Cluster, flow: str) -> dict[str, list[tuple[Any, ...]]]:
+    paths: dict[str, list[tuple[Any, ...]]] = {}
+    for step, parts in _references(list(StackClient(cluster, flow).load().resources.values())):
+        path = tuple(PlainIndex(part) if isinstance(part, int) and part < 0 else part for part in parts)
+        if any(isinstance(part, PlainIndex) for part in path):
+            paths.setdefault(step, []).append(path)
+    return paths
+
+
+def _references(expression: Any) -> Iterator[tuple[str, list[Any]]]:
+    match expression:
+        case {"get_attr": [str(step), "result", *path]} if len(expression) == 1:
+            yield step, path
+        case dict():
+            yield from _references(list(expression.values()))
+        case list():
+            for item in expression:
+                yield from _references(item)

@@ -1,0 +1,64 @@
+"""Worker streams on grpcio, whose native threads answer a member's pings even while a step holds the GIL.
+
+A member disconnects a worker that leaves a ping unanswered for ten seconds, and can then assign the worker's steps to
+another worker. A forked child never uses or finalizes the grpcio objects that it inherits.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import sys
+import weakref
+from typing import TYPE_CHECKING, Any
+
+import grpc
+
+from anneal._fork import after_fork, is_forked
+from anneal._wire import response_class
+
+from ._dial import proxy_for
+from ._rpc import MAX_MESSAGE_BYTES
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from ._dial import Tls
+
+_OPTIONS = [
+    ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
+    ("grpc.keepalive_time_ms", 10_000),
+    # A shared subchannel would carry its backoff, which grows to two minutes, from one reconnection to the next.
+    ("grpc.use_local_subchannel_pool", 1),
+]
+_CALLS: weakref.WeakSet[Any] = weakref.WeakSet()
+
+
+@after_fork
+def _leak_inherited_calls() -> None:
+    """Prevent the calls' finalizers from running, because they would cancel the parent's streams over the shared sockets."""
+    for call in list(_CALLS):
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(call))
+
+
+def is_safe() -> bool:
+    """Return whether this process can use grpcio. With grpcio's fork support enabled, an open stream stalls every fork."""
+    # grpcio's blocking calls would stop all green threads.
+    if "gevent.monkey" in sys.modules or "eventlet" in sys.modules:
+        return False
+    return not is_forked() and os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "0").lower() in ("0", "false")
+
+
+def open_stream(address: str, tls: Tls | None, metadata: Sequence[tuple[str, str]], method: str, requests: Iterable[Any]) -> Any:
+    """Open a bidirectional stream on a connection that lives as long as the stream."""
+    # By itself, grpcio would apply `http_proxy` to loopback addresses too.
+    uses_proxy = proxy_for(address.rpartition(":")[0].strip("[]")) is not None
+    options = [*_OPTIONS, ("grpc.enable_http_proxy", int(uses_proxy))]
+    if tls:
+        channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(*tls.pem), options)
+    else:
+        channel = grpc.insecure_channel(address, options)
+    start: Any = channel.stream_stream(method, lambda message: message.SerializeToString(), response_class(method).FromString)
+    call = start(iter(requests), metadata=metadata)
+    _CALLS.add(call)
+    return call

@@ -1,0 +1,67 @@
+"""Converts stored values and references to template expressions, and back."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ._format import MARKER, TUPLE, canonical, plain
+
+
+def to_template(data: Any) -> Any:
+    """Convert a stored value, which may contain `Result` references, to template syntax."""
+    if data is None or isinstance(data, (str, int, float)):
+        return data
+    if isinstance(data, (list, tuple)):
+        return [to_template(item) for item in data]
+    if not isinstance(data, dict):
+        return _reference(data.call.name or data.call.short_label, data.path)
+    items = {key: to_template(item) for key, item in data.items()}
+    if len(items) != 1:
+        return items
+    # A mapping with a single key would be parsed as an intrinsic function.
+    ((key, item),) = items.items()
+    return {"map_replace": [{"key-0": item}, {"keys": {"key-0": key}}]}
+
+
+def _reference(name: str, path: tuple[Any, ...]) -> Any:
+    parts: list[Any] = [name, "result"]
+    for part in path:
+        if isinstance(part, int) and part < 0:
+            # An index from the end must skip the marker, if the result turns out to be a tuple.
+            is_tuple = {"contains": [TUPLE, [{"get_attr": [*parts, -1, MARKER]}]]}
+            expression = "$.data.index - switch($.data.is_tuple => 1, true => 0)"
+            parts.append({"yaql": {"expression": expression, "data": {"index": int(part), "is_tuple": is_tuple}}})
+        else:
+            parts.append(part)
+    return {"get_attr": parts}
+
+
+def from_template(expression: Any) -> Any:
+    """Reverse `to_template`. A reference becomes a dictionary with its path, which is useful only for comparison."""
+    if isinstance(expression, list):
+        return [from_template(item) for item in expression]
+    if not isinstance(expression, dict):
+        return expression
+    if len(expression) == 1:
+        match expression:
+            case {"map_replace": [{"key-0": item}, {"keys": {"key-0": key}}]}:
+                return {key: from_template(item)}
+            case {"yaql": {"data": {"index": index}}}:
+                return index
+            case {"get_attr": path}:
+                return {f"{MARKER} reference": from_template(path)}
+    return {key: from_template(item) for key, item in expression.items()}
+
+
+def has_plain_index(expression: Any) -> bool:
+    """Return whether an expression contains a negative index in the form that earlier releases wrote."""
+    if isinstance(expression, dict):
+        if expression.keys() == {"get_attr"}:
+            return any(isinstance(part, int) and part < 0 for part in expression["get_attr"])
+        return any(map(has_plain_index, expression.values()))
+    return isinstance(expression, list) and any(map(has_plain_index, expression))
+
+
+def fingerprint(expression: Any) -> str:
+    """Return a string that identifies an argument across runs, regardless of its markers."""
+    return canonical(plain(from_template(expression)))

@@ -1,0 +1,266 @@
+"""Answers the cluster's calls by running steps and their callbacks. This module knows nothing about the stream."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import json
+import logging
+from typing import TYPE_CHECKING, Any
+
+from anneal._bounded import BoundedDict
+from anneal._context import Context
+from anneal._errors import Fail, Pending
+from anneal._loop import Interrupted, TimedOut
+from anneal._stacks._released_indexes import plain_index_paths
+from anneal._wire import work
+
+from . import _maps
+from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, PERMANENT, READ, UPDATE, to_failure
+from ._flow_hints import used_paths
+from ._outcomes import Outcome, OutcomeCache
+from ._values_results import encode_result, stored_result
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from anneal._cluster import Cluster
+    from anneal._steps import Step
+
+# An exception retains its frames and their variables. After an eviction, `StepFailed` has no cause.
+_MAX_ERRORS = 1_000
+# The result of a probe is needed only until the next call for the same object.
+_MAX_PROBE_RECORDS = 10_000
+_log = logging.getLogger("anneal")
+
+
+class Executor:
+    """Runs each call at most once, and recovers calls whose outcome was lost."""
+
+    def __init__(self, cluster: Cluster, find_step: Callable[[str], Step[Any]]) -> None:
+        """Create an executor that looks up the step of each call by its type name."""
+        self.errors: BoundedDict[tuple[str, str], BaseException] = BoundedDict(_MAX_ERRORS)
+        self.is_shutting_down = False
+        self._cluster = cluster
+        self._find_step = find_step
+        self._outcomes = OutcomeCache()
+        self._undone_keys: BoundedDict[str, None] = BoundedDict(_MAX_PROBE_RECORDS)
+        # Permanent create failures for which `read` found no object, by instance and arguments. The cluster retries a create
+        # after such a probe, and receives the stored failure without the step running again, unless the step was redefined.
+        self._permanent_failures: BoundedDict[tuple[str, bytes], Outcome] = BoundedDict(_MAX_PROBE_RECORDS)
+
+    def execute(self, call: Any, ctx: Context) -> Any:
+        """Return the answer to a call."""
+        if call.type in _maps.BUILTIN_NAMES:
+            return _maps.serve(self._cluster, call)
+        answer, step = work.Answer(call=call.id), None
+        try:
+            step = self._find_step(call.type)
+            self._dispatch(step, ctx, call, answer)
+            _store_key(call, answer)
+        except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
+            answer.failure.CopyFrom(self._failure(step, call, error))
+        return answer
+
+    def _dispatch(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
+        if call.action == READ:
+            self._probe(step, ctx, call, answer)
+            return
+        failed = self._permanent_failures.pop(_failure_key(call), None) if call.action == CREATE and self._permanent_failures else None
+        if failed and failed.definition is step:
+            answer.MergeFrom(failed.answer)
+            answer.failure.effect = EFFECT_NONE
+        else:
+            answer.MergeFrom(self._run_once(step, ctx, call).answer)
+
+    def _run_once(self, step: Step[Any], ctx: Context, call: Any) -> Outcome:
+        return self._outcomes.run_once(call.key, lambda: self._run_action(step, ctx, call))
+
+    def _run_action(self, step: Step[Any], ctx: Context, call: Any) -> Outcome:
+        """Run a create, update or delete call and return its outcome."""
+        answer = work.Answer()
+        arguments, previous_arguments, stored = (
+            _parse_json(call.properties_json, {}),
+            _parse_json(call.known.properties_json, {}),
+            stored_result(call),
+        )
+        try:
+            if call.action == CREATE:
+                self._create(step, ctx, call, arguments, answer)
+            elif call.action == DELETE:
+                if step.undo:
+                    step.call(step.undo, ctx, previous_arguments, stored)
+                answer.absent.SetInParent()
+            elif step.update:
+                # An update has its own idempotency key.
+                ctx.key = call.key
+                changed = step.call(step.update, ctx, arguments, stored)
+                # If `update` returns None, keep the stored result, which `undo` needs to find the object.
+                answer.made.CopyFrom(self._encode(step, call, stored if changed is None else changed))
+            else:
+                # The arguments are unchanged and the object has drifted, so run the step again.
+                answer.made.CopyFrom(self._encode(step, call, step.call(step.function, ctx, arguments)))
+        except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
+            return self._failed(step, ctx, call, error)
+        self.errors.pop((call.stack, call.resource), None)
+        return Outcome(answer, step)
+
+    def _failed(self, step: Step[Any], ctx: Context, call: Any, error: BaseException) -> Outcome:
+        if not isinstance(error, Pending):
+            self.errors[call.stack, call.resource] = error
+        failure = self._failure(step, call, error, ctx.partial_result)
+        is_interrupted = self.is_shutting_down or isinstance(error, (Interrupted, TimedOut))
+        is_probed = call.action == CREATE and failure.effect == EFFECT_UNKNOWN and not is_interrupted
+        if is_probed and _needs_result(step, _cleanup_context(call, ctx), _parse_json(call.properties_json, {})):
+            # A probe that finds no object gives the next attempt a new key, which could create a duplicate.
+            failure.effect = EFFECT_NONE
+        return Outcome(work.Answer(failure=failure), step, is_interrupted)
+
+    def _failure(self, step: Step[Any] | None, call: Any, error: BaseException, partial_result: Any = None) -> Any:
+        if not self.is_shutting_down or isinstance(error, Pending):
+            return to_failure(step, call, error, partial_result)
+        # A cancelled step may raise any exception, which must not fail its flow. The next worker recovers the call as after a crash.
+        failure = to_failure(step, call, Interrupted("the worker shut down during the step"), partial_result)
+        if failure.effect == EFFECT_NONE:
+            failure.effect = EFFECT_UNKNOWN
+        return failure
+
+    def _create(self, step: Step[Any], ctx: Context, call: Any, arguments: Any, answer: Any) -> None:
+        """Run the step. If its result is unusable, undo the step immediately, because a later undo would lack the result."""
+        result = step.call(step.function, ctx, arguments)
+        try:
+            answer.made.CopyFrom(self._encode(step, call, result, self._used_paths(call)))
+        except (TypeError, ValueError) as error:
+            if step.undo:
+                step.call(step.undo, _cleanup_context(call, ctx), arguments, result)
+            raise Fail(f"cannot store the step's result{', so the step was undone' if step.undo else ''}: {error}") from error
+
+    def _encode(self, step: Step[Any], call: Any, result: Any, paths: Iterable[tuple[str | int, ...]] = ()) -> Any:
+        find_plain_indexes = functools.partial(plain_index_paths, self._cluster, call.stack, call.resource)
+        return encode_result(step, call, result, paths=paths, find_plain_indexes=find_plain_indexes)
+
+    def _used_paths(self, call: Any) -> set[tuple[str | int, ...]]:
+        return used_paths(self._cluster, call.stack, call.resource)
+
+    def _probe(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
+        """Report the current state of an object, for a refresh or for a probe after a lost call."""
+        outcome = self._outcomes.get(call.key) if call.lost else None
+        if outcome and not outcome.answer.HasField("failure"):
+            answer.MergeFrom(outcome.answer)
+            return
+        if step.read and outcome and not outcome.is_interrupted:
+            self._probe_after_failure(outcome, step, ctx, call, answer)
+            return
+        if step.read and self._read(step, ctx, call, answer):
+            return
+        if call.lost == CREATE and step.lost == "ask":
+            answer.failure.cannot_tell = True
+            answer.failure.message = "cannot determine whether the step ran: an operator must decide"
+            return
+        self._repeat_lost_call(step, ctx, call, answer)
+
+    def _probe_after_failure(self, outcome: Outcome, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
+        """Probe the object of a call that raised an exception in this worker."""
+        if not self._read(step, ctx, call, answer):
+            # The step recorded no partial result, so assume that the object is absent.
+            answer.absent.SetInParent()
+        if call.lost != CREATE:
+            return
+        failure = outcome.answer.failure
+        if answer.HasField("made"):
+            self._permanent_failures.pop(_failure_key(call), None)
+            _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failure.message)
+        elif getattr(failure, "class") == PERMANENT:
+            self._permanent_failures[_failure_key(call)] = outcome
+
+    def _read(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> bool:
+        """Fill in the response from the step's `read` function, and return whether `read` was conclusive."""
+        assert step.read  # noqa: S101 - checked by the callers
+        stored = stored_result(call)
+        is_result_lost = call.lost == CREATE and stored is None
+        arguments = _parse_json(call.properties_json, {}) or _parse_json(call.known.properties_json, {})
+        try:
+            found = step.call(step.read, ctx, arguments, stored)
+        except (TypeError, AttributeError):
+            # `read` needs the step's result to find the object, but the step never returned a result.
+            if is_result_lost and step.takes_result(step.read):
+                return False
+            raise
+        if found is None or found is False:
+            answer.absent.SetInParent()
+            return True
+        if found is True and is_result_lost and self._used_paths(call):
+            # Dependent steps would receive None, and running the step again could create a duplicate.
+            raise Fail("the object exists, but other steps need its result, which was lost: return the result from `read` instead of True")
+        answer.made.CopyFrom(self._encode(step, call, stored if found is True else found))
+        if call.lost == UPDATE:
+            self._report_difference(step, answer)
+        return True
+
+    def _repeat_lost_call(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
+        """Repeat a lost call with the same idempotency key, so that the two attempts have a single effect."""
+        lost = work.Call()
+        lost.CopyFrom(call)
+        lost.action = call.lost
+        if call.lost == CREATE and (step.lost == "undo" or not call.properties_json):
+            # The cluster probes twice before it accepts that an object is absent, so undo only on the first probe.
+            if step.undo and call.key not in self._undone_keys:
+                step.call(step.undo, ctx, _parse_json(call.properties_json, {}), None)
+                self._undone_keys[call.key] = None
+            answer.absent.SetInParent()
+            return
+        outcome = self._run_once(step, ctx, lost)
+        if not outcome.answer.HasField("failure"):
+            answer.MergeFrom(outcome.answer)
+        elif (outcome.is_interrupted and ctx.partial_result is None) or outcome.answer.failure.pending:
+            # The outcome is still unknown. Fail the probe, so that the next probe repeats the call with the same key.
+            answer.failure.CopyFrom(outcome.answer.failure)
+            answer.failure.effect = EFFECT_NONE
+        elif call.lost == CREATE:
+            if ctx.partial_result is not None and step.undo:
+                step.call(step.undo, _cleanup_context(call, ctx), _parse_json(call.properties_json, {}), ctx.partial_result)
+            # Report the object as absent, so that the cluster issues a normal create, which reports the failure.
+            answer.absent.SetInParent()
+        else:
+            answer.made.CopyFrom(self._encode(step, call, stored_result(call)))
+            self._report_difference(step, answer)
+
+    def _report_difference(self, step: Step[Any], answer: Any) -> None:
+        """Report a difference, so that the cluster runs the step again."""
+        answer.made.differences.add(property=next(iter(step.parameters), "result"))
+
+
+def _parse_json(text: str, default: Any) -> Any:
+    return json.loads(text) if text else default
+
+
+def _needs_result(step: Step[Any], ctx: Context, arguments: Any) -> bool:
+    """Return whether the step's `read` function cannot work without the step's result."""
+    if not step.read or not step.takes_result(step.read):
+        return False
+    try:
+        step.call(step.read, ctx, arguments, None)
+    except BaseException as error:  # noqa: BLE001 - other errors are reported when the cluster probes
+        return isinstance(error, (TypeError, AttributeError))
+    return False
+
+
+def _store_key(call: Any, answer: Any) -> None:
+    """Store the creation key with the object, so that later `read` and `undo` calls receive the same key."""
+    if answer.HasField("made"):
+        answer.made.private = call.known.private or call.key.encode()
+    elif answer.failure.HasField("left"):
+        answer.failure.left.private = call.key.encode()
+
+
+def _failure_key(call: Any) -> tuple[str, bytes]:
+    return call.instance, hashlib.sha256(call.properties_json.encode()).digest()
+
+
+def _cleanup_context(call: Any, ctx: Context) -> Context:
+    """Return the context for a callback that follows a step. With a cancelled context, an async callback would not start."""
+    if not ctx.cancelled:
+        return ctx
+    fresh = Context(call, lambda _: None)
+    fresh.partial_result = ctx.partial_result
+    return fresh
