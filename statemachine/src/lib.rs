@@ -45,6 +45,7 @@ pub mod outcome;
 pub mod record;
 pub mod row;
 mod rules;
+mod sparse;
 mod state;
 pub mod view;
 mod wait;

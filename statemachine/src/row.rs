@@ -3,21 +3,27 @@
 //!
 //! The state machine writes but never reads three kinds of rows: attribute values, private provider
 //! data and properties. Events are returned separately from rows.
+//!
+//! The rows that exist for every resource store their optional fields in a [`Sparse`]. Read such a
+//! field as `row.host`, and write the field through `row.extras.edit`.
 
 mod audit;
 mod cluster;
 mod consent;
+mod desired;
 mod engine;
 pub(crate) mod outcome;
 mod stack;
 
 pub use crate::action::Action;
+pub use crate::sparse::{SharedDefault, Sparse};
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
 pub use consent::{
-    AppliedPlan, AutomaticChanges, Cause, Hold, InstanceConsent, Origin, RepairStreak,
-    StackConsent, VanishCount,
+    AppliedPlan, AutomaticChanges, Cause, ConsentExtras, Hold, InstanceConsent, Origin,
+    RepairStreak, StackConsent, VanishCount,
 };
+pub use desired::{DesiredExtras, DesiredRow};
 pub(crate) use engine::is_plugin_type;
 pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
 pub use stack::{
@@ -35,6 +41,7 @@ use crate::id::{
 };
 use crate::record::{Record, RecordKey};
 use crate::row::outcome::Outcome;
+use crate::sparse::sparse_fields;
 use bytes::Bytes;
 
 /// A write or deletion of a row.
@@ -127,46 +134,6 @@ pub enum RowValue {
     Record(Box<Record>),
 }
 
-/// The stored desired state of a resource.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DesiredRow {
-    /// Digest of the definition, or `None` if the resource's condition is false.
-    pub definition: Option<Digest>,
-    /// Digest of the template fragment that declares the resource.
-    pub fragment: Digest,
-    /// Resources that must settle first even though the definition does not reference them.
-    pub depends_on: Box<[Text]>,
-    /// Parameters that the definition depends on.
-    pub parameters_used: Box<[Text]>,
-    /// The resource's policy, or `None` for the default policy.
-    pub policy: Option<Box<Policy>>,
-    /// Capabilities of the resource type.
-    pub traits: TypeTraits,
-    /// The revision that set this desired state.
-    pub revision: Revision,
-}
-
-impl DesiredRow {
-    /// Returns whether the resource is enabled and protected against deletion.
-    pub fn is_protected(&self) -> bool {
-        let policy = self.policy.as_deref();
-        self.definition.is_some() && policy.is_some_and(|policy| policy.protect)
-    }
-
-    /// Sets the resource's previous name, storing a default policy as `None`.
-    pub(crate) fn set_moved_from(&mut self, name: Option<Text>) {
-        let policy = self.policy.as_deref();
-        if policy.and_then(|policy| policy.moved_from.as_ref()) == name.as_ref() {
-            return;
-        }
-        let policy = Policy {
-            moved_from: name,
-            ..policy.cloned().unwrap_or_default()
-        };
-        self.policy = Some(Box::new(policy)).filter(|policy| **policy != Policy::default());
-    }
-}
-
 /// The persisted state of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceRow {
@@ -179,6 +146,14 @@ pub struct ResourceRow {
     pub last_policy: Option<Box<Policy>>,
     /// Dependencies of the desired definition, sorted by id and deduplicated.
     pub requires: Box<[ResourceId]>,
+    /// The cause of a user's last change to the resource itself, as opposed to its dependencies.
+    pub cause: Option<Cause>,
+    pub extras: Sparse<ResourceExtras>,
+}
+
+/// The fields of a [`ResourceRow`] that are usually unset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ResourceExtras {
     /// Set if the provider requires a replacement. Holds the desired fingerprint for which it made
     /// that decision.
     pub replacing: Option<Box<Digest>>,
@@ -190,11 +165,31 @@ pub struct ResourceRow {
     pub import: Option<Box<ExistingObject>>,
     /// The resource's pending hooks, if any.
     pub hooks: Option<Box<HookRow>>,
-    /// The cause of a user's last change to the resource itself, as opposed to its dependencies.
-    pub cause: Option<Cause>,
     pub automatic: AutomaticChanges,
     /// The resource's recent drift repairs, if any.
     pub repairs: Option<Box<RepairStreak>>,
+}
+
+sparse_fields!(ResourceRow.extras: ResourceExtras);
+
+impl SharedDefault for ResourceExtras {
+    #[inline]
+    fn shared_default() -> &'static Self {
+        const {
+            &ResourceExtras {
+                replacing: None,
+                predecessor: None,
+                import: None,
+                hooks: None,
+                automatic: AutomaticChanges {
+                    started_at: 0,
+                    applied_through: 0,
+                    is_recreating: false,
+                },
+                repairs: None,
+            }
+        }
+    }
 }
 
 /// Tracks which of a resource's hooks have been reached or cleared since its stack last changed.
@@ -232,9 +227,10 @@ pub enum ObservedState {
 }
 
 /// The role of an instance within its resource.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// The instance that dependents refer to. A resource has at most one current instance.
+    #[default]
     Current,
     /// A replaced instance that is waiting to be deleted.
     Deposed {
@@ -338,18 +334,13 @@ pub struct Output {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceRow {
     pub resource: ResourceId,
-    pub role: Role,
     /// The instance id in the object's ownership tag. This is the instance's own id, unless the
     /// object is an orphan that was discovered through a late report.
     pub origin: InstanceId,
     /// Capabilities of the instance's type.
     pub traits: TypeTraits,
-    /// The instance's host, if the type is host-bound.
-    pub host: Option<Text>,
     /// The provider's id for the object.
     pub physical_id: Option<Text>,
-    /// The scope in which `physical_id` is unique.
-    pub id_scope: IdScope,
     /// The definition that was last applied, or is being created.
     pub definition: Digest,
     /// The fingerprint that was last applied. `None` forces an update.
@@ -381,8 +372,6 @@ pub struct InstanceRow {
     pub assignment: Option<Box<AssignmentRow>>,
     /// The change being made to the object, which is tracked across attempts.
     pub effect: Option<Box<EffectRow>>,
-    /// Set while the instance's action is waiting for a signal.
-    pub signal_wait: Option<Box<SignalWaitRow>>,
     /// Index of the last log entry that assigned, reported on or modified the instance.
     pub last_change: u64,
     /// When the object was first known to exist, in seconds since the Unix epoch. Zero if unknown.
@@ -391,6 +380,38 @@ pub struct InstanceRow {
     /// updated.
     pub updated_s: u32,
     pub consent: InstanceConsent,
+    pub extras: Sparse<InstanceExtras>,
+}
+
+/// The fields of an [`InstanceRow`] that are often unset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InstanceExtras {
+    pub role: Role,
+    /// The instance's host, if the type is host-bound.
+    pub host: Option<Text>,
+    /// The scope in which `physical_id` is unique.
+    pub id_scope: IdScope,
+    /// Set while the instance's action is waiting for a signal.
+    pub signal_wait: Option<Box<SignalWaitRow>>,
+}
+
+sparse_fields!(InstanceRow.extras: InstanceExtras);
+
+impl SharedDefault for InstanceExtras {
+    #[inline]
+    fn shared_default() -> &'static Self {
+        const {
+            &InstanceExtras {
+                role: Role::Current,
+                host: None,
+                id_scope: IdScope {
+                    location: 0,
+                    account: 0,
+                },
+                signal_wait: None,
+            }
+        }
+    }
 }
 
 /// The state of an action that the engine has finished running but that is not complete until a

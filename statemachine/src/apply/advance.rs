@@ -116,7 +116,7 @@ impl ApplyContext<'_> {
         let from = after.map_or(Unbounded, Excluded);
         let names = &self.state.stack(id).names;
         let next: Vec<Text> = names
-            .range::<Text, _>((from, Unbounded))
+            .iter_from(from.as_ref())
             .take(*budget)
             .map(|(name, _)| name.clone())
             .collect();

@@ -4,11 +4,10 @@
 use crate::command::{ConsentScope, Policy, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Revision, StackId, Text};
-use crate::row::{DesiredRow, ResourceRow, RowKey, RowValue};
+use crate::row::{DesiredExtras, DesiredRow, ResourceRow, RowKey, RowValue, Sparse};
 use crate::rules::cause::automatic_trigger;
 use crate::rules::moved::move_targets;
 use crate::state::Resource;
-use std::collections::btree_map::Entry;
 
 /// Converts a submitted resource to its stored form.
 pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow {
@@ -16,18 +15,20 @@ pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow 
     DesiredRow {
         definition: definition.map(|definition| definition.digest),
         fragment: item.fragment.digest,
-        depends_on: definition
-            .map(|definition| definition.depends_on.clone().into())
-            .unwrap_or_default(),
-        parameters_used: item.parameters_used.clone().into(),
-        policy: definition
-            .map(|definition| &definition.policy)
-            .filter(|policy| **policy != Default::default())
-            .map(|policy| Box::new(policy.clone())),
         traits: definition
             .map(|definition| definition.traits)
             .unwrap_or_default(),
         revision,
+        extras: Sparse::new(DesiredExtras {
+            depends_on: definition
+                .map(|definition| definition.depends_on.clone().into())
+                .unwrap_or_default(),
+            parameters_used: item.parameters_used.clone().into(),
+            policy: definition
+                .map(|definition| &definition.policy)
+                .filter(|policy| **policy != Default::default())
+                .map(|policy| Box::new(policy.clone())),
+        }),
     }
 }
 
@@ -97,11 +98,13 @@ impl ApplyContext<'_> {
         }
         let before = std::mem::replace(&mut resource.row.desired, desired);
         if resource.definition().is_none() {
-            resource.row.import = None;
+            resource.row.extras.edit(|extras| extras.import = None);
         }
         let is_changed =
             resource.definition() != before.as_ref().and_then(|before| before.definition);
         let reveals_changes = ignores_less(before.as_ref(), resource.row.desired.as_ref());
+        // The undo record shares the resource's copy of the name.
+        let name = resource.row.name.clone();
         self.record_undo(stack, name, before, revision);
         self.link(id);
         let added = match keeps_edges {
@@ -187,13 +190,8 @@ impl ApplyContext<'_> {
             desired: None,
             last_policy: None,
             requires: Box::default(),
-            replacing: None,
-            predecessor: None,
-            import: None,
-            hooks: None,
             cause: None,
-            repairs: None,
-            automatic: Default::default(),
+            extras: Sparse::default(),
         };
         self.state.resources.insert(id, Resource::new(row));
         self.state.stack_mut(stack).names.insert(name.clone(), id);
@@ -314,7 +312,7 @@ impl ApplyContext<'_> {
     fn record_undo(
         &mut self,
         stack: StackId,
-        name: &Text,
+        name: Text,
         before: Option<DesiredRow>,
         revision: Revision,
     ) {
@@ -325,18 +323,15 @@ impl ApplyContext<'_> {
             }
             return;
         };
-        let Entry::Vacant(item) = undo.items.entry(name.clone()) else {
+        if undo.items.contains_key(&name) {
             // If a revision sets a resource twice, keep the state from before the first change.
             if let Some(before) = before {
                 self.drop_desired(&before);
             }
             return;
-        };
+        }
         let before = before.map(Box::new);
-        item.insert(before.clone());
-        self.put(
-            RowKey::Undo(stack, revision, name.clone()),
-            RowValue::Undo(before),
-        );
+        undo.items.insert(name.clone(), before.clone());
+        self.put(RowKey::Undo(stack, revision, name), RowValue::Undo(before));
     }
 }

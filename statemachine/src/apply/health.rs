@@ -6,6 +6,7 @@
 //! a group applies to every object inside it.
 
 use std::collections::BTreeSet;
+use std::ops::Bound::Included;
 
 use crate::command::{Consent, DriftPolicy, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
@@ -91,7 +92,7 @@ impl ApplyContext<'_> {
         let prefix = Text::from(format!("{name}/"));
         let names = &self.state.stack(stack).names;
         names
-            .range(prefix.clone()..)
+            .iter_from(Included(&prefix))
             .take_while(|(name, _)| name.starts_with(&*prefix))
             .map(|(_, id)| *id)
             .filter(|id| {

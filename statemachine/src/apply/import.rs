@@ -236,7 +236,8 @@ impl ApplyContext<'_> {
             }
         };
         self.emit_resource(id, EventKind::Resolved, message);
-        self.state.resource_mut(id).row.import = Some(Box::new(object));
+        let extras = &mut self.state.resource_mut(id).row.extras;
+        extras.edit(|extras| extras.import = Some(Box::new(object)));
         self.touch_resource(id);
         self.enqueue(id);
     }
@@ -257,7 +258,8 @@ impl ApplyContext<'_> {
 
     /// Clears the resource's pending import. Returns `true` if an import was pending.
     pub(crate) fn end_import(&mut self, id: ResourceId) -> bool {
-        let ended = self.state.resource_mut(id).row.import.take().is_some();
+        let extras = &mut self.state.resource_mut(id).row.extras;
+        let ended = extras.edit(|extras| extras.import.take()).is_some();
         if ended {
             self.touch_resource(id);
         }

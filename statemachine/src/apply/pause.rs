@@ -93,7 +93,8 @@ impl ApplyContext<'_> {
         let candidates: Vec<ResourceId> = all.filter(|id| may_have_leftover(*id)).collect();
         for id in candidates {
             let import_leftover = Some(Box::new(ExistingObject::default()));
-            self.state.resource_mut(id).row.import = import_leftover;
+            let extras = &mut self.state.resource_mut(id).row.extras;
+            extras.edit(|extras| extras.import = import_leftover);
             self.touch_resource(id);
             self.enqueue(id);
         }

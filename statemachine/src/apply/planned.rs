@@ -1,6 +1,6 @@
 //! Applies the actions that a reviewed plan dictates, in the log entry that commits the change.
 
-use crate::command::{Consent, PlannedActions};
+use crate::command::{Consent, PlannedActions, Policy};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
@@ -68,7 +68,9 @@ impl ApplyContext<'_> {
         }
         for id in self.present_instances(stack, &actions.taint) {
             if self.state.wanted_unless_cascaded(id) || is_restored(id) {
-                self.edit_metadata(id, |row| row.consent.approved_at = 0);
+                self.edit_metadata(id, |row| {
+                    row.consent.extras.edit(|extras| extras.approved_at = 0);
+                });
                 self.schedule_replacement(id);
             } else {
                 self.approve_destruction(id);
@@ -109,15 +111,20 @@ impl ApplyContext<'_> {
     /// Places all resources of the stack on `host`. The work is not divided into batches, because a
     /// stack moves only after the permanent loss of a host.
     fn move_to_host(&mut self, stack: StackId, host: &Text) {
+        let place = |policy: &mut Option<Box<Policy>>| {
+            if let Some(policy) = policy
+                && let Some(placed) = &mut policy.placement.host
+            {
+                placed.clone_from(host);
+            }
+        };
         let resources: Vec<ResourceId> = self.state.stack(stack).names.values().copied().collect();
         for id in resources {
             let row = &mut self.state.resource_mut(id).row;
-            let desired = row.desired.as_mut().and_then(|it| it.policy.as_mut());
-            for policy in desired.into_iter().chain(&mut row.last_policy) {
-                if let Some(placed) = &mut policy.placement.host {
-                    placed.clone_from(host);
-                }
+            if let Some(desired) = &mut row.desired {
+                desired.extras.edit(|extras| place(&mut extras.policy));
             }
+            place(&mut row.last_policy);
             self.touch_resource(id);
             self.enqueue(id);
         }

@@ -89,7 +89,11 @@ impl ApplyContext<'_> {
         change(&mut instance.row);
         instance.row.last_change = self.index;
         if instance.row.observed == (ObservedState::Present { healthy: true }) {
-            instance.row.consent.failed_create = false;
+            instance
+                .row
+                .consent
+                .extras
+                .edit(|extras| extras.failed_create = false);
         }
         let after = LifecycleState::of(&instance.row);
         let observed_after = instance.row.observed;
@@ -280,7 +284,10 @@ impl ApplyContext<'_> {
     /// Sets whether an instance is current or deposed (replaced and awaiting deletion).
     pub(crate) fn set_role(&mut self, id: InstanceId, role: Role) {
         let instance = self.state.instance_mut(id);
-        let before = std::mem::replace(&mut instance.row.role, role);
+        let before = instance
+            .row
+            .extras
+            .edit(|extras| std::mem::replace(&mut extras.role, role));
         let owner = instance.row.resource;
         if before == Role::Current || role == Role::Current {
             self.unsettle(owner);
@@ -375,7 +382,8 @@ impl ApplyContext<'_> {
         }
         let physical_id = row.physical_id.clone();
         self.set_physical_id(id, None);
-        self.state.instance_mut(id).row.id_scope = scope;
+        let extras = &mut self.state.instance_mut(id).row.extras;
+        extras.edit(|extras| extras.id_scope = scope);
         self.set_physical_id(id, physical_id);
         self.touched.instances.insert(id);
     }
@@ -391,7 +399,9 @@ impl ApplyContext<'_> {
             row.physical_id.is_none(),
             "what has a physical id does not move"
         );
-        let before = std::mem::replace(&mut row.host, host.clone());
+        let before = row
+            .extras
+            .edit(|extras| std::mem::replace(&mut extras.host, host.clone()));
         let owner = row.resource;
         let stack = self.state.resource(owner).row.stack;
         if let Some(before) = before {
@@ -442,7 +452,8 @@ impl ApplyContext<'_> {
             // No user asked for this object to disappear.
             let (owner, needs_consent) = (instance_owner(self, id), self.needs_consent(id));
             self.record_drift(owner);
-            self.state.resource_mut(owner).row.automatic.is_recreating |= needs_consent;
+            let extras = &mut self.state.resource_mut(owner).row.extras;
+            extras.edit(|extras| extras.automatic.is_recreating |= needs_consent);
         }
         if self.state.instance(id).row.is_current() {
             let owner = instance_owner(self, id);

@@ -355,7 +355,9 @@ fn insert_retry_state(
                 .resources
                 .get_mut(&id)
                 .ok_or_else(|| dangling(key.clone(), id))?;
-            resource.retry_state = retry_state;
+            resource
+                .activity
+                .edit(|activity| activity.retry_state = retry_state);
             if let Some(holder) = row.holder {
                 state.blocked.insert((holder, id));
             }
@@ -366,7 +368,9 @@ fn insert_retry_state(
                 .instances
                 .get_mut(&id)
                 .ok_or_else(|| dangling(key.clone(), id))?;
-            instance.retry_state = retry_state;
+            instance
+                .activity
+                .edit(|activity| activity.retry_state = retry_state);
             instance.row.resource
         }
     };

@@ -4,6 +4,7 @@
 use crate::command::PlannedStep;
 use crate::digest::Digest;
 use crate::id::{InstanceId, Text};
+use crate::sparse::{SharedDefault, Sparse, sparse_fields};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
@@ -108,15 +109,37 @@ pub struct RepairStreak {
 /// The consent state of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InstanceConsent {
+    /// The cause of the last change to the instance's attribute values, which dependents inherit.
+    pub outputs_changed: Option<Cause>,
+    pub extras: Sparse<ConsentExtras>,
+}
+
+/// The fields of an [`InstanceConsent`] that are usually unset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConsentExtras {
     /// Log index at which the destruction of the object was approved, or 0.
     pub approved_at: u64,
     /// Set while a cascade or an automatic removal has consent to delete the object.
     pub deletion_admitted: bool,
-    /// The cause of the last change to the instance's attribute values, which dependents inherit.
-    pub outputs_changed: Option<Cause>,
     /// Set if the create reported an unhealthy object, and the object has never been healthy.
     pub failed_create: bool,
     pub hold: Option<Box<Hold>>,
+}
+
+sparse_fields!(InstanceConsent.extras: ConsentExtras);
+
+impl SharedDefault for ConsentExtras {
+    #[inline]
+    fn shared_default() -> &'static Self {
+        const {
+            &ConsentExtras {
+                approved_at: 0,
+                deletion_admitted: false,
+                failed_create: false,
+                hold: None,
+            }
+        }
+    }
 }
 
 /// An action that was stopped until an operator approves. Held deletions are derived from the other

@@ -116,10 +116,12 @@ impl ApplyContext<'_> {
         if count >= MAX_REPAIRS {
             return Some(Hold::RecurringDrift);
         }
-        self.state.resource_mut(owner).row.repairs = Some(Box::new(RepairStreak {
-            count: count + 1,
-            last_ms: now_ms,
-        }));
+        self.state.resource_mut(owner).row.extras.edit(|extras| {
+            extras.repairs = Some(Box::new(RepairStreak {
+                count: count + 1,
+                last_ms: now_ms,
+            }));
+        });
         self.touch_resource(owner);
         None
     }

@@ -115,7 +115,9 @@ impl ApplyContext<'_> {
         self.require_consent(self.state.resource(id).row.stack);
         let row = &mut self.state.resource_mut(id).row;
         match origin {
-            Origin::Automatic => row.automatic.started_at = self.index,
+            Origin::Automatic => row
+                .extras
+                .edit(|extras| extras.automatic.started_at = self.index),
             _ => row.cause = Some(Cause::new(origin, self.index)),
         }
         self.touch_resource(id);
@@ -205,22 +207,27 @@ impl ApplyContext<'_> {
             return;
         }
         let row = &mut self.state.resource_mut(id).row;
-        row.automatic.applied_through = through.max(row.automatic.applied_through);
-        if (1..=through).contains(&row.automatic.started_at) {
-            row.automatic.started_at = 0;
-            row.automatic.is_recreating = false;
-            if let Some(streak) = &mut row.repairs {
-                streak.last_ms = self.stamp.state_ms;
+        row.extras.edit(|extras| {
+            let automatic = &mut extras.automatic;
+            automatic.applied_through = through.max(automatic.applied_through);
+            if (1..=through).contains(&automatic.started_at) {
+                automatic.started_at = 0;
+                automatic.is_recreating = false;
+                if let Some(streak) = &mut extras.repairs {
+                    streak.last_ms = self.stamp.state_ms;
+                }
             }
-        }
+        });
         self.touch_resource(id);
     }
 
     /// Passes the unfinished automatic changes of a renamed resource on to its new name.
     pub(crate) fn move_automatic_changes(&mut self, from: ResourceId, to: ResourceId) {
         let moved = self.state.resource(from).row.automatic;
-        let automatic = &mut self.state.resource_mut(to).row.automatic;
-        automatic.started_at = automatic.started_at.max(moved.started_at);
-        automatic.is_recreating |= moved.is_recreating;
+        self.state.resource_mut(to).row.extras.edit(|extras| {
+            let automatic = &mut extras.automatic;
+            automatic.started_at = automatic.started_at.max(moved.started_at);
+            automatic.is_recreating |= moved.is_recreating;
+        });
     }
 }

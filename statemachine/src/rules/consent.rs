@@ -146,7 +146,11 @@ impl ApplyContext<'_> {
             && (is_approved(state, id)
                 || origin_permits(state, row.resource, deletion_origin(state, id)));
         if row.consent.deletion_admitted != is_admitted {
-            self.edit_metadata(id, |row| row.consent.deletion_admitted = is_admitted);
+            self.edit_metadata(id, |row| {
+                row.consent
+                    .extras
+                    .edit(|extras| extras.deletion_admitted = is_admitted);
+            });
         }
     }
 
@@ -175,7 +179,9 @@ impl ApplyContext<'_> {
         let has_approval = |id: &InstanceId| self.state.instance(*id).row.consent.approved_at != 0;
         let approved: Vec<InstanceId> = self.state.instances_of(id).filter(has_approval).collect();
         for id in approved {
-            self.edit_metadata(id, |row| row.consent.approved_at = 0);
+            self.edit_metadata(id, |row| {
+                row.consent.extras.edit(|extras| extras.approved_at = 0);
+            });
         }
     }
 
@@ -185,7 +191,9 @@ impl ApplyContext<'_> {
             let owner = self.state.instance(id).row.resource;
             self.require_consent(self.state.resource(owner).row.stack);
             let index = self.index;
-            self.edit_metadata(id, |row| row.consent.approved_at = index);
+            self.edit_metadata(id, |row| {
+                row.consent.extras.edit(|extras| extras.approved_at = index);
+            });
         }
     }
 

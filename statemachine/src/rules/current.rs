@@ -90,7 +90,8 @@ impl ApplyContext<'_> {
         self.record_output_change(deposed);
         self.clear_delete_first(id);
         self.enqueue(id);
-        if self.state.resource_mut(id).row.replacing.take().is_some() {
+        let extras = &mut self.state.resource_mut(id).row.extras;
+        if extras.edit(|extras| extras.replacing.take()).is_some() {
             self.touch_resource(id);
         }
         self.emit_instance(deposed, EventKind::Restored, Message::InstanceReused);
@@ -184,7 +185,8 @@ impl ApplyContext<'_> {
         let desired = desired_fingerprint(self.state, id).map(Box::new);
         self.emit_instance(current, EventKind::Replacing, reason);
         self.depose(current, delete_first);
-        self.state.resource_mut(id).row.replacing = desired;
+        let extras = &mut self.state.resource_mut(id).row.extras;
+        extras.edit(|extras| extras.replacing = desired);
         self.touch_resource(id);
         self.enqueue(id);
     }

@@ -67,7 +67,9 @@ impl ApplyContext<'_> {
             self.edit_metadata(id, |row| {
                 row.drift = Some(drift);
                 if hold.is_some() {
-                    row.consent.hold = hold.map(Box::new);
+                    row.consent
+                        .extras
+                        .edit(|extras| extras.hold = hold.map(Box::new));
                 }
             });
             self.track_drift(id, true);

@@ -185,11 +185,17 @@ impl ApplyContext<'_> {
                     self.state.blocked.insert((holder, id));
                     self.wake_holder(holder);
                 }
-                self.state.resource_mut(id).retry_state = retry_state;
+                self.state
+                    .resource_mut(id)
+                    .activity
+                    .edit(|activity| activity.retry_state = retry_state);
                 id
             }
             RetrySubject::Instance(id) => {
-                self.state.instance_mut(id).retry_state = retry_state;
+                self.state
+                    .instance_mut(id)
+                    .activity
+                    .edit(|activity| activity.retry_state = retry_state);
                 self.wake_unknown_requirers(id);
                 self.state.instance(id).row.resource
             }
@@ -203,10 +209,21 @@ impl ApplyContext<'_> {
     /// Clears the retry state of a resource or instance.
     pub(crate) fn clear_retry_state(&mut self, subject: RetrySubject) {
         let (before, owner) = match subject {
-            RetrySubject::Resource(id) => (self.state.resource_mut(id).retry_state.take(), id),
+            RetrySubject::Resource(id) => (
+                self.state
+                    .resource_mut(id)
+                    .activity
+                    .edit(|activity| activity.retry_state.take()),
+                id,
+            ),
             RetrySubject::Instance(id) => {
                 let instance = self.state.instance_mut(id);
-                (instance.retry_state.take(), instance.row.resource)
+                (
+                    instance
+                        .activity
+                        .edit(|activity| activity.retry_state.take()),
+                    instance.row.resource,
+                )
             }
         };
         let Some(before) = before else {

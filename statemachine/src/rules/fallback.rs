@@ -122,7 +122,8 @@ impl ApplyContext<'_> {
             && resource.row.replacing.is_some()
         {
             self.unsettle(id);
-            self.state.resource_mut(id).row.replacing = None;
+            let extras = &mut self.state.resource_mut(id).row.extras;
+            extras.edit(|extras| extras.replacing = None);
             self.touch_resource(id);
         }
     }
@@ -136,7 +137,10 @@ impl ApplyContext<'_> {
             return;
         }
         let held = after.as_ref().map(|previous| previous.definition);
-        let before = std::mem::replace(&mut resource.row.predecessor, after);
+        let before = resource
+            .row
+            .extras
+            .edit(|extras| std::mem::replace(&mut extras.predecessor, after));
         let (stack, in_fallback) = (resource.row.stack, resource.fallback().is_some());
         if let Some(definition) = held {
             self.hold_definition(definition);

@@ -56,7 +56,9 @@ impl ApplyContext<'_> {
             self.edit_metadata(id, |row| row.drift = None);
             self.track_drift(id, false);
         }
-        self.edit_metadata(id, |row| row.consent.hold = Some(hold));
+        self.edit_metadata(id, |row| {
+            row.consent.extras.edit(|extras| extras.hold = Some(hold));
+        });
     }
 
     /// Removes an instance's stored hold. The rules then attempt the action again, and hold the
@@ -71,11 +73,14 @@ impl ApplyContext<'_> {
             Hold::Replacement { .. } => {}
             Hold::MassVanish => self.edit_stack(stack).consent.vanished.clear(),
             Hold::RecurringDrift => {
-                self.state.resource_mut(owner).row.repairs = None;
+                let extras = &mut self.state.resource_mut(owner).row.extras;
+                extras.edit(|extras| extras.repairs = None);
                 self.touch_resource(owner);
             }
         }
-        self.edit_metadata(id, |row| row.consent.hold = None);
+        self.edit_metadata(id, |row| {
+            row.consent.extras.edit(|extras| extras.hold = None);
+        });
     }
 
     /// Releases a hold when the operator retries the resource or resubmits the stack. Objects that

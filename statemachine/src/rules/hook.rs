@@ -226,7 +226,7 @@ impl ApplyContext<'_> {
         let hooks = (!pending.is_empty() || waiting_at.is_some()).then(|| Box::new(hooks));
         let row = &mut self.state.resource_mut(id).row;
         if row.hooks != hooks {
-            row.hooks = hooks;
+            row.extras.edit(|extras| extras.hooks = hooks);
             self.touch_resource(id);
             self.enqueue(id);
         }

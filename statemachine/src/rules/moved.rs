@@ -24,8 +24,10 @@ impl ApplyContext<'_> {
         for instance in all {
             self.move_instance(instance, to);
         }
-        let replacing = self.state.resource_mut(from).row.replacing.take();
-        self.state.resource_mut(to).row.replacing = replacing;
+        let extras = &mut self.state.resource_mut(from).row.extras;
+        let replacing = extras.edit(|extras| extras.replacing.take());
+        let extras = &mut self.state.resource_mut(to).row.extras;
+        extras.edit(|extras| extras.replacing = replacing);
         self.move_automatic_changes(from, to);
         self.touch_resource(from);
         self.touch_resource(to);

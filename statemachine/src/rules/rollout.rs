@@ -9,6 +9,7 @@ use crate::id::{ResourceId, Text};
 use crate::level::Feature;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
+use std::ops::Bound::Included;
 
 /// Suffix of a marker's name.
 const MARKER_SUFFIX: &str = "//rollout";
@@ -44,7 +45,7 @@ impl ApplyContext<'_> {
             return;
         };
         let prefix = Text::from(format!("{group}/"));
-        let inside = state.stack(row.stack).names.range(prefix.clone()..);
+        let inside = state.stack(row.stack).names.iter_from(Included(&prefix));
         let removed: Vec<ResourceId> = inside
             .take_while(|(name, _)| name.starts_with(&*prefix))
             .filter(|(name, id)| {

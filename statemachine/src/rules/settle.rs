@@ -41,7 +41,12 @@ impl ApplyContext<'_> {
         self.clear_retry_state(RetrySubject::Resource(id));
         let resource = self.state.resource_mut(id);
         resource.settled = true;
-        if resource.row.replacing.take().is_some() {
+        if resource
+            .row
+            .extras
+            .edit(|extras| extras.replacing.take())
+            .is_some()
+        {
             self.touch_resource(id);
         }
         if self.state.resource(id).fallback().is_none() {

@@ -233,6 +233,9 @@ impl ApplyContext<'_> {
         for source in sources(awaits.as_ref()) {
             self.state.signal_waiters.insert((source, id));
         }
-        self.edit_metadata(id, |row| row.signal_wait = awaits.map(Box::new));
+        self.edit_metadata(id, |row| {
+            row.extras
+                .edit(|extras| extras.signal_wait = awaits.map(Box::new));
+        });
     }
 }

@@ -34,7 +34,9 @@ impl ApplyContext<'_> {
         let readiness = apply_readiness(self.state, id, |_| false);
         let slot = self.slot_of_apply(id, &readiness);
         let resource = self.state.resource_mut(id);
-        let before = std::mem::replace(&mut resource.slot, slot);
+        let before = resource
+            .activity
+            .edit(|activity| std::mem::replace(&mut activity.slot, slot));
         let stack = resource.row.stack;
         self.move_slot(stack, before, slot, |_| Work::Apply(id));
     }
@@ -55,7 +57,9 @@ impl ApplyContext<'_> {
 
     fn set_instance_slot(&mut self, id: InstanceId, slot: Slot) {
         let instance = self.state.instance_mut(id);
-        let before = std::mem::replace(&mut instance.slot, slot);
+        let before = instance
+            .activity
+            .edit(|activity| std::mem::replace(&mut activity.slot, slot));
         if before == slot {
             return;
         }

@@ -4,8 +4,7 @@
 use crate::id::{RequestId, Text};
 use crate::row::{DesiredRow, PendingStep};
 use crate::state::{DeclaredCounts, Stack, Stage, State};
-use std::collections::{BTreeSet, btree_map};
-use std::iter::Peekable;
+use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 impl State {
@@ -60,10 +59,10 @@ impl State {
         after: Option<&Text>,
     ) -> impl Iterator<Item = (&'s Text, Option<&'s DesiredRow>)> + use<'s> {
         let from = after.map_or(Unbounded, Excluded);
-        let mut present = stack.names.range::<Text, _>((from, Unbounded)).peekable();
-        let mut queued: Vec<Peekable<btree_map::Range<'s, Text, u32>>> = self
+        let mut present = stack.names.iter_from(from).peekable();
+        let mut queued: Vec<_> = self
             .stages_of(stack)
-            .map(|(_, stage)| stage.names.range::<Text, _>((from, Unbounded)).peekable())
+            .map(|(_, stage)| stage.names.iter_from(from).peekable())
             .collect();
         std::iter::from_fn(move || {
             let first = queued.iter_mut().filter_map(|names| names.peek());

@@ -3,6 +3,7 @@
 use crate::digest::Digest;
 use crate::id::Text;
 use crate::row::{Action, AssignmentRow, Hold, InstanceRow, ObservedState, Role};
+use crate::sparse::{SharedDefault, Sparse, sparse_fields};
 use crate::state::resource::{RetryState, Slot};
 
 #[derive(Clone, Debug)]
@@ -16,9 +17,29 @@ pub(crate) struct Instance {
     pub(crate) cascade_delete: bool,
     /// Set if the instance is included in its stack's count of obsolete instances.
     pub(crate) unwanted: bool,
+    pub(crate) activity: Sparse<InstanceActivity>,
+}
+
+/// The fields of an [`Instance`] that are unset once its stack has converged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct InstanceActivity {
     /// The work list entry for the instance's probe or delete.
     pub(crate) slot: Slot,
     pub(crate) retry_state: Option<Box<RetryState>>,
+}
+
+sparse_fields!(Instance.activity: InstanceActivity);
+
+impl SharedDefault for InstanceActivity {
+    #[inline]
+    fn shared_default() -> &'static Self {
+        const {
+            &InstanceActivity {
+                slot: Slot::None,
+                retry_state: None,
+            }
+        }
+    }
 }
 
 impl Instance {
@@ -28,8 +49,7 @@ impl Instance {
             busy_requirers: 0,
             cascade_delete: false,
             unwanted: false,
-            slot: Slot::None,
-            retry_state: None,
+            activity: Sparse::default(),
         }
     }
 }

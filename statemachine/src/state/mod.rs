@@ -4,9 +4,12 @@
 pub(crate) mod audit;
 pub(crate) mod blobs;
 mod declared;
+mod dense_map;
 pub(crate) mod displacement;
 pub(crate) mod engine;
 pub(crate) mod instance;
+#[cfg(test)]
+mod layout_tests;
 pub(crate) mod order;
 pub(crate) mod phase;
 pub(crate) mod physical_ids;
@@ -33,6 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use blobs::Catalogue;
+pub(crate) use dense_map::DenseMap;
 pub(crate) use engine::Engine;
 pub(crate) use instance::Instance;
 pub(crate) use physical_ids::PhysicalIdIndex;

@@ -6,8 +6,8 @@ use crate::command::IdScope;
 use crate::digest::Digest;
 use crate::id::InstanceId;
 use crate::row::{ID_SUFFIX_SEPARATOR, is_plugin_type};
-use crate::state::State;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::state::{DenseMap, State};
+use std::collections::BTreeSet;
 
 /// Returns the part of a physical id that is shown to users, which omits the disambiguating suffix.
 /// Only provider plugin types have such a suffix. An empty result means that the object has no id
@@ -34,7 +34,7 @@ type IdKey = (u64, u64);
 pub(crate) struct PhysicalIdIndex {
     /// Instances whose ids have no scope, keyed by a 128-bit digest of the type, host and id. The
     /// risk of a collision is negligible at a million ids.
-    by_name: BTreeMap<IdKey, InstanceId>,
+    by_name: DenseMap<IdKey, InstanceId>,
     /// Instances whose ids have a suffix but no scope, keyed by display id.
     by_display_id: BTreeSet<(IdKey, InstanceId)>,
     /// Instances whose ids have a scope. These do not appear in the other two indexes.

@@ -2,7 +2,7 @@
 
 use crate::id::Text;
 use crate::row::{DesiredRow, StageRow, StagedRow};
-use crate::state::ChangeComparison;
+use crate::state::{ChangeComparison, DenseMap};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Clone, Debug)]
@@ -11,7 +11,7 @@ pub(crate) struct Stage {
     /// The remaining rows, keyed by the original position of their first item.
     rows: BTreeMap<u32, RemainingItems>,
     /// Item positions by resource name.
-    pub(crate) names: BTreeMap<Text, u32>,
+    pub(crate) names: DenseMap<Text, u32>,
     /// Number of remaining items that add or update a resource, as opposed to removing one.
     sets: u64,
     /// Names of the remaining items that are protected.
@@ -47,7 +47,7 @@ impl Stage {
         Stage {
             row,
             rows: BTreeMap::new(),
-            names: BTreeMap::new(),
+            names: DenseMap::default(),
             sets: 0,
             protected: BTreeSet::new(),
             comparison: None,

@@ -4,16 +4,13 @@ use crate::command::{ErrorClass, Policy, TypeTraits};
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::row::{DesiredRow, Predecessor, ResourceRow, RetryRow};
+use crate::sparse::{SharedDefault, Sparse, sparse_fields};
 use crate::state::phase::Phase;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Resource {
     pub(crate) row: ResourceRow,
     pub(crate) current: Option<InstanceId>,
-    /// Replaced instances that await deletion, oldest first, as `(log index of the replacement,
-    /// instance)`.
-    deposed: Vec<(u64, InstanceId)>,
-    pub(crate) retry_state: Option<Box<RetryState>>,
     /// Number of dependencies that are not settled.
     pub(crate) unsettled: u32,
     pub(crate) settled: bool,
@@ -21,8 +18,33 @@ pub(crate) struct Resource {
     pub(crate) phase: Option<Phase>,
     /// Set while the resource is queued for evaluation in the current log entry.
     pub(crate) queued: bool,
+    pub(crate) activity: Sparse<ResourceActivity>,
+}
+
+/// The fields of a [`Resource`] that are unset once its stack has converged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ResourceActivity {
+    /// Replaced instances that await deletion, oldest first, as `(log index of the replacement,
+    /// instance)`.
+    deposed: Vec<(u64, InstanceId)>,
+    pub(crate) retry_state: Option<Box<RetryState>>,
     /// The work list entry for the resource's create or update.
     pub(crate) slot: Slot,
+}
+
+sparse_fields!(Resource.activity: ResourceActivity);
+
+impl SharedDefault for ResourceActivity {
+    #[inline]
+    fn shared_default() -> &'static Self {
+        const {
+            &ResourceActivity {
+                deposed: Vec::new(),
+                retry_state: None,
+                slot: Slot::None,
+            }
+        }
+    }
 }
 
 /// The dependents with ids in the range `(after, through]`.
@@ -96,13 +118,11 @@ impl Resource {
         Resource {
             row,
             current: None,
-            deposed: Vec::new(),
-            retry_state: None,
             unsettled: 0,
             settled: false,
             phase: None,
             queued: false,
-            slot: Slot::None,
+            activity: Sparse::default(),
         }
     }
 
@@ -116,12 +136,15 @@ impl Resource {
     }
 
     pub(crate) fn depose(&mut self, since: u64, id: InstanceId) {
-        self.deposed.push((since, id));
-        self.deposed.sort();
+        self.activity.edit(|activity| {
+            activity.deposed.push((since, id));
+            activity.deposed.sort();
+        });
     }
 
     pub(crate) fn undepose(&mut self, id: InstanceId) {
-        self.deposed.retain(|(_, other)| *other != id);
+        self.activity
+            .edit(|activity| activity.deposed.retain(|(_, other)| *other != id));
     }
 
     pub(crate) fn desired(&self) -> Option<&DesiredRow> {

@@ -7,13 +7,13 @@ use crate::state::order::OrderIndex;
 use crate::state::phase::PhaseCounts;
 use crate::state::resource::WorkKind;
 use crate::state::work::Work;
-use crate::state::{DeclaredCounts, Slot};
+use crate::state::{DeclaredCounts, DenseMap, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Stack {
     pub(crate) row: StackRow,
-    pub(crate) names: BTreeMap<Text, ResourceId>,
+    pub(crate) names: DenseMap<Text, ResourceId>,
     pub(crate) counts: PhaseCounts,
     /// Resource counts of the latest revision, including queued changes.
     pub(crate) declared: DeclaredCounts,
@@ -82,14 +82,14 @@ pub(crate) struct UndoRecord {
 }
 
 /// The previous desired state of each resource that a revision changed.
-pub(crate) type UndoItems = BTreeMap<Text, Option<Box<DesiredRow>>>;
+pub(crate) type UndoItems = DenseMap<Text, Option<Box<DesiredRow>>>;
 
 impl Stack {
     pub(crate) fn new(row: StackRow) -> Stack {
         Stack {
             order: OrderIndex::new(row.planned_steps()),
             row,
-            names: BTreeMap::new(),
+            names: DenseMap::default(),
             counts: PhaseCounts::default(),
             declared: DeclaredCounts::default(),
             desired: 0,

@@ -114,12 +114,7 @@ impl StateMachine {
         use std::ops::Bound::{Excluded, Unbounded};
         let from = after.map_or(Unbounded, |after| Excluded(after.clone()));
         let stack = self.state.stacks.get(&stack).into_iter();
-        stack.flat_map(move |stack| {
-            stack
-                .names
-                .range::<Text, _>((from.clone(), Unbounded))
-                .map(|(_, id)| *id)
-        })
+        stack.flat_map(move |stack| stack.names.iter_from(from.as_ref()).map(|(_, id)| *id))
     }
 
     pub fn instance(&self, id: InstanceId) -> Option<InstanceView<'_>> {

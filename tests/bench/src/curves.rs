@@ -176,6 +176,7 @@ fn print_header() {
             "peak MiB (each member)",
             "growth B per resource",
             "held B per resource",
+            "peak held B per resource (each member)",
             "allocations per resource",
             "log MiB (each)",
             "longest apply ms",
@@ -190,6 +191,8 @@ fn cells(of: &Measurement) -> Vec<String> {
         .iter()
         .map(|kib| (kib / 1024).to_string())
         .collect();
+    let held_peaks = of.peak_held_bytes_per_resource.iter();
+    let held_peaks: Vec<String> = held_peaks.map(|bytes| format!("{bytes:.0}")).collect();
     let rate = (of.touched > 0).then(|| of.touched as f64 / of.converged_seconds);
     vec![
         of.members.to_string(),
@@ -208,6 +211,7 @@ fn cells(of: &Measurement) -> Vec<String> {
         peaks.join(" "),
         format!("{:.0}", of.growth_bytes_per_resource),
         format!("{:.0}", of.held_bytes_per_resource),
+        held_peaks.join(" "),
         format!("{:.1}", of.allocations_per_resource),
         format!("{:.1}", of.log_bytes as f64 / f64::from(1 << 20)),
         figure(of.pace.longest_apply_ms, 1),
@@ -363,6 +367,7 @@ mod tests {
             growth_bytes_per_resource: 1.0,
             log_bytes: 1,
             held_bytes_per_resource: 1.0,
+            peak_held_bytes_per_resource: vec![1.0, 2.0],
             allocations_per_resource: 1.0,
             pace: PeakLatencies::default(),
         }

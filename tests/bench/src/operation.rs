@@ -100,6 +100,9 @@ pub(super) struct Measurement {
     /// Increase in allocated memory since before the stack was created, in bytes per resource. This
     /// is the maximum over all members.
     pub held_bytes_per_resource: f64,
+    /// Each member's highest increase in allocated memory since before the stack was created, in
+    /// bytes per resource. Sampled twice per second, and includes the earlier operations.
+    pub peak_held_bytes_per_resource: Vec<f64>,
     /// Number of memory allocations per resource. This is the maximum over all members.
     pub allocations_per_resource: f64,
     /// Worst-case latencies since the members started.
@@ -222,6 +225,10 @@ impl StackBenchmark<'_> {
             held_bytes_per_resource: per_resource(
                 after.max_increase_since(&self.empty, |it| it.allocated),
             ),
+            peak_held_bytes_per_resource: (after.counters.iter().zip(&self.empty.counters))
+                .map(|(now, empty)| now.peak_allocated.saturating_sub(empty.allocated))
+                .map(per_resource)
+                .collect(),
             allocations_per_resource: per_resource(
                 after.max_increase_since(before, |it| it.allocations),
             ),

@@ -47,6 +47,8 @@ pub(super) struct MemberCounters {
     pub log_bytes: u64,
     /// Bytes of memory currently allocated.
     pub allocated: u64,
+    /// The largest reported value of `allocated` since startup.
+    pub peak_allocated: u64,
     /// Number of memory allocations since startup.
     pub allocations: u64,
 }
@@ -80,9 +82,11 @@ fn parse_counters(log: &str) -> MemberCounters {
         let parsed = lines.find_map(|line| parse_log_field(line, target, message, field));
         parsed.unwrap_or(0)
     };
+    let allocated = |line| parse_log_field(line, MEMORY_TARGET, "memory", "allocated");
     MemberCounters {
         log_bytes: last(PACE_TARGET, "bytes written to the log so far", "bytes"),
         allocated: last(MEMORY_TARGET, "memory", "allocated"),
+        peak_allocated: log.lines().filter_map(allocated).max().unwrap_or(0),
         allocations: last(MEMORY_TARGET, "memory", "allocations"),
     }
 }
@@ -114,12 +118,13 @@ mod tests {
 
     #[test]
     fn counters_use_latest_log_lines() {
-        let log = "DEBUG anneal::memory: memory allocated=1 resident=2 allocations=3\n\
+        let log = "DEBUG anneal::memory: memory allocated=15 resident=2 allocations=3\n\
                    DEBUG anneal_node::pace: bytes written to the log so far bytes=16400\n\
                    DEBUG anneal::memory: memory allocated=10 resident=20 allocations=30\n";
         let expected = MemberCounters {
             log_bytes: 16_400,
             allocated: 10,
+            peak_allocated: 15,
             allocations: 30,
         };
         assert_eq!(parse_counters(log), expected);

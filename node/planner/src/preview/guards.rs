@@ -41,7 +41,7 @@ pub(super) fn warnings(stored: &dyn StackReader, prepared: &PreparedChange) -> V
         let (Some(desired), Some(definition)) = (desired, &set.definition) else {
             continue;
         };
-        let old_policy = desired.policy.map(|policy| *policy).unwrap_or_default();
+        let old_policy = desired.policy.as_deref().cloned().unwrap_or_default();
         let before = Guards {
             policy: &old_policy,
             traits: desired.traits,

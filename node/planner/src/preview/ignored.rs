@@ -52,6 +52,7 @@ impl Planner<'_> {
             self.replica()
                 .desired(stack, self.stored_name(name))?
                 .policy
+                .clone()
         };
         let before = self.stack().and_then(stored).unwrap_or_default();
         let mut before = before.ignore_changes.iter();

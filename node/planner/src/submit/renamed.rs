@@ -53,7 +53,7 @@ pub(crate) fn detect_renames(
         };
         let definition_row = stored.definition(digest)?;
         // Reverting a rename moves the object back to its previous name.
-        let before = desired.policy.and_then(|policy| policy.moved_from);
+        let before = desired.policy.as_ref().and_then(|it| it.moved_from.clone());
         let before = before.filter(|before| {
             types.get(before) == Some(&definition_row.type_name) && !moves.contains_key(before)
         });

@@ -200,10 +200,11 @@ pub(crate) fn restore_resource(
                 type_name: row.type_name,
                 body: row.body,
                 references: row.references.into(),
-                depends_on: earlier.depends_on.into(),
+                depends_on: earlier.depends_on.to_vec(),
                 policy: earlier
                     .policy
-                    .map_or_else(Policy::default, |policy| *policy),
+                    .as_deref()
+                    .map_or_else(Policy::default, Policy::clone),
                 traits: earlier.traits,
             })
         }
@@ -215,7 +216,7 @@ pub(crate) fn restore_resource(
             digest: earlier.fragment,
             bytes: stored.blob(earlier.fragment)?,
         },
-        parameters_used: earlier.parameters_used.into(),
+        parameters_used: earlier.parameters_used.to_vec(),
     })
 }
 

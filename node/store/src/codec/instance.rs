@@ -4,8 +4,8 @@ use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     id::{InstanceId, ResourceId, Token},
     row::{
-        Action, AssignmentRow, EffectRow, InstanceConsent, InstanceRow, ObservedState, Output,
-        ReportedDrift, Role,
+        Action, AssignmentRow, ConsentExtras, EffectRow, InstanceConsent, InstanceExtras,
+        InstanceRow, ObservedState, Output, ReportedDrift, Role, Sparse,
     },
 };
 
@@ -71,12 +71,9 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
     };
     Ok(InstanceRow {
         resource: ResourceId(row.resource),
-        role,
         origin: InstanceId(row.origin),
         traits: parts::read_traits(row.traits),
-        host: parts::read_optional_text(row.host),
         physical_id: parts::read_optional_text(row.physical_id),
-        id_scope: read_id_scope(row.id_scope),
         definition: parts::read_digest(&row.definition)?,
         fingerprint: parts::read_optional_digest(row.fingerprint)?,
         outputs: row
@@ -98,23 +95,30 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
             .transpose()?
             .map(Box::new),
         effect: row.effect.map(read_effect).transpose()?.map(Box::new),
-        signal_wait: row
-            .awaits
-            .map(signal::read_signal_wait)
-            .transpose()?
-            .map(Box::new),
         last_change: row.last_change,
         created_s: row.made_s,
         updated_s: row.updated_s,
         marked_healthy: row.said_well,
         cascade_replace: row.replaced_along,
         consent: InstanceConsent {
-            approved_at: row.approved_at,
-            deletion_admitted: row.deletion_admitted,
             outputs_changed: row.outputs_changed.map(consent::read_cause).transpose()?,
-            failed_create: row.failed_create,
-            hold: row.hold.map(consent::read_hold).transpose()?,
+            extras: Sparse::new(ConsentExtras {
+                approved_at: row.approved_at,
+                deletion_admitted: row.deletion_admitted,
+                failed_create: row.failed_create,
+                hold: row.hold.map(consent::read_hold).transpose()?,
+            }),
         },
+        extras: Sparse::new(InstanceExtras {
+            role,
+            host: parts::read_optional_text(row.host),
+            id_scope: read_id_scope(row.id_scope),
+            signal_wait: row
+                .awaits
+                .map(signal::read_signal_wait)
+                .transpose()?
+                .map(Box::new),
+        }),
     })
 }
 

@@ -7,9 +7,9 @@ use anneal_statemachine::{
     command::{Policy, Reference, Settings},
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
-        AttributeRow, AutomaticChanges, ClusterRow, DefinitionRow, DesiredRow, EngineRow,
-        LeaseState, Predecessor, ResourceRow, RetryRow, RevisionRow, RowKey, RowValue, StageRow,
-        StagedRow, TombstoneRow,
+        AttributeRow, AutomaticChanges, ClusterRow, DefinitionRow, DesiredExtras, DesiredRow,
+        EngineRow, LeaseState, Predecessor, ResourceExtras, ResourceRow, RetryRow, RevisionRow,
+        RowKey, RowValue, Sparse, StageRow, StagedRow, TombstoneRow,
     },
 };
 use bytes::Bytes;
@@ -160,11 +160,13 @@ fn read_desired(row: proto::DesiredRow) -> Result<DesiredRow, DecodeError> {
     Ok(DesiredRow {
         definition: parts::read_optional_digest(row.definition)?,
         fragment: parts::read_digest(&row.fragment)?,
-        depends_on: parts::read_texts(row.depends_on),
-        parameters_used: parts::read_texts(row.parameters_used),
-        policy: boxed_policy(row.policy)?,
         traits: parts::read_traits(row.traits),
         revision: Revision(row.revision),
+        extras: Sparse::new(DesiredExtras {
+            depends_on: parts::read_texts(row.depends_on),
+            parameters_used: parts::read_texts(row.parameters_used),
+            policy: boxed_policy(row.policy)?,
+        }),
     })
 }
 
@@ -208,30 +210,32 @@ fn read_predecessor(row: proto::Predecessor) -> Result<Predecessor, DecodeError>
 fn read_resource(row: proto::ResourceRow) -> Result<ResourceRow, DecodeError> {
     Ok(ResourceRow {
         cause: row.cause.map(consent::read_cause).transpose()?,
-        repairs: row.repairs.map(consent::read_streak),
-        automatic: AutomaticChanges {
-            started_at: row.automatic_started_at,
-            applied_through: row.automatic_applied_through,
-            is_recreating: row.is_recreating,
-        },
         stack: StackId(row.stack),
         name: row.name.into(),
         desired: row.desired.map(read_desired).transpose()?,
         last_policy: boxed_policy(row.last_policy)?,
         requires: row.requires.into_iter().map(ResourceId).collect(),
-        replacing: parts::read_optional_digest(row.replacing)?.map(Box::new),
-        predecessor: row
-            .predecessor
-            .map(read_predecessor)
-            .transpose()?
-            .map(Box::new),
-        import: row.import.map(parts::read_existing).map(Box::new),
-        hooks: row
-            .hooks
-            .as_ref()
-            .map(signal::read_hook_row)
-            .transpose()?
-            .map(Box::new),
+        extras: Sparse::new(ResourceExtras {
+            repairs: row.repairs.map(consent::read_streak),
+            automatic: AutomaticChanges {
+                started_at: row.automatic_started_at,
+                applied_through: row.automatic_applied_through,
+                is_recreating: row.is_recreating,
+            },
+            replacing: parts::read_optional_digest(row.replacing)?.map(Box::new),
+            predecessor: row
+                .predecessor
+                .map(read_predecessor)
+                .transpose()?
+                .map(Box::new),
+            import: row.import.map(parts::read_existing).map(Box::new),
+            hooks: row
+                .hooks
+                .as_ref()
+                .map(signal::read_hook_row)
+                .transpose()?
+                .map(Box::new),
+        }),
     })
 }
 

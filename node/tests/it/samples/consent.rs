@@ -9,8 +9,8 @@ use anneal_statemachine::{
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
-        AppliedPlan, AutomaticChanges, Cause, Hold, InstanceConsent, Origin, PendingStep,
-        RepairStreak, RowKey, RowValue, StackConsent, VanishCount,
+        AppliedPlan, AutomaticChanges, Cause, ConsentExtras, Hold, InstanceConsent, Origin,
+        PendingStep, RepairStreak, RowKey, RowValue, Sparse, StackConsent, VanishCount,
     },
 };
 
@@ -116,11 +116,13 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
 fn instance(origin: Origin, hold: Hold) -> Row {
     let mut row = rows::instance();
     row.consent = InstanceConsent {
-        approved_at: 71,
-        deletion_admitted: true,
         outputs_changed: Some(Cause::new(origin, 72)),
-        failed_create: true,
-        hold: Some(Box::new(hold)),
+        extras: Sparse::new(ConsentExtras {
+            approved_at: 71,
+            deletion_admitted: true,
+            failed_create: true,
+            hold: Some(Box::new(hold)),
+        }),
     };
     let key = RowKey::Instance(InstanceId(5));
     (key, RowValue::Instance(row.into()))
@@ -129,15 +131,19 @@ fn instance(origin: Origin, hold: Hold) -> Row {
 fn resource() -> Row {
     let mut row = rows::resource();
     row.cause = Some(Cause::new(Origin::Plan, 72));
-    row.automatic = AutomaticChanges {
-        started_at: 73,
-        applied_through: 74,
-        is_recreating: false,
-    };
-    row.repairs = Some(Box::new(RepairStreak {
-        count: 2,
-        last_ms: 900,
-    }));
+    row.extras.edit(|extras| {
+        extras.automatic = AutomaticChanges {
+            started_at: 73,
+            applied_through: 74,
+            is_recreating: false,
+        };
+    });
+    row.extras.edit(|extras| {
+        extras.repairs = Some(Box::new(RepairStreak {
+            count: 2,
+            last_ms: 900,
+        }));
+    });
     let key = RowKey::Resource(ResourceId(4));
     (key, RowValue::Resource(row.into()))
 }
@@ -183,7 +189,8 @@ fn steps() -> Vec<PlannedStep> {
 
 fn recreating_resource() -> Row {
     let mut row = rows::resource();
-    row.automatic.is_recreating = true;
+    row.extras
+        .edit(|extras| extras.automatic.is_recreating = true);
     let key = RowKey::Resource(ResourceId(4));
     (key, RowValue::Resource(row.into()))
 }

@@ -6,10 +6,11 @@ use anneal_statemachine::{
     outcome::{Outcome, Rejection, StackChangeOutcome},
     row::{
         Action, AssignmentRow, AttributeRow, AuditRow, ClusterRow, Deadline, DefinitionRow,
-        DeletedStackRow, DesiredRow, EffectRow, EngineRow, HookRow, InstanceRow, LastAction,
-        LeaseState, ObservedState, Output, PendingStep, ReportedDrift, ResourceRow, RetryRow,
-        RevisionRow, Role, RowKey, RowValue, SettleCursor, SignalRow, SignalWaitRow, Snapshot,
-        StackActionResult, StackRow, StageRow, StagedRow, StopReason, TombstoneRow, UnsettleCursor,
+        DeletedStackRow, DesiredExtras, DesiredRow, EffectRow, EngineRow, HookRow, InstanceExtras,
+        InstanceRow, LastAction, LeaseState, ObservedState, Output, PendingStep, ReportedDrift,
+        ResourceExtras, ResourceRow, RetryRow, RevisionRow, Role, RowKey, RowValue, SettleCursor,
+        SignalRow, SignalWaitRow, Snapshot, Sparse, StackActionResult, StackRow, StageRow,
+        StagedRow, StopReason, TombstoneRow, UnsettleCursor,
     },
 };
 use bytes::Bytes;
@@ -158,7 +159,9 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         moved_from: Some("earlier".into()),
         ..policy()
     };
-    renamed.policy = Some(earlier.into());
+    renamed
+        .extras
+        .edit(|extras| extras.policy = Some(earlier.into()));
     let tombstone = TombstoneRow {
         stack: STACK,
         namespace: "default".into(),
@@ -219,7 +222,10 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
             RowKey::Resource(RESOURCE),
             RowValue::Resource(
                 ResourceRow {
-                    import: Some(imports().remove(0).object.into()),
+                    extras: Sparse::new(ResourceExtras {
+                        import: Some(imports().remove(0).object.into()),
+                        ..ResourceExtras::clone(&resource())
+                    }),
                     ..resource()
                 }
                 .into(),
@@ -370,11 +376,13 @@ fn desired() -> DesiredRow {
     DesiredRow {
         definition: Some(digest(1)),
         fragment: digest(2),
-        depends_on: ["disk".into()].into(),
-        parameters_used: ["size".into()].into(),
-        policy: Some(policy().into()),
         traits: traits(),
         revision: Revision(4),
+        extras: Sparse::new(DesiredExtras {
+            depends_on: ["disk".into()].into(),
+            parameters_used: ["size".into()].into(),
+            policy: Some(policy().into()),
+        }),
     }
 }
 
@@ -385,13 +393,15 @@ pub(super) fn resource() -> ResourceRow {
         desired: Some(desired()),
         last_policy: Some(policy().into()),
         requires: [ResourceId(2), ResourceId(3)].into(),
-        replacing: Some(digest(8).into()),
-        predecessor: None,
-        import: None,
-        hooks: None,
         cause: None,
-        repairs: None,
-        automatic: Default::default(),
+        extras: Sparse::new(ResourceExtras {
+            replacing: Some(digest(8).into()),
+            predecessor: None,
+            import: None,
+            hooks: None,
+            repairs: None,
+            automatic: Default::default(),
+        }),
     }
 }
 
@@ -408,10 +418,13 @@ fn resource_at_hook() -> ResourceRow {
     };
     ResourceRow {
         last_policy: Some(policy.into()),
-        hooks: Some(Box::new(HookRow {
-            pending: hooks.into_iter().collect(),
-            waiting_at: Some(Hook::PreUpdate),
-        })),
+        extras: Sparse::new(ResourceExtras {
+            hooks: Some(Box::new(HookRow {
+                pending: hooks.into_iter().collect(),
+                waiting_at: Some(Hook::PreUpdate),
+            })),
+            ..ResourceExtras::clone(&resource())
+        }),
         ..resource()
     }
 }
@@ -419,12 +432,9 @@ fn resource_at_hook() -> ResourceRow {
 pub(super) fn instance() -> InstanceRow {
     InstanceRow {
         resource: RESOURCE,
-        role: Role::Current,
         origin: InstanceId(6),
         traits: traits(),
-        host: Some("host-a".into()),
         physical_id: Some("i-1".into()),
-        id_scope: Default::default(),
         definition: digest(1),
         fingerprint: Some(digest(9)),
         outputs: [
@@ -450,11 +460,16 @@ pub(super) fn instance() -> InstanceRow {
         drift: Some(ReportedDrift::Changed),
         assignment: None,
         effect: None,
-        signal_wait: None,
         last_change: 70,
         created_s: 0,
         updated_s: 0,
         consent: Default::default(),
+        extras: Sparse::new(InstanceExtras {
+            role: Role::Current,
+            host: Some("host-a".into()),
+            id_scope: Default::default(),
+            signal_wait: None,
+        }),
     }
 }
 
@@ -500,10 +515,13 @@ fn instances() -> Vec<Sample<Row>> {
         (
             "instance_with_id_scope",
             InstanceRow {
-                id_scope: anneal_statemachine::command::IdScope {
-                    location: 7,
-                    account: 8,
-                },
+                extras: Sparse::new(InstanceExtras {
+                    id_scope: anneal_statemachine::command::IdScope {
+                        location: 7,
+                        account: 8,
+                    },
+                    ..InstanceExtras::clone(&instance())
+                }),
                 ..instance()
             },
         ),
@@ -551,7 +569,10 @@ fn instances() -> Vec<Sample<Row>> {
         (
             "instance_deposed",
             InstanceRow {
-                role: deposed,
+                extras: Sparse::new(InstanceExtras {
+                    role: deposed,
+                    ..InstanceExtras::clone(&instance())
+                }),
                 ..instance()
             },
         ),
@@ -581,13 +602,16 @@ fn instances() -> Vec<Sample<Row>> {
         (
             "instance_waiting",
             InstanceRow {
-                signal_wait: Some(Box::new(SignalWaitRow {
-                    fingerprint: digest(9),
-                    sources: [InstanceId(2), InstanceId(5)].into(),
-                    processed_through: 69,
-                    until_ms: Some(3_600_000),
-                    action: Action::Create,
-                })),
+                extras: Sparse::new(InstanceExtras {
+                    signal_wait: Some(Box::new(SignalWaitRow {
+                        fingerprint: digest(9),
+                        sources: [InstanceId(2), InstanceId(5)].into(),
+                        processed_through: 69,
+                        until_ms: Some(3_600_000),
+                        action: Action::Create,
+                    })),
+                    ..InstanceExtras::clone(&instance())
+                }),
                 ..instance()
             },
         ),

@@ -1,13 +1,13 @@
 //! Starts a validated action. Records the assignment, the intended effect with its idempotency key,
 //! and the dependencies that the instance holds while the action runs.
 
-use crate::command::{AssignItem, IdScope};
+use crate::command::AssignItem;
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Text, Token};
 use crate::message::Message;
-use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, ObservedState, Role};
+use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, ObservedState, Sparse};
 use crate::rules::cascade::cascade_source;
 use crate::rules::delete::deletes_before_create;
 use crate::rules::probe::compute_target_fingerprint;
@@ -80,12 +80,9 @@ impl ApplyContext<'_> {
         let id = self.next_instance();
         let row = InstanceRow {
             resource,
-            role: Role::Current,
             origin: id,
             traits: self.state.resource(resource).traits(),
-            host: None,
             physical_id: None,
-            id_scope: IdScope::default(),
             definition,
             fingerprint: None,
             outputs: Box::default(),
@@ -101,11 +98,11 @@ impl ApplyContext<'_> {
             cascade_replace: false,
             assignment: None,
             effect: None,
-            signal_wait: None,
             last_change: self.index,
             created_s: 0,
             updated_s: 0,
             consent: Default::default(),
+            extras: Sparse::default(),
         };
         self.add_instance(id, row);
         id

@@ -56,13 +56,14 @@ impl ApplyContext<'_> {
                 Some(applied_fingerprint).filter(|_| !is_import && signal_wait.is_none());
             row.drift = None;
             row.marked_healthy = false;
-            row.consent.hold = None;
+            row.consent.extras.edit(|extras| extras.hold = None);
         });
         let is_failed_create = unhealthy
             && assignment.action == Action::Create
             && !is_import
             && self.state.has(Feature::ConsentRequired);
-        self.state.instance_mut(id).row.consent.failed_create |= is_failed_create;
+        let extras = &mut self.state.instance_mut(id).row.consent.extras;
+        extras.edit(|extras| extras.failed_create |= is_failed_create);
         self.record_present(id, done);
         self.set_requires(id, assignment.requires_after.clone());
         self.track_drift(id, false);

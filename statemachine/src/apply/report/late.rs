@@ -1,7 +1,7 @@
 //! Handles reports with a stale fencing token. Only the physical id in such a report is used, so
 //! that no object is leaked.
 
-use crate::command::ActionResult;
+use crate::command::{ActionResult, IdScope};
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
@@ -9,7 +9,8 @@ use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::ReportOutcome;
 use crate::row::{
-    Action, EffectRow, InstanceRow, ObservedState, ResourceRow, Role, StackRow, TombstoneRow,
+    Action, EffectRow, InstanceExtras, InstanceRow, ObservedState, ResourceRow, Role, Sparse,
+    StackRow, TombstoneRow,
 };
 use crate::state::physical_ids::is_same_object;
 use crate::state::{Resource, Stack};
@@ -72,9 +73,15 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(beside).row;
         let orphan = InstanceRow {
             seen_present: confirmed,
-            id_scope: self.scope_of(beside),
             effect: Some(self.in_doubt_effect(row.definition)),
-            ..orphan_row(row.resource, row.origin, row, physical_id, self.index)
+            ..orphan_row(
+                row.resource,
+                row.origin,
+                row,
+                physical_id,
+                self.scope_of(beside),
+                self.index,
+            )
         };
         self.add_instance(id, orphan);
     }
@@ -143,15 +150,24 @@ impl ApplyContext<'_> {
         let resource = self.resource_for_orphan(stack, &tombstone);
         let template = InstanceRow {
             traits: tombstone.traits,
-            host: tombstone.host.clone(),
             definition: tombstone.definition,
+            extras: Sparse::new(InstanceExtras {
+                host: tombstone.host.clone(),
+                ..InstanceExtras::default()
+            }),
             ..blank_instance_row(resource, id)
         };
         let orphan = InstanceRow {
             seen_present: confirms_existence(&result),
-            id_scope: scope,
             effect: Some(self.in_doubt_effect(tombstone.definition)),
-            ..orphan_row(resource, id, &template, physical_id.clone(), self.index)
+            ..orphan_row(
+                resource,
+                id,
+                &template,
+                physical_id.clone(),
+                scope,
+                self.index,
+            )
         };
         let orphan_id = self.next_instance();
         self.add_instance(orphan_id, orphan);
@@ -200,13 +216,8 @@ impl ApplyContext<'_> {
             desired: None,
             last_policy: None,
             requires: Box::default(),
-            replacing: None,
-            predecessor: None,
-            import: None,
-            hooks: None,
             cause: None,
-            repairs: None,
-            automatic: Default::default(),
+            extras: Sparse::default(),
         };
         self.state.resources.insert(id, Resource::new(row));
         let names = &mut self.state.stack_mut(stack).names;
@@ -228,22 +239,27 @@ fn orphan_row(
     origin: InstanceId,
     template: &InstanceRow,
     physical_id: Text,
+    id_scope: IdScope,
     index: u64,
 ) -> InstanceRow {
     InstanceRow {
-        role: Role::Deposed {
-            since: index,
-            before_successor: false,
-        },
         origin,
         traits: template.traits,
-        host: template.host.clone(),
         physical_id: Some(physical_id),
         definition: template.definition,
         observed: ObservedState::Unknown,
         tainted: true,
         had_lost_call: true,
         last_change: index,
+        extras: Sparse::new(InstanceExtras {
+            role: Role::Deposed {
+                since: index,
+                before_successor: false,
+            },
+            host: template.host.clone(),
+            id_scope,
+            signal_wait: None,
+        }),
         ..blank_instance_row(resource, origin)
     }
 }
@@ -251,12 +267,9 @@ fn orphan_row(
 fn blank_instance_row(resource: ResourceId, origin: InstanceId) -> InstanceRow {
     InstanceRow {
         resource,
-        role: Role::Current,
         origin,
         traits: Default::default(),
-        host: None,
         physical_id: None,
-        id_scope: Default::default(),
         definition: Default::default(),
         fingerprint: None,
         outputs: Box::default(),
@@ -272,10 +285,10 @@ fn blank_instance_row(resource: ResourceId, origin: InstanceId) -> InstanceRow {
         drift: None,
         assignment: None,
         effect: None,
-        signal_wait: None,
         last_change: 0,
         created_s: 0,
         updated_s: 0,
         consent: Default::default(),
+        extras: Sparse::default(),
     }
 }

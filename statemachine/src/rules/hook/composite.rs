@@ -9,6 +9,7 @@ use crate::command::Hook;
 use crate::id::{ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::state::State;
+use std::ops::Bound::Included;
 
 /// Suffix of a gate's name.
 const GATE_SUFFIX: &str = "//hooks";
@@ -43,7 +44,7 @@ pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<
     let composite = row.name.strip_suffix(GATE_SUFFIX).unwrap_or(&row.name);
     let prefix = Text::from(format!("{composite}/"));
     let is_enabled = state.has(Feature::CompositeHooks);
-    let names = state.stack(row.stack).names.range(prefix.clone()..);
+    let names = state.stack(row.stack).names.iter_from(Included(&prefix));
     names
         .take_while(move |(name, _)| is_enabled && name.starts_with(&*prefix))
         .filter(|(name, _)| !name.contains("//"))

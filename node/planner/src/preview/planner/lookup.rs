@@ -101,8 +101,8 @@ impl<'a> Planner<'a> {
             type_name: row.type_name,
             body: row.body,
             references: row.references.into(),
-            depends_on: desired.depends_on.into(),
-            policy: desired.policy.map(|policy| *policy).unwrap_or_default(),
+            depends_on: desired.depends_on.to_vec(),
+            policy: desired.policy.as_deref().cloned().unwrap_or_default(),
             traits: desired.traits,
         }))
     }

@@ -1,0 +1,99 @@
+//! Out-of-line storage for fields that usually have their default value.
+//!
+//! Every member holds every resource and instance in memory, so an inline field costs its full size
+//! a million times even if no resource uses the field.
+
+use std::fmt;
+use std::ops::Deref;
+
+/// A type whose default value can be borrowed without being constructed.
+pub trait SharedDefault: Default + PartialEq + 'static {
+    /// Returns a value that equals `Self::default()`.
+    fn shared_default() -> &'static Self;
+}
+
+/// A `T` that takes one word, and allocates only while its value differs from the default.
+///
+/// `DerefMut` is not implemented, because a plain reference could not free the allocation when the
+/// value returns to the default. Use [`Sparse::edit`].
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Sparse<T>(Option<Box<T>>);
+
+impl<T: SharedDefault> Sparse<T> {
+    #[inline]
+    pub fn new(value: T) -> Self {
+        Sparse((value != T::default()).then(|| Box::new(value)))
+    }
+
+    /// Modifies the value and returns the result of `change`.
+    #[inline]
+    pub fn edit<R>(&mut self, change: impl FnOnce(&mut T) -> R) -> R {
+        let Some(value) = &mut self.0 else {
+            let mut value = T::default();
+            let result = change(&mut value);
+            *self = Sparse::new(value);
+            return result;
+        };
+        let result = change(value);
+        if **value == T::default() {
+            self.0 = None;
+        }
+        result
+    }
+}
+
+impl<T: SharedDefault> Deref for Sparse<T> {
+    type Target = T;
+
+    #[inline]
+    fn deref(&self) -> &T {
+        self.0.as_deref().unwrap_or_else(|| T::shared_default())
+    }
+}
+
+impl<T: SharedDefault + fmt::Debug> fmt::Debug for Sparse<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        T::fmt(self, f)
+    }
+}
+
+/// Makes the fields of `$owner.$field`, a `Sparse<$fields>`, readable as fields of `$owner`, so that
+/// readers do not depend on which fields are stored out of line.
+macro_rules! sparse_fields {
+    ($owner:ident . $field:ident : $fields:ty) => {
+        impl std::ops::Deref for $owner {
+            type Target = $fields;
+
+            #[inline]
+            fn deref(&self) -> &$fields {
+                &self.$field
+            }
+        }
+    };
+}
+pub(crate) use sparse_fields;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl SharedDefault for (u8, u8) {
+        fn shared_default() -> &'static Self {
+            &(0, 0)
+        }
+    }
+
+    #[test]
+    fn only_a_value_other_than_the_default_is_allocated() {
+        let mut pair = Sparse::new((0, 0));
+        assert_eq!(pair.0, None);
+        pair.edit(|pair| pair.0 = 0);
+        assert_eq!((*pair, &pair.0), ((0, 0), &None));
+        pair.edit(|pair| pair.0 = 1);
+        pair.edit(|pair| pair.1 = 2);
+        assert_eq!(pair.edit(|pair| std::mem::take(&mut pair.0)), 1);
+        assert_eq!(*pair, (0, 2));
+        pair.edit(|pair| pair.1 = 0);
+        assert_eq!(pair.0, None);
+    }
+}

@@ -1,0 +1,191 @@
+//! An ordered map for indexes that have an entry per resource.
+//!
+//! The nodes of a `BTreeMap` have a fixed size, and stay half empty when keys arrive in order. This
+//! map stores its entries in short sorted vectors that are sized to fit.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+
+/// Number of entries at which a run is split. Limits the entries that an insertion moves.
+const MAX_RUN_ENTRIES: usize = 64;
+
+/// Number of entries by which a full run grows. Doubling would waste as much space as a tree.
+const GROWTH_ENTRIES: usize = 8;
+
+/// Adjacent entries, sorted by key.
+type Run<K, V> = Vec<(K, V)>;
+
+#[derive(Clone)]
+pub(crate) struct DenseMap<K, V> {
+    /// Nonempty runs by inclusive upper bound. A bound remains after its own entry is removed.
+    runs: BTreeMap<K, Run<K, V>>,
+    /// The entries above the last bound.
+    tail: Run<K, V>,
+    len: usize,
+}
+
+impl<K, V> Default for DenseMap<K, V> {
+    fn default() -> Self {
+        DenseMap {
+            runs: BTreeMap::new(),
+            tail: Vec::new(),
+            len: 0,
+        }
+    }
+}
+
+fn search<K: Borrow<Q>, V, Q: Ord + ?Sized>(run: &[(K, V)], key: &Q) -> Result<usize, usize> {
+    run.binary_search_by(|(other, _)| other.borrow().cmp(key))
+}
+
+impl<K: Ord + Clone, V> DenseMap<K, V> {
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        let found = self.runs.range((Included(key), Unbounded)).next();
+        let run = found.map_or(&self.tail, |(_, run)| run);
+        Some(&run[search(run, key).ok()?].1)
+    }
+
+    pub(crate) fn contains_key(&self, key: &K) -> bool {
+        self.get(key).is_some()
+    }
+
+    /// Inserts a value and returns the previous value, if any.
+    pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
+        let found = self.runs.range_mut(&key..).next();
+        let run = found.map_or(&mut self.tail, |(_, run)| run);
+        let position = match search(run, &key) {
+            Ok(position) => return Some(std::mem::replace(&mut run[position].1, value)),
+            Err(position) => position,
+        };
+        if run.len() == run.capacity() {
+            run.reserve_exact(GROWTH_ENTRIES);
+        }
+        run.insert(position, (key, value));
+        self.len += 1;
+        if run.len() == MAX_RUN_ENTRIES {
+            let lower: Run<K, V> = run.drain(..MAX_RUN_ENTRIES / 2).collect();
+            run.shrink_to_fit();
+            self.runs.insert(lower[lower.len() - 1].0.clone(), lower);
+        }
+        None
+    }
+
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        let (bound, run) = self.runs.range_mut(key..).next().unzip();
+        let run = run.unwrap_or(&mut self.tail);
+        let (_, value) = run.remove(search(run, key).ok()?);
+        self.len -= 1;
+        if run.len() <= run.capacity() / 4 {
+            run.shrink_to_fit();
+        }
+        if let Some(bound) = bound.filter(|_| run.is_empty()).cloned() {
+            self.runs.remove(&bound);
+        }
+        Some(value)
+    }
+
+    pub(crate) fn pop_first(&mut self) -> Option<(K, V)> {
+        self.len = self.len.checked_sub(1)?;
+        let Some(mut run) = self.runs.first_entry() else {
+            return Some(self.tail.remove(0));
+        };
+        let first = run.get_mut().remove(0);
+        if run.get().is_empty() {
+            run.remove();
+        }
+        Some(first)
+    }
+
+    /// Iterates over the entries from `start` on, in key order.
+    pub(crate) fn iter_from<'a, Q: Ord + ?Sized>(
+        &'a self,
+        start: Bound<&Q>,
+    ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        let bounded = self.runs.range((start, Unbounded)).map(|(_, run)| run);
+        let mut runs = bounded.chain([&self.tail]);
+        let first = runs.next().expect("the tail is always present");
+        let skipped = first.partition_point(|(key, _)| match start {
+            Included(start) => key.borrow() < start,
+            Excluded(start) => key.borrow() <= start,
+            Unbounded => false,
+        });
+        let entries = first[skipped..].iter().chain(runs.flatten());
+        entries.map(|(key, value)| (key, value))
+    }
+
+    /// Iterates over the values in key order.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
+        self.iter_from::<K>(Unbounded).map(|(_, value)| value)
+    }
+}
+
+// Omits the division into runs, which depends on the order of insertion.
+impl<K: Ord + Clone + fmt::Debug, V: fmt::Debug> fmt::Debug for DenseMap<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let entries = self.iter_from::<K>(Unbounded);
+        f.debug_map().entries(entries).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        // Each step covers a span of keys, so that runs are split and emptied.
+        #[test]
+        fn dense_map_behaves_like_btree_map(
+            steps in prop::collection::vec((0..4u8, 0..400u32, 0..150u32, 1..3usize), 0..20),
+        ) {
+            let (mut dense, mut tree) = (DenseMap::default(), BTreeMap::new());
+            for (value, (kind, first, span, stride)) in steps.into_iter().enumerate() {
+                for key in (first..first + span).step_by(stride) {
+                    prop_assert_eq!(dense.get(&key), tree.get(&key));
+                    for start in [Included(&key), Excluded(&key)] {
+                        let expected = tree.range((start, Unbounded)).take(2);
+                        prop_assert!(dense.iter_from(start).take(2).eq(expected));
+                    }
+                    match kind {
+                        0 => prop_assert_eq!(dense.remove(&key), tree.remove(&key)),
+                        1 => prop_assert_eq!(dense.pop_first(), tree.pop_first()),
+                        _ => prop_assert_eq!(dense.insert(key, value), tree.insert(key, value)),
+                    }
+                }
+                prop_assert_eq!(dense.len(), tree.len());
+                prop_assert!(dense.iter_from(Unbounded).eq(&tree));
+                prop_assert!(dense.runs.values().all(|run| !run.is_empty()));
+            }
+        }
+    }
+
+    #[test]
+    fn little_capacity_is_unused_in_any_insertion_order() {
+        // The factors give ascending, descending and scattered keys.
+        for factor in [1, u64::MAX, 0x9e37_79b9_7f4a_7c15] {
+            let mut map = DenseMap::default();
+            for number in 0..10_000u64 {
+                map.insert(number.wrapping_mul(factor), ());
+            }
+            let runs = || map.runs.values().chain([&map.tail]);
+            assert!(runs().all(|run| run.len() < MAX_RUN_ENTRIES));
+            assert!(runs().map(Vec::capacity).sum::<usize>() < 11_500);
+        }
+    }
+}
