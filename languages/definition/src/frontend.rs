@@ -7,6 +7,8 @@ use serde_json::Value as Json;
 
 use crate::definition::{Compiled, CompiledPatch, ParameterValues};
 use crate::evaluation::{EvaluateError, Evaluated, EvaluatedOutput, Lookup, PartlyEvaluated};
+use crate::excerpt::SourceLayout;
+use crate::incremental::{CompileIndex, Incremental};
 use crate::input::{Input, PatchInput, PatchedTemplate, RenderError, SourceText, StoredText};
 use crate::limits::Limits;
 use crate::locate::Locator;
@@ -88,6 +90,26 @@ pub trait Frontend: Evaluator {
         input: &Input<'_>,
         deployed: Option<&dyn DeployedGroups>,
     ) -> Result<Compiled, Problems>;
+
+    /// Like [`Self::compile`], but may leave out resources that are the same as in the compilation
+    /// that returned `earlier`. Both compilations must use the same built-in types and limits.
+    ///
+    /// # Errors
+    /// Returns the same problems as [`Self::compile`].
+    fn compile_incremental(
+        &self,
+        input: &Input<'_>,
+        deployed: Option<&dyn DeployedGroups>,
+        _earlier: Option<Arc<dyn CompileIndex>>,
+    ) -> Result<Incremental, Problems> {
+        self.compile(input, deployed).map(Incremental::from)
+    }
+
+    /// Splits `source` into resources, so that the planner can compile an
+    /// [excerpt](crate::excerpt). Returns `None` if the source must be compiled as a whole.
+    fn layout<'t>(&self, _source: &'t str, _limits: &Limits) -> Option<SourceLayout<'t>> {
+        None
+    }
 
     /// Returns whether `patch` can affect resources that it does not name. If so, the planner calls
     /// [`Self::patched`] and [`Self::compile`] instead of [`Self::compile_patch`].

@@ -16,8 +16,10 @@ pub mod budget;
 mod definition;
 pub mod delegated;
 mod evaluation;
+pub mod excerpt;
 mod frontend;
 mod graph;
+mod incremental;
 mod input;
 mod limits;
 mod locate;
@@ -46,6 +48,7 @@ pub use evaluation::{
 };
 pub use frontend::{Evaluator, Frontend};
 pub use graph::DependencyGraph;
+pub use incremental::{CompileIndex, Incremental};
 pub use input::{Input, PatchInput, PatchedTemplate, RenderError, SourceText, StoredText};
 pub use limits::{Allowance, Limits};
 pub use locate::{Locator, Step};

@@ -410,6 +410,11 @@ impl Collector {
         self.errors + usize::from(budget::exhausted().is_some())
     }
 
+    /// Returns the number of warnings so far.
+    pub fn warnings(&self) -> usize {
+        self.warnings
+    }
+
     /// Returns the warnings if no error was reported. Otherwise fails with all errors and warnings.
     pub fn finish(mut self) -> Result<Vec<Problem>, Problems> {
         if budget::exhausted().is_some() && !self.sources.is_empty() {

@@ -4,9 +4,12 @@
 //! The submodules are mutually recursive: compiling a resource folds expressions, folding an
 //! expression evaluates conditions, and expanding a nested template compiles more resources.
 
+pub(crate) mod blocks;
 pub(crate) mod condition;
+mod excerpt;
 pub(crate) mod fold;
 pub(crate) mod ignore_changes;
+mod inputs;
 pub(crate) mod meta;
 pub(crate) mod nested;
 pub(crate) mod output;
@@ -26,23 +29,25 @@ use anneal_definition::{
     Problem, ProblemCode, Problems,
 };
 
+use self::blocks::Blocks;
 use self::condition::Conditions;
+use self::excerpt::{ExcerptResources, omitted_in_moved};
 use self::fold::{Folder, Neighbour, Neighbours, Scope, Uses};
+use self::inputs::{add_parameters, environment};
 use self::nested::{
     Deployed, ExpandedResources, InspectionTarget, MEMBER_PREFIX, NestingLevel, SizeEstimator,
     former_names, join, keep_processed_signals,
 };
 use self::resource::{Outline, ResourceCompiler, ResourceKind, StackContext};
 use self::root::RootTemplate;
-use crate::environment::Environment;
 use crate::field_path::FieldPath;
 use crate::head::{self, Sections};
 use crate::implicit::{self, ImplicitRules};
 use crate::legacy::{legacy_source, translate_legacy};
 use crate::literal::Reporter;
 use crate::moved::moved;
-use crate::parameter::{self, Parameters, SuppliedValue};
-use crate::source::{finish, is_blank, read};
+use crate::parameter::Parameters;
+use crate::source::{finish, read};
 use crate::tree::{NodeKind, NodeRef};
 
 /// Compiles a whole template, or returns all problems found.
@@ -56,9 +61,18 @@ pub fn compile_update(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
 ) -> Result<Compiled, Problems> {
+    compile_with_blocks(input, deployed, &mut Blocks::default())
+}
+
+/// Compiles all resources except those that `blocks` skips.
+fn compile_with_blocks(
+    input: &Input<'_>,
+    deployed: Option<&dyn DeployedGroups>,
+    blocks: &mut Blocks,
+) -> Result<Compiled, Problems> {
     budget::metered(input.limits, || {
         let mut collector = Collector::new(input.limits.problems);
-        let compiled = compile_into(input, None, deployed, &mut collector);
+        let compiled = compile_into(input, None, deployed, blocks, &mut collector);
         finish(collector, compiled, |compiled, warnings| {
             compiled.warnings = warnings
         })
@@ -74,51 +88,18 @@ pub fn inspect_nested(input: &Input<'_>, resource: &str) -> Result<Option<Nested
     };
     let compiled = budget::metered(input.limits, || {
         let mut collector = Collector::new(input.limits.problems);
-        let compiled = compile_into(input, Some(&target), None, &mut collector);
+        let blocks = &mut Blocks::default();
+        let compiled = compile_into(input, Some(&target), None, blocks, &mut collector);
         finish(collector, compiled, |_, _| {})
     })?;
     Ok(target.finish(compiled.resources))
-}
-
-/// Merges the environments and the explicit parameter values. Returns `None` if an environment
-/// cannot be parsed, because follow-up errors about missing values would hide the cause.
-fn environment(input: &Input<'_>, collector: &mut Collector) -> Option<Environment> {
-    let mut environment = Environment::default();
-    let mut unreadable = false;
-    for text in input.environments {
-        let source = collector.source(text.name);
-        if is_blank(text.text) {
-            let message = "the environment is empty and has no effect";
-            collector.warning(source, Position::default(), String::new(), message);
-            continue;
-        }
-        match read(text.text, source, input.limits, collector) {
-            Some(tree) => {
-                budget::retain(tree.root().footprint()).ok()?;
-                environment.merge(tree.root(), &mut Reporter { collector, source });
-            }
-            None => unreadable = true,
-        }
-    }
-    let source = collector.generated_source("parameters");
-    for (name, value) in input.parameters {
-        environment.parameters.insert(
-            name.clone(),
-            SuppliedValue {
-                value: value.clone(),
-                source,
-                position: None,
-                misread: Vec::new(),
-            },
-        );
-    }
-    (!unreadable).then_some(environment)
 }
 
 fn compile_into(
     input: &Input<'_>,
     target: Option<&InspectionTarget>,
     deployed: Option<&dyn DeployedGroups>,
+    blocks: &mut Blocks,
     collector: &mut Collector,
 ) -> Option<Compiled> {
     let source = collector.source(input.template.name);
@@ -173,6 +154,11 @@ fn compile_into(
             former_names: Some(&former_names),
         },
     };
+    // Renames and computed provider configurations are resolved against all resources.
+    if sections.moved.is_some() || providers.may_read_resources {
+        blocks.reject_all();
+    }
+    blocks.start(input, &environment, collector);
     let mut compiler = ResourceCompiler::new(collector, source, context, &conditions);
     let template = TemplateCompiler {
         sections: &sections,
@@ -181,7 +167,10 @@ fn compile_into(
         source,
     };
     let (mut expanded, mut uses) = (ExpandedResources::default(), Uses::default());
-    let outputs = template.compile(&mut compiler, &mut expanded, &mut uses)?;
+    expanded.blocks = std::mem::take(blocks);
+    let outputs = template.compile(&mut compiler, &mut expanded, &mut uses);
+    *blocks = expanded.finish_expansion();
+    let outputs = outputs?;
     let rules = match expanded.composites.is_empty() {
         true => compiler.rules(),
         false => ImplicitRules::of_all(input.catalog),
@@ -191,7 +180,12 @@ fn compile_into(
             let readers = providers.secret_readers();
             let readers = readers.map(|readers| [&outputs[..], &[readers]].concat());
             let readers = readers.as_deref().unwrap_or(&outputs);
-            let mut missing = join(&mut expanded.resources, &expanded.composites, readers);
+            let mut missing = join(
+                &mut expanded.resources,
+                &expanded.composites,
+                readers,
+                blocks,
+            );
             // A reference to a missing group member is an error only in a resource. In an output it
             // evaluates to null.
             budget::spend(missing.len() * expanded.resources.len() / KEYS_PER_STEP).ok()?;
@@ -204,6 +198,7 @@ fn compile_into(
                 &mut expanded.resources,
                 &expanded.composites,
                 &target.extend_outputs(&outputs),
+                blocks,
             );
             Vec::new()
         }
@@ -231,9 +226,10 @@ fn compile_into(
     providers.add_files(&mut uses);
     providers.ignore_renewals(&mut resources, input.catalog);
     uses.verbatim_nodes.sort_unstable();
+    let omitted = omitted_in_moved(sections.moved, input.catalog);
     let mut moved = moved(
         sections.moved,
-        resources.iter().map(|resource| &*resource.name),
+        resources.iter().map(|it| &*it.name).chain(omitted),
         &mut Reporter { collector, source },
     );
     extend_moves_to_nested(&mut moved, &resources, |name| {
@@ -253,11 +249,15 @@ fn compile_into(
     // Free the tree early: with 10^6 resources it is as large as the compiled definitions.
     drop(tree);
     if !rules.is_empty() {
-        let found = implicit::add(&mut resources, &rules, input.limits);
-        if let Err(exceeded) = found {
-            let position = positions[exceeded.resource];
-            let path = format!("resources.{}", resources[exceeded.resource].name);
-            collector.error(source, position, path, exceeded.message);
+        match implicit::add(&mut resources, &rules, input.limits) {
+            Ok(0) => blocks.record_implicit(&resources, &rules),
+            // The choice of the dependencies to omit requires the whole graph.
+            Ok(_) => blocks.reject_all(),
+            Err(exceeded) => {
+                let position = positions[exceeded.resource];
+                let path = format!("resources.{}", resources[exceeded.resource].name);
+                collector.error(source, position, path, exceeded.message);
+            }
         }
     }
     sort_topologically(&mut resources, &positions, source, collector).ok()?;
@@ -280,7 +280,9 @@ fn compile_into(
         parameters.insert(NESTED.to_owned(), marker);
     }
     parameters.append(&mut expanded.internal_state);
-    keep_processed_signals(&mut parameters, input.previous, &resources);
+    keep_processed_signals(&mut parameters, input.previous, |policy| {
+        blocks.is_skipped(policy) || resources.iter().any(|it| it.name == policy)
+    });
     Some(Compiled {
         head,
         environment,
@@ -334,56 +336,6 @@ fn extend_moves_to_nested(
         });
         moved.extend(own);
     }
-}
-
-fn add_parameters(
-    parameters: &mut Parameters,
-    sections: &Sections<'_>,
-    environment: &mut Environment,
-    input: &Input<'_>,
-    reporter: &mut Reporter<'_>,
-) {
-    let declared = sections
-        .parameters
-        .map(|section| parameter::declarations(section, reporter))
-        .unwrap_or_default();
-    if let Some(groups) = sections.parameter_groups {
-        parameter::check_groups(groups, &declared, reporter);
-    }
-    let (source, collector) = (reporter.source, &mut *reporter.collector);
-    environment.remove_undeclared(&declared, collector);
-    environment.merge_values(&declared, collector);
-    // A secret never overrides another value. Otherwise, adding a secret would change a stack
-    // whenever the cluster recompiles the stack, for example to scale a group.
-    for declaration in declared
-        .iter()
-        .filter(|it| it.hidden && it.default.is_none())
-    {
-        let name = &declaration.name;
-        if !environment.defaults.contains_key(name)
-            && let Some(secret) = input.catalog.secret_parameter(name)
-        {
-            let supplied = SuppliedValue {
-                value: secret.into(),
-                source,
-                position: None,
-                misread: Vec::new(),
-            };
-            environment
-                .parameters
-                .entry(name.clone())
-                .or_insert(supplied);
-        }
-    }
-    parameter::resolve_into(
-        parameters,
-        &declared,
-        &environment.parameters,
-        &environment.defaults,
-        input.previous,
-        source,
-        collector,
-    );
 }
 
 /// Evaluates the `conditions` section.
@@ -483,7 +435,9 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
         uses: &mut Uses,
     ) -> Option<Vec<CompiledOutput>> {
         let outlines = self.outlines(compiler)?;
-        let neighbourhood = TemplateResources::new(&outlines);
+        let present = TemplateResources::new(&outlines);
+        let root = (self.scope.level.depth == 0).then_some(self.sections);
+        let neighbourhood = ExcerptResources::new(&present, root, &outlines, compiler)?;
         let scope = Scope {
             neighbours: &neighbourhood,
             ..self.scope
@@ -495,6 +449,7 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
         expanded.positions.reserve(outlines.len());
         for outline in resource::in_compile_order(&outlines) {
             compiler.add(outline, scope, expanded);
+            neighbourhood.finish_resource(outline.position(), expanded.resources.last());
             compiler.charged(budget::spend(0), outline.entry)?;
         }
         // Heat checks the attributes of nested templates only when it creates the stack.

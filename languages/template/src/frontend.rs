@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anneal_definition::excerpt::SourceLayout;
 use anneal_definition::nested::{DeployedGroups, NestedView};
 use anneal_definition::{
-    Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator, Frontend, Input,
-    Limits, Locator, Lookup, ParameterValues, PartlyEvaluated, PatchInput, PatchedTemplate,
-    Problems, RenderError, SourceText, StoredText,
+    CompileIndex, Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator,
+    Frontend, Incremental, Input, Limits, Locator, Lookup, ParameterValues, PartlyEvaluated,
+    PatchInput, PatchedTemplate, Problems, RenderError, SourceText, StoredText,
 };
 use serde_json::Value as Json;
 
+use crate::compile::blocks::compile_incremental;
 use crate::compile::nested::{
     NestedLookup, carry_scaling_state, is_composite_type, longest_pause_ms, with_rejection,
 };
@@ -21,6 +23,7 @@ use crate::introspect::declared_parameters;
 use crate::locate::SourceLocator;
 use crate::patch::{compile_patch, merge_patch, needs_full_compile};
 use crate::render::render_template;
+use crate::tree::split;
 
 /// The front end for Heat Orchestration Templates (HOT), including the CloudFormation syntax that
 /// Heat accepts.
@@ -71,6 +74,20 @@ impl Frontend for Hot {
         deployed: Option<&dyn DeployedGroups>,
     ) -> Result<Compiled, Problems> {
         compile_update(input, deployed)
+    }
+
+    fn compile_incremental(
+        &self,
+        input: &Input<'_>,
+        deployed: Option<&dyn DeployedGroups>,
+        earlier: Option<Arc<dyn CompileIndex>>,
+    ) -> Result<Incremental, Problems> {
+        compile_incremental(input, deployed, earlier)
+    }
+
+    fn layout<'t>(&self, source: &'t str, limits: &Limits) -> Option<SourceLayout<'t>> {
+        let unrelated = ["description", "moved", "outputs"];
+        split(source, "resources", &unrelated, limits)
     }
 
     fn needs_whole(

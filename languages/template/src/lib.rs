@@ -42,9 +42,9 @@ mod moved;
 mod parameter;
 mod patch;
 mod render;
-mod scalar;
 mod source;
-mod tree;
+
+use anneal_document::{scalar, tree};
 
 pub use anneal_definition::body::{external_id, with_suspended};
 pub use anneal_definition::nested::{
@@ -76,7 +76,7 @@ pub use compile::nested::{
 pub use compile::provider::carry_provider_secrets;
 pub use compile::{compile, compile_update, inspect_nested};
 pub use evaluate::{evaluate, evaluate_output, evaluate_partial};
-pub use files::{FileReference, files_used, folder_of, resolve_path};
+pub use files::{FileReference, files_used, folder_of, resolve_path, scan_files};
 pub use frontend::Hot;
 pub use introspect::{
     condition_functions, declared_parameters, document, functions, legacy_functions,

@@ -6,9 +6,10 @@ use std::{
 };
 
 use anneal_definition::{
-    Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator, Frontend, Input,
-    Limits, Locator, Lookup, ParameterValues, PartlyEvaluated, PatchInput, PatchedTemplate,
-    Problems, RenderError, SourceText, StoredText,
+    CompileIndex, Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator,
+    Frontend, Incremental, Input, Limits, Locator, Lookup, ParameterValues, PartlyEvaluated,
+    PatchInput, PatchedTemplate, Problems, RenderError, SourceText, StoredText,
+    excerpt::SourceLayout,
     nested::{DeployedGroups, NestedView},
 };
 use anneal_hcl_compile::{HclEvaluator, is_hcl_body};
@@ -68,6 +69,19 @@ impl Frontend for Languages {
         deployed: Option<&dyn DeployedGroups>,
     ) -> Result<Compiled, Problems> {
         Hot.compile(input, deployed)
+    }
+
+    fn compile_incremental(
+        &self,
+        input: &Input<'_>,
+        deployed: Option<&dyn DeployedGroups>,
+        earlier: Option<Arc<dyn CompileIndex>>,
+    ) -> Result<Incremental, Problems> {
+        Hot.compile_incremental(input, deployed, earlier)
+    }
+
+    fn layout<'t>(&self, source: &'t str, limits: &Limits) -> Option<SourceLayout<'t>> {
+        Hot.layout(source, limits)
     }
 
     fn needs_whole(

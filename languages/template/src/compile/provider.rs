@@ -25,6 +25,7 @@ use anneal_definition::{
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 
+use crate::compile::blocks::Hasher;
 use crate::compile::condition::Conditions;
 use crate::compile::fold::{Folder, Scope, Uses};
 use crate::environment::Environment;
@@ -544,6 +545,16 @@ impl Providers {
                 given: false,
             };
             values.insert(name, value);
+        }
+    }
+
+    /// Adds the parts of the configurations that can affect a resource to the key of a block.
+    pub(crate) fn add_to_key(&self, key: &mut Hasher) {
+        for (name, provider) in &self.by_name {
+            let Some(it) = provider else { continue };
+            // The selected plugin determines the schemas. Other secrets affect no definition.
+            let plugin = it.secrets.as_ref().map(|(_, all)| &all[PLUGIN_KEY]);
+            key.add(&(name, &it.source, &it.body, &it.parameters, plugin));
         }
     }
 

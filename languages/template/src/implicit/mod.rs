@@ -124,6 +124,18 @@ impl ImplicitRules {
             .collect()
     }
 
+    /// Returns, for each rule, the property values by which dependents can match `resource`.
+    pub(crate) fn offered_values(
+        &self,
+        resource: Resource<'_>,
+        bodies: &Bodies<'_>,
+    ) -> Vec<BTreeSet<String>> {
+        let selectors = self.first.get(resource.type_name).into_iter().flatten();
+        selectors
+            .map(|(selector, _)| selector.select(resource.body, bodies).values)
+            .collect()
+    }
+
     /// Finds implicit dependencies of the resources in `after` on the resources in `first`. Returns
     /// sorted, deduplicated `(dependent, dependency)` pairs, or an error after `limit` steps.
     pub(crate) fn pairs<'x>(
@@ -175,12 +187,12 @@ impl ImplicitRules {
 }
 
 /// Adds implicit dependencies to all resources, skipping those that already exist or would close a
-/// cycle.
+/// cycle. Returns the number of dependencies that would have closed a cycle.
 pub(crate) fn add(
     resources: &mut [CompiledResource],
     rules: &ImplicitRules,
     limits: &Limits,
-) -> Result<(), LimitExceeded> {
+) -> Result<usize, LimitExceeded> {
     let by_name = by_name(resources);
     let ranks: LookupTable<&str, usize> = by_name
         .iter()
@@ -224,12 +236,13 @@ pub(crate) fn add(
         return Err(LimitExceeded { resource, message });
     }
     let open = build_graph(resources, &by_name).add_acyclic(&pairs);
+    let omitted = open.iter().filter(|open| !**open).count();
     let found = pairs.iter().zip(open).filter(|(_, open)| *open);
     let found = found
         .map(|((after, first), _)| (by_name[*after], name(*first).to_owned()))
         .collect();
     add_dependencies(resources, found);
-    Ok(())
+    Ok(omitted)
 }
 
 /// Adds dependencies, given as `(dependent index, dependency name)` pairs.

@@ -16,7 +16,7 @@ use prost::Message as _;
 
 use super::{
     error::SubmitError,
-    reader::{CurrentStack, StackReader, each_desired},
+    reader::{CurrentStack, StackReader, each_top_level},
 };
 
 /// Wraps `bytes` in a blob with its digest.
@@ -166,11 +166,8 @@ pub(crate) fn read_source(
     };
     add_files(template_head(&head).files);
     let mut written = Vec::new();
-    each_desired(stored, current.id, |name, desired| {
-        // Skip nested resources, whose source is in their parent's template.
-        if !template::nested::is_nested(&name) {
-            written.push((name, desired.fragment));
-        }
+    each_top_level(stored, current.id, |name, desired| {
+        written.push((name, desired.fragment));
     });
     let mut fragments = BTreeMap::new();
     for (name, digest) in written {

@@ -59,12 +59,22 @@ pub(crate) fn for_new_stack(declared: StackDeclaration) -> Difference {
 pub(crate) fn for_existing_stack(
     stored: &dyn StackReader,
     current: &CurrentStack,
-    declared: StackDeclaration,
+    mut declared: StackDeclaration,
 ) -> Difference {
-    let (set, mut remove) = diff_resources(stored, current.id, declared.resources);
+    let (set, remove) = diff_resources(stored, current.id, declared.resources);
+    declared.resources = set;
+    of_changes(current, declared, remove)
+}
+
+/// Returns the difference for a declaration that lists only the changed resources.
+pub(crate) fn of_changes(
+    current: &CurrentStack,
+    declared: StackDeclaration,
+    mut remove: Vec<Text>,
+) -> Difference {
     remove.retain(|name| !is_inside_deferred(name, &declared.deferred));
     Difference {
-        set,
+        set: declared.resources,
         remove,
         head: Some(declared.head).filter(|head| current.head != Some(head.digest)),
         parameters: Some(declared.parameters)

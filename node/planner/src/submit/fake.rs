@@ -1,6 +1,9 @@
 //! An in-memory `StackReader` implementation for tests.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 use anneal_definition::{Lookup, nested::MemberHealth};
 use anneal_provider::Registry;
@@ -8,7 +11,7 @@ use anneal_statemachine::{
     command::{Difference, StackOptions},
     digest::Digest,
     id::{Revision, StackId, Text},
-    row::{DefinitionRow, DesiredRow, RevisionRow},
+    row::{DefinitionRow, DesiredExtras, DesiredRow, RevisionRow, Sparse},
 };
 use bytes::Bytes;
 
@@ -20,6 +23,7 @@ use super::{
 /// Stores the single stack `default/web` and its revision history.
 #[derive(Default)]
 pub(crate) struct FakeStore {
+    rows_read: AtomicUsize,
     revision: u64,
     settled: u64,
     options: StackOptions,
@@ -59,9 +63,12 @@ impl FakeStore {
             let row = DesiredRow {
                 definition: definition.map(|definition| definition.digest),
                 fragment: set.fragment.digest,
-                depends_on: definition.map_or_else(Box::default, |d| d.depends_on.clone().into()),
-                parameters_used: set.parameters_used.into(),
-                policy: None,
+                extras: Sparse::new(DesiredExtras {
+                    depends_on: definition
+                        .map_or_else(Box::default, |d| d.depends_on.clone().into()),
+                    parameters_used: set.parameters_used.into(),
+                    policy: definition.map(|it| Box::new(it.policy.clone())),
+                }),
                 traits: definition
                     .map(|definition| definition.traits)
                     .unwrap_or_default(),
@@ -109,6 +116,11 @@ impl FakeStore {
             .collect()
     }
 
+    /// Returns the number of desired rows that were read since the last call.
+    pub(crate) fn take_rows_read(&self) -> usize {
+        self.rows_read.swap(0, Ordering::Relaxed)
+    }
+
     /// Discards the history of `revision`.
     pub(crate) fn forget(&mut self, revision: u64) {
         self.revisions.remove(&revision);
@@ -137,6 +149,7 @@ impl StackReader for FakeStore {
     }
 
     fn desired(&self, _: StackId, resource: &str) -> Option<DesiredRow> {
+        self.rows_read.fetch_add(1, Ordering::Relaxed);
         self.desired.get(resource).cloned()
     }
 
@@ -148,6 +161,7 @@ impl StackReader for FakeStore {
             .take(PAGE)
             .map(|(name, row)| (name.clone(), row.clone()))
             .collect();
+        self.rows_read.fetch_add(desired.len(), Ordering::Relaxed);
         let last = desired.last().map(|(name, _)| name.clone());
         DesiredPage { desired, last }
     }

@@ -14,7 +14,7 @@ use super::{
     blobs::{read_fragment, stored_head},
     error::SubmitError,
     prepare::stored_parameters,
-    reader::{CurrentStack, StackReader, each_desired},
+    reader::{CurrentStack, StackReader, each_top_level},
     receive::{ReceivedSubmission, SubmittedFile},
 };
 
@@ -61,7 +61,7 @@ pub(super) fn complete(
         files.insert(file.path.clone(), Arc::from(&*file.content));
     }
     let mut names = Vec::new();
-    each_desired(stored, current.id, |name, desired| {
+    each_top_level(stored, current.id, |name, desired| {
         names.push((name, desired.fragment))
     });
     let mut fragments = Vec::with_capacity(names.len());

@@ -137,6 +137,10 @@ impl StackActivity<'_> {
 
 impl Activity for StackActivity<'_> {
     fn is_changing(&self, group: &str) -> bool {
+        let can_move = |state: &StateMachine| Some(state.stack(self.stack)?.can_progress);
+        if self.replica.read(can_move) != Some(true) {
+            return false;
+        }
         let mut has_work = false;
         each_inside(self.replica, self.stack, group, |state, name| {
             let id = state.resource_named(self.stack, name);
@@ -146,7 +150,6 @@ impl Activity for StackActivity<'_> {
                 Some(Phase::Waiting | Phase::Ready | Phase::InFlight | Phase::Unwanted)
             );
         });
-        let can_move = |state: &StateMachine| Some(state.stack(self.stack)?.can_progress);
         has_work && self.replica.read(can_move) == Some(true)
     }
 

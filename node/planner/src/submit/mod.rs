@@ -8,6 +8,7 @@ pub(crate) mod admission;
 pub(crate) mod adoption;
 pub(crate) mod blobs;
 pub(crate) mod budget;
+pub(crate) mod cache;
 mod catalog;
 pub(crate) mod constraints;
 pub(crate) mod define;

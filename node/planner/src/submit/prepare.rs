@@ -2,13 +2,15 @@
 //! stack. Preparation is slow and blocking but has no side effects, so it runs on blocking threads.
 //! Does not depend on proposals.
 
+mod incremental;
 mod patching;
+mod resubmit;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_definition::{
-    self as template, CustomCheck, Delegated, Files, Frontend, Limits, MapCatalog, Moved,
-    ParameterValues, SourceText, nested::DeployedGroups,
+    self as template, CompileIndex, CustomCheck, Delegated, Files, Frontend, Limits, MapCatalog,
+    Moved, ParameterValues, SourceText, nested::DeployedGroups,
 };
 use anneal_proto::v1;
 use anneal_provider::Registry;
@@ -19,9 +21,12 @@ use anneal_statemachine::{
 };
 use serde_json::Value;
 
+use self::incremental::{CachedIndex, Settings, partial_difference};
+use self::resubmit::{Resubmission, SourceIndex};
 use super::{
-    admission::Admission,
+    admission::{Admission, CompliantStacks},
     adoption, blobs,
+    cache::StackCache,
     constraints::{ConstraintCheckers, ConstraintChecks},
     define::{DefinitionBuilder, restrict_to_level},
     deployed::DeployedStack,
@@ -60,6 +65,11 @@ pub struct Compiler {
     pub(crate) output_reader: Option<Arc<dyn OutputReader>>,
     /// The policy of the job's namespace, if the namespace has a policy.
     pub(crate) admission: Option<Arc<Admission>>,
+    pub(crate) compliant: Arc<CompliantStacks>,
+    /// The indexes of recently compiled stacks with groups or nested templates.
+    pub(crate) indexes: StackCache<CachedIndex>,
+    /// The indexes of recently submitted templates without groups or nested templates.
+    pub(crate) source_indexes: StackCache<SourceIndex>,
 }
 
 /// A compiled submission, ready to be previewed or proposed.
@@ -97,6 +107,9 @@ impl Compiler {
             limits: Arc::default(),
             output_reader: None,
             admission: None,
+            compliant: Arc::default(),
+            indexes: StackCache::default(),
+            source_indexes: StackCache::default(),
         }
     }
 
@@ -174,8 +187,9 @@ impl Compiler {
             parameters: &request_parameters(header),
             files: &received.files,
             exported: received.is_export.then_some(&received.exported),
+            resubmission: None,
         };
-        self.compile_and_diff(stored, &given, &before, base, options)
+        self.compile_submitted(stored, &given, &before, base, options)
     }
 
     /// Compiles a full template and compares the result with the stored stack.
@@ -190,7 +204,11 @@ impl Compiler {
         let header = given.header;
         let level = stored.feature_level();
         let deployed = DeployedStack::new(self, stored, header, base.as_ref());
-        let declared = self.declare(level, given, before, options, Some(&deployed));
+        let settings = Settings::new(level, header, &options);
+        let earlier = self.cached_index(stored, header, base.as_ref(), &settings);
+        // Imports are checked against the whole declaration.
+        let earlier = earlier.filter(|_| header.imports.is_empty() && given.exported.is_none());
+        let declared = self.declare(level, given, before, options, Some(&deployed), earlier);
         deployed.finish()?;
         let (mut declared, extras) = declared?;
         check_plugin_support(level, &declared.resources)?;
@@ -214,13 +232,22 @@ impl Compiler {
             imports.extend(known);
         }
         check_declared(&imports, &declared)?;
+        let resubmission = given.resubmission;
+        let excerpt = resubmission.and_then(|it| it.record(&declared, &warnings, &self.limits));
         let mut difference = match &base {
             None => difference::for_new_stack(declared),
             Some(current_stack) => {
                 check_deferred(stored, current_stack, &extras.moved, &declared.deferred)?;
-                difference::for_existing_stack(stored, current_stack, declared)
+                match (excerpt, extras.removed) {
+                    (Some(excerpt), _) => excerpt.difference(stored, current_stack, declared)?,
+                    (_, Some(names)) => partial_difference(stored, current_stack, declared, names),
+                    _ => difference::for_existing_stack(stored, current_stack, declared),
+                }
             }
         };
+        if let Some(index) = extras.index.filter(|_| excerpt.is_none()) {
+            self.offer_index(header, base.as_ref(), &difference, index, settings);
+        }
         difference.imports = imports;
         if let Some(current_stack) = &base {
             detect_renames(
@@ -278,10 +305,11 @@ impl Compiler {
             parameters: &request_parameters(&received.header),
             files: &received.files,
             exported: received.is_export.then_some(&received.exported),
+            resubmission: None,
         };
         let declared =
             self.with_claim(&received.memory)
-                .declare(0, &given, &no_previous, options, None);
+                .declare(0, &given, &no_previous, options, None, None);
         received.memory.check()?;
         let (declared, extras) = declared?;
         // Apply the log entry size limit that a real submission would hit.
@@ -317,11 +345,13 @@ impl Compiler {
         before: &PreviousRevision,
         options: StackOptions,
         deployed: Option<&dyn DeployedGroups>,
+        earlier: Option<Arc<dyn CompileIndex>>,
     ) -> Result<(StackDeclaration, CompileExtras), SubmitError> {
         let header = given.header;
         let previous = Some(&before.parameters);
         let mut plugins = PluginCatalog::new(self, previous, !header.delegated.is_empty());
         plugins.sources = Sources::new(self.output_reader.as_deref(), header, deployed.is_none());
+        plugins.excerpt = given.resubmission.map(Resubmission::context);
         let delegated = parse_delegated(header)?;
         let input = template::Input {
             stack_name: &header.name,
@@ -335,7 +365,10 @@ impl Compiler {
             catalog: &plugins,
             limits: &self.limits,
         };
-        let mut compiled = self.frontend.compile(&input, deployed)?;
+        let incremental = self
+            .frontend
+            .compile_incremental(&input, deployed, earlier)?;
+        let mut compiled = incremental.compiled;
         let pause_ms = self
             .frontend
             .longest_pause_ms(&compiled.parameters, &before.parameters);
@@ -373,6 +406,8 @@ impl Compiler {
             custom_checks: compiled.custom_checks,
             parameters: compiled.parameters,
             moved: compiled.moved,
+            removed: incremental.removed,
+            index: incremental.index,
             warnings: compiled
                 .warnings
                 .iter()
@@ -399,6 +434,8 @@ struct TemplateSource<'a> {
     files: &'a Files,
     /// State of the exported stack, if the submission adopts one.
     exported: Option<&'a Exported>,
+    /// Set if the template is being indexed, in which case `template` may be an excerpt.
+    resubmission: Option<&'a Resubmission<'a>>,
 }
 
 /// Compiler results that are needed after the declaration is built.
@@ -406,6 +443,9 @@ struct CompileExtras {
     custom_checks: Vec<CustomCheck>,
     parameters: ParameterValues,
     moved: Moved,
+    /// The removed resources, if the declaration leaves out unchanged resources.
+    removed: Option<Vec<String>>,
+    index: Option<Arc<dyn CompileIndex>>,
     warnings: Vec<v1::Problem>,
 }
 

@@ -3,7 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use anneal_definition::{Lookup, nested::MemberHealth};
+use anneal_definition::{
+    Lookup,
+    nested::{MemberHealth, is_nested},
+};
 use anneal_provider::Registry;
 use anneal_statemachine::{
     command::StackOptions,
@@ -157,5 +160,29 @@ pub fn each_desired(
             return;
         }
         after = page.last;
+    }
+}
+
+/// Like [`each_desired`], but skips the contents of nested templates and groups. Reads at most a
+/// page of each composite's contents.
+pub(crate) fn each_top_level(
+    stored: &dyn StackReader,
+    stack: StackId,
+    mut visit: impl FnMut(Text, DesiredRow),
+) {
+    let mut after = None;
+    loop {
+        let page = stored.desired_after(stack, after.as_ref());
+        for (name, desired) in page.desired {
+            if !is_nested(&name) {
+                visit(name, desired);
+            }
+        }
+        let Some(last) = page.last else {
+            return;
+        };
+        let outer = last.split_once('/').map(|(outer, _)| outer);
+        let end = outer.map(|outer| Text::from(format!("{outer}/{}", char::MAX)));
+        after = end.max(Some(last));
     }
 }

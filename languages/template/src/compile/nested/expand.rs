@@ -16,8 +16,10 @@ use super::cycle::{depth_error, include_cycle};
 use super::group::Surroundings;
 use super::join::{self, CompositeContents, ExpandedComposite, references_in};
 use super::known::{check_deferred_count, keep_group_state};
+use super::reuse::Outputs;
 use super::template::{LoadedTemplate, output};
 use super::{CompositeKind, HAS_NESTED_HIDDEN, IncludeChain, MAX_NESTING_DEPTH, NestingLevel};
+use crate::compile::blocks::Blocks;
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::{Outline, ResourceCompiler, ResourceKind};
 use crate::compile::{NoNeighbours, TemplateCompiler, evaluate_conditions};
@@ -36,9 +38,26 @@ pub(crate) struct ExpandedResources {
     pub(crate) custom_checks: Vec<CustomCheck>,
     /// Internal state to store for the next revision, by hidden parameter name.
     pub(crate) internal_state: BTreeMap<String, ParameterValue>,
+    /// Increases whenever a nested template declares a hidden parameter.
+    pub(super) hidden_templates: usize,
+    pub(crate) blocks: Blocks,
 }
 
 impl ExpandedResources {
+    /// Completes the state after the root template has been expanded, and returns the blocks.
+    pub(crate) fn finish_expansion(&mut self) -> Blocks {
+        if self.hidden_templates > 0 {
+            self.keep(HAS_NESTED_HIDDEN, "", true.into());
+        }
+        let mut blocks = std::mem::take(&mut self.blocks);
+        // A failure propagates to the outputs of other templates, depending on their order.
+        if self.has_failed_output() {
+            blocks.reject_all();
+        }
+        blocks.record_resources(&self.resources);
+        blocks
+    }
+
     /// Returns the contents of the composite at `path`.
     pub(super) fn contents_mut(&mut self, path: &str) -> Option<&mut join::CompositeContents> {
         self.composites
@@ -102,6 +121,7 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         let mut uses = spec.uses;
         if let Some(reference) = &composite.meta.external_id {
+            expanded.blocks.abandon();
             let joint = ExpandedComposite::existing_stack(reference, &composite.depends_on);
             expanded.composites.insert(composite.name.clone(), joint);
         } else {
@@ -137,6 +157,11 @@ impl<'a> ResourceCompiler<'a, '_> {
             self.templates.stop_expanding();
             return None;
         }
+        match nest {
+            CompositeKind::Template(_) => expanded.blocks.abandon_template(),
+            // A group reads the deployed stack, and an `OS::Heat::Stack` searches all files.
+            CompositeKind::Group(_) | CompositeKind::Stack => expanded.blocks.abandon(),
+        }
         if let CompositeKind::Stack = nest {
             return self.stack(&properties, composite, scope, expanded, uses);
         }
@@ -160,7 +185,7 @@ impl<'a> ResourceCompiler<'a, '_> {
             uses.files
                 .extend(included.map(|(path, content)| (path.clone(), content.clone())));
         }
-        let begin = expanded.resources.len();
+        let (begin, first_block) = (expanded.resources.len(), expanded.blocks.count());
         let used = self.resolve_deferred(nest, &mut properties, composite, scope, expanded);
         if self.collector.errors() > errors_before {
             return None;
@@ -180,14 +205,23 @@ impl<'a> ResourceCompiler<'a, '_> {
                 CompositeContents::Unknown
             }
             CompositeKind::Template(loaded) => {
-                self.template(loaded, properties, composite, scope, expanded, uses)?
+                let outputs =
+                    self.template_block(loaded, properties, composite, scope, expanded, uses);
+                CompositeContents::Outputs(outputs?)
             }
             CompositeKind::Group(group) => {
                 self.group(*group, &properties, composite, scope, expanded, uses)?
             }
         };
         self.check_inherited_paths(composite, &expanded.resources[begin..]);
-        let before = composite.bind(&mut expanded.resources[begin..], &given);
+        if !composite.meta.ignore_changes.is_empty() {
+            // The check above needs all resources.
+            expanded.blocks.reject_since(first_block);
+        }
+        let skipped = expanded.blocks.referenced_since(first_block);
+        let before = composite.bind(&mut expanded.resources[begin..], &given, skipped);
+        let inherited = (&before, &composite.meta);
+        expanded.blocks.inherit_since(first_block, &inherited);
         if let Some(gate) = composite.gate(&mut expanded.resources[begin..], &given) {
             expanded.push(gate, composite.position);
         }
@@ -238,6 +272,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         if deferred.is_empty() {
             return None;
         }
+        // The key of a block does not cover the resolved values.
+        expanded.blocks.abandon();
         let name = format!("{RESOLVED_PREFIX}{}", composite.name);
         let (previous, deployed) = (self.context.previous, self.context.deployed);
         let path = deployed.stored_path(RESOLVED_PREFIX, &composite.name, previous);
@@ -304,6 +340,26 @@ impl<'a> ResourceCompiler<'a, '_> {
         self.collector.error(self.source, position, path, message);
     }
 
+    /// Expands a nested template, unless the template and its inputs are unchanged.
+    fn template_block(
+        &mut self,
+        loaded: &LoadedTemplate,
+        properties: Entries,
+        composite: &Composite<'_>,
+        scope: Scope<'_>,
+        expanded: &mut ExpandedResources,
+        uses: &mut Uses,
+    ) -> Option<Outputs> {
+        let inputs = (&loaded.path, &properties, &composite.meta);
+        let key = self.block_key(&inputs, composite, scope, expanded);
+        let key = key.filter(|_| loaded.is_file);
+        let files = key.as_ref().map(|_| loaded.included.clone());
+        self.expand_block(key, scope, expanded, uses, |compiler, expanded, uses| {
+            uses.files.extend(files.into_iter().flatten());
+            compiler.template(loaded, properties, composite, scope, expanded, uses)
+        })
+    }
+
     fn template(
         &mut self,
         loaded: &LoadedTemplate,
@@ -312,19 +368,10 @@ impl<'a> ResourceCompiler<'a, '_> {
         scope: Scope<'_>,
         expanded: &mut ExpandedResources,
         uses: &mut Uses,
-    ) -> Option<CompositeContents> {
+    ) -> Option<Outputs> {
         self.charged(budget::spend_bytes(loaded.footprint), composite.entry)?;
         let sections = loaded.sections()?;
-        if loaded.has_hidden_parameters() {
-            let marker = ParameterValue {
-                value: true.into(),
-                hidden: true,
-                given: false,
-            };
-            expanded
-                .internal_state
-                .insert(HAS_NESTED_HIDDEN.to_owned(), marker);
-        }
+        expanded.hidden_templates += usize::from(loaded.has_hidden_parameters());
         let defaults = &self.context.environment.defaults;
         let given_in = (self.source, composite.entry.value.position());
         let mut parameters = loaded.parameters(properties, defaults, given_in, self.collector);
@@ -403,7 +450,7 @@ impl<'a> ResourceCompiler<'a, '_> {
             budget::retain(value.weight()).ok()?;
             Some((found.name, value))
         });
-        Some(CompositeContents::Outputs(outputs.collect::<Option<_>>()?))
+        outputs.collect()
     }
 }
 

@@ -6,6 +6,7 @@ mod auto_scaling;
 mod deployed;
 mod deployment;
 mod launch;
+mod list;
 mod names;
 mod removal;
 mod schema;
@@ -25,6 +26,7 @@ pub(super) use self::deployment::{
     ATTRIBUTES as DEPLOYMENT_ATTRIBUTES, SERVERS, adopted_servers, member_attribute,
 };
 pub(super) use self::launch::{INSTANCE_LIST, LAUNCH_CONFIG};
+use self::list::MemberList;
 pub(super) use self::removal::REMOVAL_POLICIES;
 use super::batches::{Batches, read_policy};
 use anneal_definition::ProblemMessage;
@@ -51,7 +53,7 @@ pub(crate) enum Group {
 /// The desired members of a group.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Members {
-    pub(super) members: Vec<Member>,
+    pub(super) members: MemberList,
     /// Names of removed members, which are not reused.
     pub(super) removed: Vec<String>,
     /// State to store for the next revision, or null.
@@ -317,13 +319,6 @@ impl GroupProperties<'_> {
         let variable = variable.as_ref().and_then(Json::as_str);
         let variable = variable.unwrap_or("%index%");
         let removals = removal::apply(self, count, previous)?;
-        let members = removals.members.into_iter().map(|name| Member {
-            properties: indexed(&member.properties, variable, &name),
-            metadata: substitute_index(&member.metadata, variable, &name),
-            type_name: member.type_name.clone(),
-            name,
-        });
-        let members = members.collect();
         let mut now = json!({ "count": count, "removed": removals.removed });
         let policy = previous.batch_policy(update_policy);
         let batches = Batches::of(&member, count, policy, previous.state, &mut now);
@@ -331,7 +326,7 @@ impl GroupProperties<'_> {
             now[removal::RESOLVED] = json!(removals.resolved);
         }
         Ok(Members {
-            members,
+            members: MemberList::uniform(removals.members, member, variable),
             state: now,
             removed: removals.removed.into_iter().collect(),
             batches,
@@ -370,7 +365,7 @@ impl GroupProperties<'_> {
         }
         let concurrent = self.known("concurrent")? == Some(Json::Bool(true));
         Ok(Members {
-            members,
+            members: members.into_iter().collect(),
             batches: match concurrent {
                 true => Batches::default(),
                 false => Batches::sequential(),

@@ -21,19 +21,22 @@ impl Composite<'_> {
     ///
     /// `given` holds the references in the composite's own properties. If a nested resource uses
     /// such a reference, it already depends on the target. If none does, all nested resources are
-    /// made to depend on the target, as in Heat.
-    pub(super) fn bind(
+    /// made to depend on the target, as in Heat. `skipped` holds the resources that the
+    /// composite's skipped blocks reference.
+    pub(super) fn bind<'s>(
         &self,
         resources: &mut [CompiledResource],
         given: &BTreeSet<Reference>,
+        skipped: impl Iterator<Item = &'s String>,
     ) -> BTreeSet<String> {
         let definitions = resources.iter().filter_map(|it| it.definition.as_ref());
         let given: BTreeSet<&String> = given.iter().map(|given| &given.resource).collect();
-        let used: BTreeSet<&String> = definitions
+        let mut used: BTreeSet<&String> = definitions
             .flat_map(|definition| definition.references.iter())
             .map(|reference| &reference.resource)
             .filter(|name| given.contains(name))
             .collect();
+        used.extend(skipped.filter_map(|name| given.get(name).copied()));
         let unused = given.difference(&used).copied();
         let before: BTreeSet<String> = unused.chain(&self.depends_on).cloned().collect();
         let is_plain = *self.meta == Meta::default();

@@ -14,6 +14,7 @@ use serde_json::Value as Json;
 use super::MEMBER_PREFIX;
 use super::cost::{NAME_BYTES, names_bytes, references_bytes};
 use super::group::{DEPLOYMENT_ATTRIBUTES, Group, INSTANCE_LIST, member_attribute};
+use crate::compile::blocks::{Blocks, Requests};
 use crate::function::{self, Function};
 
 /// The resource type of a referenced composite. Its attributes are the entries of its `attributes`
@@ -279,7 +280,8 @@ pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
 /// The referenced attributes of each composite. `None` is the reference id.
 type ReferencedAttributes<'x> = BTreeMap<&'x str, BTreeSet<Option<String>>>;
 
-/// Adds a definition to each referenced composite. `resources` must be all resources of the stack.
+/// Adds a definition to each referenced composite. `resources` must be all resources of the stack,
+/// except those that `blocks` has skipped.
 ///
 /// Returns the references to missing members as `(composite, member)` pairs. References from
 /// outputs are not included: as in Heat, such outputs are null.
@@ -287,6 +289,7 @@ pub(crate) fn join(
     resources: &mut [CompiledResource],
     composites: &BTreeMap<String, ExpandedComposite>,
     outputs: &[CompiledOutput],
+    blocks: &mut Blocks,
 ) -> Vec<(String, String)> {
     if composites.is_empty() {
         return Vec::new();
@@ -297,16 +300,18 @@ pub(crate) fn join(
         let found = order.binary_search_by(|at| resources[*at].name.as_str().cmp(name));
         found.ok().map(|at| order[at])
     };
-    let exists = |name: &str| index_of(name).is_some();
-    let referenced = referenced_attributes(resources, composites, outputs, &exists);
+    let exists = |name: &str| index_of(name).is_some() || blocks.is_skipped(name);
+    let (referenced, requests) =
+        referenced_attributes(resources, composites, outputs, blocks, &exists);
     let mut missing = missing(&referenced, composites, &exists);
-    if !missing.is_empty() && !outputs.is_empty() {
-        let by_resources = referenced_attributes(resources, composites, &[], &exists);
+    let has_missing = !missing.is_empty();
+    if has_missing && !outputs.is_empty() {
+        let (by_resources, _) = referenced_attributes(resources, composites, &[], blocks, &exists);
         missing = self::missing(&by_resources, composites, &exists);
     }
     let mut definitions = Vec::new();
     for (path, attributes) in &referenced {
-        let last = final_resources(path, resources, composites, &order);
+        let last = final_resources(path, resources, composites, &order, blocks);
         let definition = definition(path, &composites[*path], attributes, last, &exists);
         let edges = references_bytes(&definition.references) + names_bytes(&definition.depends_on);
         if budget::retain(definition.body.len() + edges).is_err() {
@@ -315,6 +320,11 @@ pub(crate) fn join(
         definitions.extend(index_of(path).map(|at| (at, definition)));
     }
     drop(referenced);
+    blocks.record_requests(requests);
+    if has_missing {
+        // Summaries do not distinguish the requests of outputs from those of resources.
+        blocks.reject_all();
+    }
     for (at, definition) in definitions {
         resources[at].definition = Some(definition);
     }
@@ -345,29 +355,34 @@ fn referenced_attributes<'x>(
     resources: &[CompiledResource],
     composites: &'x BTreeMap<String, ExpandedComposite>,
     outputs: &[CompiledOutput],
+    blocks: &Blocks,
     exists: &dyn Fn(&str) -> bool,
-) -> ReferencedAttributes<'x> {
+) -> (ReferencedAttributes<'x>, Requests) {
     let mut referenced: ReferencedAttributes<'x> = BTreeMap::new();
     let mut open = Vec::new();
-    let mut request = |resource: &str, attribute: Option<&String>, open: &mut Vec<_>| {
-        let Some((path, _)) = composites.get_key_value(resource) else {
-            return;
+    let mut requests = Requests::default();
+    // `from` is the requesting resource, or empty for an output or a skipped block.
+    let mut request =
+        |from: &str, resource: &str, attribute: Option<&String>, open: &mut Vec<_>| {
+            requests.add(blocks, from, resource, attribute);
+            let Some((path, _)) = composites.get_key_value(resource) else {
+                return;
+            };
+            let attributes = referenced.entry(path.as_str()).or_default();
+            let bytes = NAME_BYTES + attribute.map_or(0, String::len);
+            if attributes.insert(attribute.cloned()) && budget::retain(bytes).is_ok() {
+                open.push((path, attribute.cloned()));
+            }
         };
-        let attributes = referenced.entry(path.as_str()).or_default();
-        let bytes = NAME_BYTES + attribute.map_or(0, String::len);
-        if attributes.insert(attribute.cloned()) && budget::retain(bytes).is_ok() {
-            open.push((path, attribute.cloned()));
-        }
-    };
     let definitions = resources
         .iter()
-        .filter_map(|resource| resource.definition.as_ref());
-    for definition in definitions {
-        for reference in &definition.references {
-            request(&reference.resource, reference.attribute.as_ref(), &mut open);
+        .filter_map(|resource| Some((&resource.name, resource.definition.as_ref()?)));
+    for (from, definition) in definitions {
+        for it in &definition.references {
+            request(from, &it.resource, it.attribute.as_ref(), &mut open);
         }
         for name in &definition.depends_on {
-            request(name, None, &mut open);
+            request(from, name, None, &mut open);
         }
     }
     // A composite with deferred properties always gets a definition, so that the stack cannot
@@ -375,9 +390,10 @@ fn referenced_attributes<'x>(
     let following = composites
         .iter()
         .filter(|(_, composite)| composite.used.is_some() || composite.hooks.is_some());
-    following.for_each(|(path, _)| request(path, None, &mut open));
-    for reference in outputs.iter().flat_map(|output| &output.references) {
-        request(&reference.resource, reference.attribute.as_ref(), &mut open);
+    following.for_each(|(path, _)| request(path, path, None, &mut open));
+    let of_outputs = outputs.iter().flat_map(|output| &output.references);
+    for it in of_outputs.chain(blocks.skipped_requests()) {
+        request("", &it.resource, it.attribute.as_ref(), &mut open);
     }
     // A composite can reference or depend on other composites, so iterate to a fixed point.
     while let Some((path, attribute)) = open.pop() {
@@ -390,15 +406,15 @@ fn referenced_attributes<'x>(
         value
             .iter()
             .for_each(|value| references_in(value, &mut found));
-        for reference in found {
-            request(&reference.resource, reference.attribute.as_ref(), &mut open);
+        for it in found {
+            request(path, &it.resource, it.attribute.as_ref(), &mut open);
         }
         composite
             .depends_on
             .iter()
-            .for_each(|name| request(name, None, &mut open));
+            .for_each(|name| request(path, name, None, &mut open));
     }
-    referenced
+    (referenced, requests)
 }
 
 /// Returns the resources below `path` on which no other resource below `path` depends. Once these
@@ -408,6 +424,7 @@ fn final_resources(
     resources: &[CompiledResource],
     composites: &BTreeMap<String, ExpandedComposite>,
     order: &[usize],
+    blocks: &Blocks,
 ) -> Vec<String> {
     let below = format!("{path}/");
     let name = |at: usize| resources[at].name.as_str();
@@ -421,8 +438,12 @@ fn final_resources(
     let definitions = within
         .iter()
         .filter_map(|at| resources[*at].definition.as_ref());
-    let needed: BTreeSet<&str> = definitions.flat_map(dependency_names).collect();
-    let last = within.iter().map(|at| name(*at));
+    let (skipped, needed) = blocks.final_and_needed(&below);
+    let needed: BTreeSet<&str> = definitions
+        .flat_map(dependency_names)
+        .chain(needed)
+        .collect();
+    let last = within.iter().map(|at| name(*at)).chain(skipped);
     last.filter(|name| !needed.contains(name))
         .map(str::to_owned)
         .collect()

@@ -1,7 +1,7 @@
 //! Carries the stored state of groups and scaling policies from one revision to another.
 
+use anneal_definition::ParameterValues;
 use anneal_definition::nested::{GROUP_STATE_PREFIX, LAST_SIGNAL_PREFIX, RESOLVED_PREFIX};
-use anneal_definition::{CompiledResource, ParameterValues};
 use serde_json::Value as Json;
 
 use super::CompositeKind;
@@ -34,17 +34,14 @@ pub fn carry_scaling_state(
 pub(crate) fn keep_processed_signals(
     values: &mut ParameterValues,
     previous: Option<&ParameterValues>,
-    resources: &[CompiledResource],
+    is_declared: impl Fn(&str) -> bool,
 ) {
     let signals = previous
         .into_iter()
         .flatten()
         .filter(|(name, _)| name.starts_with(LAST_SIGNAL_PREFIX));
     for (name, value) in signals {
-        if resources
-            .iter()
-            .any(|resource| name.strip_prefix(LAST_SIGNAL_PREFIX) == Some(&resource.name))
-        {
+        if is_declared(&name[LAST_SIGNAL_PREFIX.len()..]) {
             values.insert(name.clone(), value.clone());
         }
     }

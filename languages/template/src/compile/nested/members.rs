@@ -1,5 +1,6 @@
 //! Compiles the members of a group. `group.rs` decides which members the group has.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use anneal_definition::body::write_text;
@@ -16,6 +17,7 @@ use super::group::{
     Group, Member, Members, PreviousGroup, REMOVAL_POLICIES, SERVERS, Surroundings, adopted_servers,
 };
 use super::join::{CompositeContents, references_in};
+use super::reuse::{BlockKey, Outputs, member_runs};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::{PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec};
 
@@ -94,7 +96,7 @@ impl ResourceCompiler<'_, '_> {
             max_members: scope
                 .limits
                 .resources
-                .saturating_sub(expanded.resources.len()),
+                .saturating_sub(expanded.resources.len() + expanded.blocks.skipped_resources()),
         };
         // `members` rejects a larger count without allocating anything.
         let count = member_count(properties, self.context.previous, &composite.name);
@@ -116,57 +118,68 @@ impl ResourceCompiler<'_, '_> {
         self.override_members(&mut found, composite, expanded)?;
         self.report_warnings(&found, composite);
         if !found.state.is_null() {
-            expanded.keep(GROUP_STATE_PREFIX, &composite.name, found.state);
+            expanded.keep(GROUP_STATE_PREFIX, &composite.name, found.state.take());
         }
         if let Some(target) = self.context.inspection {
-            target.capture_group(&composite.name, &found.members);
-            target.capture_removal_entries(&composite.name, found.listed);
+            target.capture_group(&composite.name, found.members.individually());
+            target.capture_removal_entries(&composite.name, found.listed.clone());
         }
-        let names: Vec<String> = found
-            .members
-            .iter()
-            .map(|member| member.name.clone())
-            .collect();
         // The members that a rolling update adds come first, so that they serve during the update.
-        found
-            .members
-            .sort_by_key(|it| !found.added.contains(&it.name));
-        let order: Vec<String> = found.members.iter().map(|it| it.name.clone()).collect();
-        let errors_before = self.collector.errors();
-        for (index, member) in found.members.into_iter().enumerate() {
-            let after = found.batches.dependency_of(index);
-            let after = after.map(|after| match after {
-                BatchDependency::Member(earlier) => {
-                    format!("{}/{}", composite.name, order[earlier])
-                }
-                BatchDependency::Pause(batch) => {
-                    let name = format!("{}//pause{batch}", composite.name);
-                    if found.batches.starts_batch(index) {
-                        let ended = order[found.batches.previous_batch(index)]
-                            .iter()
-                            .map(|name| format!("{}/{name}", composite.name));
-                        let pause = found.batches.pause(name.clone(), ended.collect());
-                        expanded.push(pause, composite.position);
-                    }
-                    name
-                }
-            });
-            let is_added = found.added.contains(&member.name);
-            self.member(member, (after, is_added), composite, scope, expanded, uses);
-            // The remaining members would repeat the same error.
-            if self.collector.errors() > errors_before {
-                return None;
-            }
+        let mut oldest_first = None;
+        if !found.added.is_empty() {
+            oldest_first = Some(found.members.names.clone());
+            found.members.move_to_front(&found.added);
         }
-        if let Some(marker) = found.batches.marker(&composite.name, &order) {
+        self.compile_members(&found, composite, scope, expanded, uses)?;
+        if let Some(marker) = found.batches.marker(&composite.name, &found.members.names) {
             expanded.push(marker, composite.position);
         }
         Some(CompositeContents::Members {
-            names,
+            names: oldest_first.unwrap_or(found.members.names),
             removed: found.removed,
             selectors: found.selectors,
             group,
         })
+    }
+
+    /// Compiles the members, except for the runs of members that are unchanged.
+    fn compile_members(
+        &mut self,
+        found: &Members,
+        group: &Composite<'_>,
+        scope: Scope<'_>,
+        expanded: &mut ExpandedResources,
+        uses: &mut Uses,
+    ) -> Option<()> {
+        // A computed provider name depends on the parameters of the enclosing template.
+        let provider = group.entry.value.get("provider").map(|node| node.text());
+        let shared = (found.members.shared.as_ref()).filter(|_| provider != Some(None));
+        let key = shared.and_then(|it| self.block_key(&(it, provider), group, scope, expanded));
+        let errors_before = self.collector.errors();
+        for (run, indices) in member_runs(&found.members.names) {
+            for pause in indices
+                .clone()
+                .filter_map(|at| found.pause(&group.name, at))
+            {
+                expanded.push(pause, group.position);
+            }
+            let key = key.clone().zip(run);
+            let key = key.map(|(key, run)| found.key_of_run(key, run, indices.clone()));
+            self.expand_block(key, scope, expanded, uses, |compiler, expanded, uses| {
+                for index in indices {
+                    let member = found.members.get(index);
+                    let after = found.dependency(&group.name, index);
+                    let is_added = found.added.contains(&member.name);
+                    compiler.member(member, (after, is_added), group, scope, expanded, uses);
+                    // The remaining members would repeat the same error.
+                    if compiler.collector.errors() > errors_before {
+                        return None;
+                    }
+                }
+                Some(Outputs::new())
+            })?;
+        }
+        Some(())
     }
 
     fn report_warnings(&mut self, found: &Members, composite: &Composite<'_>) {
@@ -275,5 +288,45 @@ impl ResourceCompiler<'_, '_> {
         self.check_total(entry, &resource, scope)?;
         expanded.push(resource, position);
         Some(())
+    }
+}
+
+impl Members {
+    /// Returns the resource for which the member at `index` waits.
+    fn dependency(&self, group: &str, index: usize) -> Option<String> {
+        Some(match self.batches.dependency_of(index)? {
+            BatchDependency::Member(earlier) => format!("{group}/{}", self.members.names[earlier]),
+            BatchDependency::Pause(batch) => format!("{group}//pause{batch}"),
+        })
+    }
+
+    /// Returns the pause before the member at `index`, if that member starts a batch.
+    fn pause(&self, group: &str, index: usize) -> Option<CompiledResource> {
+        let after = self.batches.dependency_of(index)?;
+        if !matches!(after, BatchDependency::Pause(_)) || !self.batches.starts_batch(index) {
+            return None;
+        }
+        let ended = self.members.names[self.batches.previous_batch(index)].iter();
+        let ended = ended.map(|name| format!("{group}/{name}")).collect();
+        Some(self.batches.pause(self.dependency(group, index)?, ended))
+    }
+
+    /// Extends the group's `key` with the inputs that differ between members.
+    fn key_of_run(&self, mut key: BlockKey, run: u64, indices: Range<usize>) -> BlockKey {
+        /// Separates the fields. This byte never occurs in UTF-8.
+        const END: u8 = 0xff;
+        let mut fields = Vec::new();
+        for index in indices {
+            let name = &self.members.names[index];
+            fields.extend_from_slice(name.as_bytes());
+            fields.extend([END, u8::from(self.added.contains(name))]);
+            if let Some(after) = self.dependency("", index) {
+                fields.extend_from_slice(after.as_bytes());
+            }
+            fields.push(END);
+        }
+        key.inputs.add_bytes(&fields);
+        key.id.run = Some(run);
+        key
     }
 }

@@ -17,6 +17,7 @@ mod join;
 mod known;
 mod members;
 mod overrides;
+mod reuse;
 mod siblings;
 mod size;
 mod stack;

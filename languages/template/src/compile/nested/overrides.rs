@@ -63,7 +63,7 @@ impl ResourceCompiler<'_, '_> {
             return Some(());
         }
         let mut members = Map::new();
-        for member in &mut found.members {
+        for member in found.members.individually() {
             let Some(own) = change["members"].get(&member.name) else {
                 continue;
             };

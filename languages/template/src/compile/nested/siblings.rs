@@ -29,7 +29,7 @@ impl ResourceCompiler<'_, '_> {
         properties: &Entries,
         composite: &Composite<'_>,
         scope: Scope<'_>,
-        expanded: &ExpandedResources,
+        expanded: &mut ExpandedResources,
     ) -> Surroundings {
         let mut found = Surroundings::default();
         if group == Group::AutoScaling || group.has_launch_config() {
@@ -47,6 +47,8 @@ impl ResourceCompiler<'_, '_> {
             found.stack_name = composite.stack_name(scope);
         }
         if group.is_deployment() && composite.update_policy.get("rolling_update").is_some() {
+            // The digest covers the bodies inside nested templates and groups.
+            expanded.blocks.reject_all();
             found.inputs = inputs_digest(properties, &siblings(scope, expanded));
         }
         found

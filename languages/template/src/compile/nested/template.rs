@@ -32,6 +32,8 @@ use crate::tree::Tree;
 pub(crate) struct LoadedTemplate {
     /// The path under which the file was supplied.
     pub(crate) path: String,
+    /// Whether the source is the file at `path`, as opposed to the value of a property.
+    pub(super) is_file: bool,
     pub(crate) tree: Tree,
     pub(crate) source: SourceId,
     pub(crate) schema: TypeSchema,
@@ -223,6 +225,7 @@ impl LoadedTemplate {
         let schema = schema(&declared, &sections);
         (collector.errors() == errors_before).then_some(Self {
             path: path.to_owned(),
+            is_file: (scope.files.get(path)).is_some_and(|file| **file == *text.as_bytes()),
             source,
             schema,
             declared,

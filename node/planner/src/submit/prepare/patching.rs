@@ -94,8 +94,8 @@ impl Compiler {
         })
     }
 
-    /// Prepares a patch by recompiling the whole stack, as required for stacks with groups or
-    /// nested templates.
+    /// Prepares a patch by recompiling the root template, as required for stacks with groups or
+    /// nested templates. Unchanged members and nested templates are skipped.
     fn prepare_patch_by_recompiling(
         &self,
         received: &ReceivedSubmission,
@@ -153,6 +153,7 @@ impl Compiler {
             parameters: &patched.parameters,
             files: &files,
             exported: None,
+            resubmission: None,
         };
         let before = PreviousRevision {
             parameters: before,

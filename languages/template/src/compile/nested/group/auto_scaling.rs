@@ -10,8 +10,8 @@ use serde_json::{Map, Value as Json, json};
 
 use super::names::{self, BY_POSITION, NAMES};
 use super::{
-    GroupProperties, GroupResult, Member, Members, PreviousGroup, StoredGroupState, check_count,
-    surge,
+    GroupProperties, GroupResult, MemberList, Members, PreviousGroup, StoredGroupState,
+    check_count, surge,
 };
 use crate::compile::nested::batches::{Batches, digest, read_batch};
 use anneal_definition::ProblemCode;
@@ -250,15 +250,11 @@ pub(super) fn members(
     }
     let added = numbers.members.iter().zip(&named.names);
     let added = added.filter(|(number, _)| batches.has_added(**number));
-    let copy = |name: String| Member {
-        name,
-        ..member.clone()
-    };
     Ok(Members {
         added: added.map(|(_, name)| name.clone()).collect(),
-        members: named.names.into_iter().map(copy).collect(),
         selectors: named.selectors,
         definition_digest: Some(digest(&member)),
+        members: MemberList::uniform(named.names, member, ""),
         ignores_zero_capacity: size.ignores_zero,
         state: now,
         batches,

@@ -65,24 +65,23 @@ pub(super) fn assign(
     let (mut names, mut selectors, mut recorded) = (Vec::new(), BTreeMap::new(), Map::new());
     for (position, number) in numbers.iter().enumerate() {
         let key = number.to_string();
-        let name = match stored(before, &key) {
-            Some(name) => name.to_owned(),
+        let special = match has_names.then(|| stored(before, &key)).flatten() {
+            Some(name) => Some(name.to_owned()),
             None if is_unique && existing.binary_search(number).is_err() => {
-                format!("{number}-{suffix}")
+                Some(format!("{number}-{suffix}"))
             }
-            None => key.clone(),
+            None => None,
         };
-        let selector = match by_position {
-            true => position.to_string(),
-            false => key.clone(),
-        };
+        let name = special.as_ref().unwrap_or(&key);
+        let position = by_position.then(|| position.to_string());
+        let selector = position.as_ref().unwrap_or(&key);
         if selector != name {
-            selectors.insert(selector, name.clone());
+            selectors.insert(selector.clone(), name.clone());
         }
-        if key != name {
-            recorded.insert(key, name.clone().into());
+        if key != *name {
+            recorded.insert(key.clone(), name.clone().into());
         }
-        names.push(name);
+        names.push(special.unwrap_or(key));
     }
     if by_position {
         state[BY_POSITION] = true.into();

@@ -48,28 +48,28 @@ pub(super) fn apply(
     };
     let state = StoredGroupState(before.state);
     let was_removed: BTreeSet<String> = state.names("removed").into_iter().collect();
-    let existing: Vec<String> = all_names()
-        .filter(|name| !was_removed.contains(name))
-        .take(state.number("count").unwrap_or(0) as usize)
-        .collect();
+    let existing = state.number("count").unwrap_or(0) as usize;
+    let end = end_of_numbers(existing, &was_removed);
     let mode = given.known("removal_policies_mode")?;
     if mode.as_ref().and_then(Json::as_str) != Some("update") {
         removals.removed.clone_from(&was_removed);
     }
-    let names: BTreeSet<&String> = existing.iter().chain(&was_removed).collect();
+    let is_name = |it: &str| was_removed.contains(it) || number_of(it).is_some_and(|it| it < end);
     let mut unmatched = BTreeSet::new();
     for entry in &entries {
         let resolved = before.state.map(|state| &state[RESOLVED][digest(entry)]);
         match resolved.and_then(Json::as_str) {
             Some(member) => removals.remove_by_reference(entry, member),
-            None if names.contains(entry) => removals.removed.extend([entry.clone()]),
+            None if is_name(entry) => removals.removed.extend([entry.clone()]),
             None => unmatched.extend([entry.clone()]),
         }
     }
     if let Some(deployed) = before.deployed
         && !unmatched.is_empty()
-        && !existing.is_empty()
+        && existing > 0
     {
+        let names = all_names().filter(|name| !was_removed.contains(name));
+        let existing: Vec<String> = names.take(existing).collect();
         let references = deployed.references(before.path, &existing);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
     }
@@ -138,6 +138,18 @@ impl Removals {
             }
         }
     }
+}
+
+/// Parses a member name. Other spellings of a number, such as `01`, are not names.
+fn number_of(name: &str) -> Option<usize> {
+    (name.parse().ok()).filter(|number: &usize| number.to_string() == name)
+}
+
+/// Returns the number that follows the last of `count` members.
+fn end_of_numbers(count: usize, removed: &BTreeSet<String>) -> usize {
+    let removed: BTreeSet<usize> = removed.iter().filter_map(|name| number_of(name)).collect();
+    let skip = |end, number| end + usize::from(number < end);
+    removed.into_iter().fold(count, skip)
 }
 
 fn all_names() -> impl Iterator<Item = String> {

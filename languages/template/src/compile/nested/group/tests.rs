@@ -21,8 +21,7 @@ fn members(group: Group, properties: Json, policy: Json, state: Option<&Json>) -
 }
 
 fn names(members: &Members) -> String {
-    let names = members.members.iter().map(|member| member.name.as_str());
-    names.collect::<Vec<_>>().join(" ")
+    members.members.names.join(" ")
 }
 
 #[test]
@@ -37,7 +36,7 @@ fn removed_member_names_are_not_reused() {
     let first = members(Group::Resource, of(3, json!([])), Json::Null, None);
     assert_eq!(names(&first), "0 1 2");
     assert_eq!(
-        first.members[2].properties["a"],
+        first.members.get(2).properties["a"],
         Value::from_json(&json!(["x-2"]))
     );
     let second = members(

@@ -10,6 +10,14 @@ use crate::compile::nested::expand::ExpandedResources;
 use crate::compile::nested::join::CompositeContents;
 use crate::function::{failure, failure_message};
 
+fn error_in(output: &Value) -> Option<&str> {
+    match output {
+        // The attribute `outputs` of an `OS::Heat::Stack` holds all outputs.
+        Value::Map(all) => all.values().find_map(failure_message),
+        value => failure_message(value),
+    }
+}
+
 impl ExpandedResources {
     /// Returns the error of the nested output that `reference` reads, if that output failed.
     fn output_error(&self, reference: &Reference) -> Option<String> {
@@ -19,13 +27,17 @@ impl ExpandedResources {
             return None;
         };
         let output = reference.attribute.as_deref()?;
-        let message = match outputs.get(output)? {
-            // The attribute `outputs` of an `OS::Heat::Stack` holds all outputs.
-            Value::Map(all) => all.values().find_map(failure_message),
-            value => failure_message(value),
-        }?;
+        let message = error_in(outputs.get(output)?)?;
         let resource = reference.resource.rsplit('/').next()?;
         Some(format!("Error in {resource} output {output}: {message}"))
+    }
+
+    /// Returns whether an output of any nested template failed.
+    pub(crate) fn has_failed_output(&self) -> bool {
+        self.composites.values().any(|it| match &it.contents {
+            CompositeContents::Outputs(all) => all.values().any(|it| error_in(it).is_some()),
+            _ => false,
+        })
     }
 
     /// Makes each of `outputs` fail if it references a nested output that failed.

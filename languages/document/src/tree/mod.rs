@@ -9,6 +9,7 @@ mod json;
 mod layout;
 mod lookalike;
 mod rewrite;
+mod split;
 mod yaml;
 
 use anneal_definition::{Limits, Position};
@@ -16,13 +17,14 @@ use serde_json::Number;
 
 use crate::scalar;
 
-pub(crate) use rewrite::Rewriter;
+pub use rewrite::Rewriter;
+pub use split::split;
 
 /// A problem found while parsing a document, with its source position.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SyntaxError {
-    pub(crate) position: Position,
-    pub(crate) message: String,
+pub struct SyntaxError {
+    pub position: Position,
+    pub message: String,
 }
 
 impl SyntaxError {
@@ -36,7 +38,7 @@ impl SyntaxError {
 
 /// The type of a tree node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NodeKind {
+pub enum NodeKind {
     Null,
     Bool(bool),
     /// An unquoted integer. The node stores its source spelling.
@@ -61,7 +63,7 @@ struct Node {
 
 /// A parsed YAML or JSON document. The root is node 0, which always exists.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tree {
+pub struct Tree {
     nodes: Vec<Node>,
     text: String,
     errors: Vec<SyntaxError>,
@@ -71,7 +73,7 @@ pub(crate) struct Tree {
 
 impl Tree {
     /// Parses a YAML or JSON document, enforcing `limits`.
-    pub(crate) fn read(text: &str, limits: &Limits) -> Result<Self, SyntaxError> {
+    pub fn read(text: &str, limits: &Limits) -> Result<Self, SyntaxError> {
         if text.len() > limits.text_bytes {
             let message = format!(
                 "the document is {} bytes long, which exceeds the limit of {}",
@@ -107,23 +109,23 @@ impl Tree {
 
     /// Returns the errors that did not stop parsing. At most
     /// `Limits::problems` are recorded.
-    pub(crate) fn errors(&self) -> &[SyntaxError] {
+    pub fn errors(&self) -> &[SyntaxError] {
         &self.errors
     }
 
     /// Returns `true` if an error made it impossible to tell keys from values. Further validation
     /// would then be misleading.
-    pub(crate) fn is_malformed(&self) -> bool {
+    pub fn is_malformed(&self) -> bool {
         self.is_malformed
     }
 
     /// Returns warnings about valid but probably unintended syntax. At most `Limits::problems` are
     /// recorded.
-    pub(crate) fn warnings(&self) -> &[SyntaxError] {
+    pub fn warnings(&self) -> &[SyntaxError] {
         &self.warnings
     }
 
-    pub(crate) fn root(&self) -> NodeRef<'_> {
+    pub fn root(&self) -> NodeRef<'_> {
         NodeRef {
             tree: self,
             index: 0,
@@ -133,7 +135,7 @@ impl Tree {
 
 /// A reference to a node, used to traverse the tree.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct NodeRef<'t> {
+pub struct NodeRef<'t> {
     tree: &'t Tree,
     index: u32,
 }
@@ -143,21 +145,21 @@ impl<'t> NodeRef<'t> {
         &self.tree.nodes[self.index as usize]
     }
 
-    pub(crate) fn kind(self) -> NodeKind {
+    pub fn kind(self) -> NodeKind {
         self.node().kind
     }
 
-    pub(crate) fn position(self) -> Position {
+    pub fn position(self) -> Position {
         self.node().position
     }
 
     /// Identifies the node within its tree.
-    pub(crate) fn index(self) -> u32 {
+    pub fn index(self) -> u32 {
         self.index
     }
 
     /// Returns the number of nodes in this subtree, including the node itself.
-    pub(crate) fn span(self) -> u32 {
+    pub fn span(self) -> u32 {
         let node = self.node();
         match node.kind {
             NodeKind::List | NodeKind::Map => node.second + 1,
@@ -166,7 +168,7 @@ impl<'t> NodeRef<'t> {
     }
 
     /// Estimates how many bytes this node would use if converted to a value, with aliases expanded.
-    pub(crate) fn footprint(self) -> usize {
+    pub fn footprint(self) -> usize {
         /// Memory overhead of a value in bytes, excluding its string data.
         const VALUE_BYTES: usize = 80;
         let start = self.index as usize;
@@ -200,7 +202,7 @@ impl<'t> NodeRef<'t> {
 
     /// Returns a scalar's source text with quotes removed and escapes resolved. Empty for lists and
     /// maps.
-    pub(crate) fn raw_text(self) -> &'t str {
+    pub fn raw_text(self) -> &'t str {
         let node = self.node();
         match node.kind {
             NodeKind::List | NodeKind::Map => "",
@@ -209,12 +211,12 @@ impl<'t> NodeRef<'t> {
     }
 
     /// Returns the node's text if the node is a string.
-    pub(crate) fn text(self) -> Option<&'t str> {
+    pub fn text(self) -> Option<&'t str> {
         (self.kind() == NodeKind::Text).then(|| self.raw_text())
     }
 
     /// Returns the node's numeric value, or `None` if the node is not a number or is out of range.
-    pub(crate) fn number(self) -> Option<Number> {
+    pub fn number(self) -> Option<Number> {
         match self.kind() {
             NodeKind::Int => scalar::parse_int(self.raw_text()),
             NodeKind::Float => scalar::parse_float(self.raw_text()),
@@ -223,7 +225,8 @@ impl<'t> NodeRef<'t> {
     }
 
     /// Returns the number of list items or map entries, or 0 for a scalar.
-    pub(crate) fn len(self) -> usize {
+    #[expect(clippy::len_without_is_empty, reason = "a scalar is not empty")]
+    pub fn len(self) -> usize {
         match self.kind() {
             NodeKind::List | NodeKind::Map => self.node().first as usize,
             _ => 0,
@@ -240,13 +243,13 @@ impl<'t> NodeRef<'t> {
     }
 
     /// Iterates over the items of a list. Returns `None` for other nodes.
-    pub(crate) fn items(self) -> Option<impl Iterator<Item = NodeRef<'t>>> {
+    pub fn items(self) -> Option<impl Iterator<Item = NodeRef<'t>>> {
         (self.kind() == NodeKind::List).then(|| self.children())
     }
 
     /// Iterates over the entries of a map, whose keys are distinct strings. Returns `None` for
     /// other nodes.
-    pub(crate) fn entries(self) -> Option<impl Iterator<Item = Entry<'t>>> {
+    pub fn entries(self) -> Option<impl Iterator<Item = Entry<'t>>> {
         (self.kind() == NodeKind::Map).then(|| {
             let mut content = self.children();
             std::iter::from_fn(move || {
@@ -259,14 +262,14 @@ impl<'t> NodeRef<'t> {
 
     /// Returns the value for key `name`, or `None` if the key is missing or the node is not a map.
     /// The lookup is a linear scan, intended for small maps.
-    pub(crate) fn get(self, name: &str) -> Option<NodeRef<'t>> {
+    pub fn get(self, name: &str) -> Option<NodeRef<'t>> {
         self.entries()?
             .find(|entry| entry.name() == name)
             .map(|entry| entry.value)
     }
 
     /// Describes the node's type for error messages, e.g. "a list".
-    pub(crate) fn describe_type(self) -> &'static str {
+    pub fn describe_type(self) -> &'static str {
         match self.kind() {
             NodeKind::Null => "nothing",
             NodeKind::Bool(_) => "a boolean",
@@ -280,13 +283,13 @@ impl<'t> NodeRef<'t> {
 
 /// A key-value pair of a map.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Entry<'t> {
-    pub(crate) key: NodeRef<'t>,
-    pub(crate) value: NodeRef<'t>,
+pub struct Entry<'t> {
+    pub key: NodeRef<'t>,
+    pub value: NodeRef<'t>,
 }
 
 impl<'t> Entry<'t> {
-    pub(crate) fn name(self) -> &'t str {
+    pub fn name(self) -> &'t str {
         self.key.raw_text()
     }
 }

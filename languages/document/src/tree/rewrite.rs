@@ -6,7 +6,7 @@ use anneal_definition::Position;
 use super::{Node, NodeKind, NodeRef, Tree};
 
 /// Builder for a tree that is derived from another tree.
-pub(crate) struct Rewriter<'t> {
+pub struct Rewriter<'t> {
     from: &'t Tree,
     nodes: Vec<Node>,
     /// The source tree's scalar text, followed by the newly added strings.
@@ -15,10 +15,10 @@ pub(crate) struct Rewriter<'t> {
 
 /// Handle to a list or map that must still be closed.
 #[must_use]
-pub(crate) struct OpenNode(usize);
+pub struct OpenNode(usize);
 
 impl<'t> Rewriter<'t> {
-    pub(crate) fn new(from: &'t Tree) -> Self {
+    pub fn new(from: &'t Tree) -> Self {
         Self {
             from,
             nodes: Vec::with_capacity(from.nodes.len()),
@@ -27,14 +27,14 @@ impl<'t> Rewriter<'t> {
     }
 
     /// Copies a subtree of the source tree unchanged.
-    pub(crate) fn copy(&mut self, node: NodeRef<'t>) {
+    pub fn copy(&mut self, node: NodeRef<'t>) {
         let (start, span) = (node.index as usize, node.span() as usize);
         self.nodes
             .extend_from_slice(&self.from.nodes[start..start + span]);
     }
 
     /// Adds a string node that is attributed to `position` in the source.
-    pub(crate) fn push_string(&mut self, string: &str, position: Position) {
+    pub fn push_string(&mut self, string: &str, position: Position) {
         let first = self.text.len() as u32;
         self.text.push_str(string);
         self.nodes.push(Node {
@@ -45,7 +45,7 @@ impl<'t> Rewriter<'t> {
         });
     }
 
-    pub(crate) fn open(&mut self, kind: NodeKind, position: Position) -> OpenNode {
+    pub fn open(&mut self, kind: NodeKind, position: Position) -> OpenNode {
         self.nodes.push(Node {
             kind,
             position,
@@ -56,20 +56,20 @@ impl<'t> Rewriter<'t> {
     }
 
     /// Closes a list with `count` items or a map with `count` entries.
-    pub(crate) fn close(&mut self, open: OpenNode, count: usize) {
+    pub fn close(&mut self, open: OpenNode, count: usize) {
         let content = self.nodes.len() - open.0 - 1;
         let node = &mut self.nodes[open.0];
         (node.first, node.second) = (count as u32, content as u32);
     }
 
     /// Returns the number of nodes by which the new tree exceeds the source tree.
-    pub(crate) fn added_nodes(&self) -> usize {
+    pub fn added_nodes(&self) -> usize {
         self.nodes.len().saturating_sub(self.from.nodes.len())
     }
 
     /// Returns the new tree. The source tree's errors and warnings were already reported and are
     /// not carried over.
-    pub(crate) fn finish(self) -> Tree {
+    pub fn finish(self) -> Tree {
         Tree {
             nodes: self.nodes,
             text: self.text,

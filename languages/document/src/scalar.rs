@@ -5,7 +5,7 @@ use serde_json::Number;
 
 /// The type of an unquoted scalar.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Scalar {
+pub enum Scalar {
     Null,
     Bool(bool),
     Int,
@@ -14,7 +14,7 @@ pub(crate) enum Scalar {
 }
 
 /// Resolves an unquoted scalar.
-pub(crate) fn resolve(text: &str) -> Scalar {
+pub fn resolve(text: &str) -> Scalar {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Scalar::Null,
         "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
@@ -111,7 +111,7 @@ fn is_float(text: &str) -> bool {
 }
 
 /// Parses a [`Scalar::Int`]. Returns `None` if the number does not fit in 64 bits.
-pub(crate) fn parse_int(text: &str) -> Option<Number> {
+pub fn parse_int(text: &str) -> Option<Number> {
     let negative = text.starts_with('-');
     let digits: String = unsigned(text).chars().filter(|c| *c != '_').collect();
     let magnitude: u64 = if let Some(rest) = digits.strip_prefix("0b") {
@@ -133,7 +133,7 @@ pub(crate) fn parse_int(text: &str) -> Option<Number> {
 }
 
 /// Parses a [`Scalar::Float`]. Returns `None` for infinity and NaN, which JSON cannot represent.
-pub(crate) fn parse_float(text: &str) -> Option<Number> {
+pub fn parse_float(text: &str) -> Option<Number> {
     let negative = text.starts_with('-');
     let digits: String = unsigned(text).chars().filter(|c| *c != '_').collect();
     let mut value = 0.0f64;

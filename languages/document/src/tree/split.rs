@@ -1,0 +1,111 @@
+//! Finds the entries of a top-level section without building a tree. The scanners check no syntax,
+//! and give up on unusual layouts.
+
+mod json;
+mod yaml;
+
+use std::ops::Range;
+
+use anneal_definition::excerpt::{SourceEntry, SourceLayout};
+use anneal_definition::{Limits, Position};
+
+use super::json::{MAX_FLOW_STYLE_BYTES, read as read_json};
+
+/// Maximum number of top-level keys. A template has fewer than ten.
+const MAX_SECTIONS: usize = 64;
+/// Number of entries for which memory is requested at a time.
+const ENTRIES_PER_GRANT: usize = 1024;
+
+/// Splits the top-level map `section` into its entries. The `unrelated` sections are left out of
+/// [`SourceLayout::shared`].
+pub fn split<'t>(
+    text: &'t str,
+    section: &str,
+    unrelated: &[&str],
+    limits: &Limits,
+) -> Option<SourceLayout<'t>> {
+    if text.len() > limits.text_bytes.min(u32::MAX as usize - 1) {
+        return None;
+    }
+    let mut builder = LayoutBuilder {
+        text,
+        limits,
+        layout: SourceLayout::default(),
+        sections: Vec::new(),
+        entry_start: 0,
+    };
+    if text.trim_ascii_start().starts_with('{') {
+        json::scan(&mut builder, section)?;
+        // Neither the document nor an excerpt may be retried as YAML, which reads some scalars
+        // differently.
+        if text.len() > MAX_FLOW_STYLE_BYTES {
+            builder.layout.min_excerpt_bytes = MAX_FLOW_STYLE_BYTES + 1;
+        } else {
+            read_json(text, limits).ok()?;
+        }
+    } else {
+        yaml::scan(&mut builder, section)?;
+        // Blank lines alone would extend a `|+` block scalar.
+        builder.layout.gap_marker = "#";
+    }
+    builder.finish(section, unrelated)
+}
+
+struct LayoutBuilder<'t, 'l> {
+    text: &'t str,
+    limits: &'l Limits,
+    layout: SourceLayout<'t>,
+    /// The name and byte range of each top-level key with its value.
+    sections: Vec<(&'t str, Range<usize>)>,
+    /// Byte offset of the latest entry.
+    entry_start: usize,
+}
+
+impl<'t> LayoutBuilder<'t, '_> {
+    fn start_section(&mut self, name: &'t str, offset: usize) -> Option<()> {
+        if self.sections.len() == MAX_SECTIONS || self.sections.iter().any(|it| it.0 == name) {
+            return None;
+        }
+        if let Some((_, range)) = self.sections.last_mut() {
+            range.end = offset;
+        }
+        self.sections.push((name, offset..self.text.len()));
+        Some(())
+    }
+
+    fn start_entry(&mut self, name: &'t str, offset: usize, position: Position) -> Option<()> {
+        let entries = &mut self.layout.entries;
+        let has_memory = !entries.len().is_multiple_of(ENTRIES_PER_GRANT)
+            || (self.limits.memory).grants(ENTRIES_PER_GRANT * size_of::<SourceEntry<'_>>());
+        if entries.len() >= self.limits.resources || !has_memory {
+            return None;
+        }
+        match entries.last_mut() {
+            Some(previous) => previous.text = &self.text[self.entry_start..offset],
+            None => self.layout.prefix = &self.text[..offset],
+        }
+        entries.push(SourceEntry {
+            name,
+            text: "",
+            position,
+            is_required: entries.is_empty(),
+        });
+        self.entry_start = offset;
+        Some(())
+    }
+
+    fn finish(mut self, section: &str, unrelated: &[&str]) -> Option<SourceLayout<'t>> {
+        let end = self.sections.iter().find(|it| it.0 == section)?.1.end;
+        // No following key confirms where the last entry ends, so that entry is always parsed.
+        let last = self.layout.entries.last_mut()?;
+        last.text = &self.text[self.entry_start..end];
+        last.is_required = true;
+        self.layout.suffix = &self.text[end..];
+        for (name, range) in self.sections {
+            if name != section && !unrelated.contains(&name) {
+                self.layout.shared.push(&self.text[range]);
+            }
+        }
+        Some(self.layout)
+    }
+}

@@ -1,0 +1,37 @@
+//! Computes the digests that identify the inputs of a block. These digests never leave the process,
+//! so their encoding may change between builds.
+
+use std::fmt::{self, Debug, Write};
+
+use sha2::{Digest as _, Sha256};
+
+pub(crate) type Digest = [u8; 32];
+
+#[derive(Clone, Default)]
+pub(crate) struct Hasher(Sha256);
+
+impl Hasher {
+    /// Adds a value whose `Debug` form is derived. That form includes every field and the order of
+    /// map keys, which the canonical encoding of a body omits.
+    pub(crate) fn add(&mut self, value: &impl Debug) -> &mut Self {
+        writeln!(self, "{value:?}").expect("hashing cannot fail");
+        self
+    }
+
+    pub(crate) fn add_bytes(&mut self, bytes: &[u8]) -> &mut Self {
+        self.0.update(bytes.len().to_le_bytes());
+        self.0.update(bytes);
+        self
+    }
+
+    pub(crate) fn finish(&self) -> Digest {
+        self.0.clone().finalize().into()
+    }
+}
+
+impl Write for Hasher {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.0.update(text);
+        Ok(())
+    }
+}

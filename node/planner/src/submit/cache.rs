@@ -1,0 +1,251 @@
+//! Holds values that describe the desired resources of a stack, such as the index of a compilation.
+//!
+//! A value is offered when a change is prepared, although the change may be a preview or may be
+//! rejected. The first lookup therefore compares the change with the stack's history. The cache
+//! needs no invalidation, and knows nothing about proposals or leadership.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use anneal_proto::v1;
+use anneal_statemachine::{
+    command::{Difference, Policy, SetResource, TypeTraits},
+    digest::Digest,
+    id::{Revision, StackId, Text},
+    row::DesiredRow,
+};
+
+use super::reader::{CurrentStack, StackReader, each_desired};
+
+/// Maximum total size of the values in bytes, which suffices for two revisions of the largest
+/// stack. The least recently used values are evicted first.
+const MAX_BYTES: usize = 256 << 20;
+/// Maximum number of values. Every operation scans all entries.
+const MAX_ENTRIES: usize = 1024;
+/// Maximum number of values per stack: for the current revision, a submission and a preview.
+const MAX_ENTRIES_PER_STACK: usize = 3;
+
+/// A cache with a value for the newest revision of each stack. Clones share the entries.
+pub(crate) struct StackCache<T>(Arc<Mutex<VecDeque<Arc<Entry<T>>>>>);
+
+struct Entry<T> {
+    namespace: String,
+    name: String,
+    /// The revision on which the change is based, or `None` if the change creates the stack.
+    base: Option<(StackId, Revision)>,
+    /// Digest of the resources that the change sets or removes.
+    change: blake3::Hash,
+    value: Arc<T>,
+    bytes: usize,
+}
+
+impl<T> Default for StackCache<T> {
+    fn default() -> Self {
+        Self(Arc::default())
+    }
+}
+
+impl<T> Clone for StackCache<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<T> StackCache<T> {
+    /// Adds a value of size `bytes` that describes `base` after `difference` has been applied.
+    pub(crate) fn offer(
+        &self,
+        header: &v1::SubmitHeader,
+        base: Option<&CurrentStack>,
+        difference: &Difference,
+        value: Arc<T>,
+        bytes: usize,
+    ) {
+        if bytes > MAX_BYTES || base.is_some_and(|base| base.deleting) {
+            return;
+        }
+        let entry = Arc::new(Entry {
+            namespace: header.namespace.clone(),
+            name: header.name.clone(),
+            base: base.map(|base| (base.id, base.revision)),
+            change: digest_of(difference),
+            value,
+            bytes,
+        });
+        let mut entries = self.entries();
+        entries
+            .retain(|it| !it.is_for(header) || (it.base, it.change) != (entry.base, entry.change));
+        entries.push_front(entry);
+        let (mut own, mut total) = (0, 0);
+        entries.retain(|it| {
+            own += usize::from(it.is_for(header));
+            let is_surplus = it.is_for(header) && own > MAX_ENTRIES_PER_STACK;
+            total += if is_surplus { 0 } else { it.bytes };
+            !is_surplus && total <= MAX_BYTES
+        });
+        entries.truncate(MAX_ENTRIES);
+    }
+
+    /// Returns a value that describes exactly the desired resources of `current`. The first lookup
+    /// after a change reads all resources of that change.
+    pub(crate) fn get(
+        &self,
+        header: &v1::SubmitHeader,
+        stored: &dyn StackReader,
+        current: &CurrentStack,
+    ) -> Option<Arc<T>> {
+        if current.deleting || current.has_pending_changes {
+            return None;
+        }
+        let own = Vec::from_iter((self.entries().iter().filter(|it| it.is_for(header))).cloned());
+        let is_applied = |it: &Arc<Entry<T>>| applied(stored, it.base, current) == Some(it.change);
+        let found = own.into_iter().find(is_applied);
+        // The reads are not atomic, so they may have seen a later revision.
+        let now = stored.stack(&header.namespace, &header.name)?;
+        let base = (current.id, current.revision);
+        if (now.id, now.revision) != base {
+            return None;
+        }
+        (self.entries()).retain(|it| !it.is_for(header) || it.base == Some(base));
+        let (found, unchanged) = (found?, Difference::default());
+        let value = Arc::clone(&found.value);
+        self.offer(header, Some(current), &unchanged, value, found.bytes);
+        Some(Arc::clone(&found.value))
+    }
+
+    fn entries(&self) -> MutexGuard<'_, VecDeque<Arc<Entry<T>>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<T> Entry<T> {
+    fn is_for(&self, header: &v1::SubmitHeader) -> bool {
+        self.name == header.name && self.namespace == header.namespace
+    }
+}
+
+fn digest_of(difference: &Difference) -> blake3::Hash {
+    let set = difference.set.iter().map(|set| (&set.name, Some(set)));
+    let removed = difference.remove.iter().map(|name| (name, None));
+    let mut changes: Vec<_> = set.chain(removed).collect();
+    changes.sort_by_key(|(name, _)| *name);
+    let mut hasher = ChangeHasher::default();
+    for (name, set) in changes {
+        hasher.add(name, set.map(Declaration::from));
+    }
+    hasher.finish()
+}
+
+/// Returns the digest of the change from `base` to `current`, or `None` if that change is unknown.
+fn applied(
+    stored: &dyn StackReader,
+    base: Option<(StackId, Revision)>,
+    current: &CurrentStack,
+) -> Option<blake3::Hash> {
+    let mut hasher = ChangeHasher::default();
+    match base {
+        None => each_desired(stored, current.id, |name, row| {
+            hasher.add(&name, Some((&row).into()));
+        }),
+        Some(base) if base == (current.id, current.revision) => {}
+        Some((id, base)) if id == current.id && base.0 + 1 == current.revision.0 => {
+            let history = stored.resource_history(id, current.revision).ok()?;
+            // A discarded history would look like a revision without changes.
+            stored.revision(id, current.revision).ok()??;
+            for (name, _) in history {
+                hasher.add(&name, stored.desired(id, &name).as_ref().map(Into::into));
+            }
+        }
+        Some(_) => return None,
+    }
+    Some(hasher.finish())
+}
+
+/// The desired state of a resource, either as proposed or as stored.
+struct Declaration<'a> {
+    fragment: Digest,
+    definition: Option<Digest>,
+    parameters: &'a [Text],
+    depends_on: &'a [Text],
+    policy: Option<&'a Policy>,
+    traits: TypeTraits,
+}
+
+impl<'a> From<&'a SetResource> for Declaration<'a> {
+    fn from(set: &'a SetResource) -> Self {
+        let definition = set.definition.as_ref();
+        Self {
+            fragment: set.fragment.digest,
+            definition: definition.map(|it| it.digest),
+            parameters: &set.parameters_used,
+            depends_on: definition.map_or(&[], |it| &it.depends_on),
+            policy: definition.map(|it| &it.policy),
+            traits: definition.map(|it| it.traits).unwrap_or_default(),
+        }
+    }
+}
+
+impl<'a> From<&'a DesiredRow> for Declaration<'a> {
+    fn from(row: &'a DesiredRow) -> Self {
+        Self {
+            fragment: row.fragment,
+            definition: row.definition,
+            parameters: &row.parameters_used,
+            depends_on: &row.depends_on,
+            policy: row.policy.as_deref(),
+            traits: row.traits,
+        }
+    }
+}
+
+/// Hashes changed resources, which must be added in name order.
+#[derive(Default)]
+struct ChangeHasher {
+    hasher: blake3::Hasher,
+    /// The settings of the previous resource. Settings are slow to encode and mostly repeat.
+    settings: (Policy, TypeTraits),
+}
+
+impl ChangeHasher {
+    /// Adds a resource. `declaration` is `None` if the change removes the resource.
+    fn add(&mut self, name: &str, declaration: Option<Declaration<'_>>) {
+        self.field(b'n', name.as_bytes());
+        let Some(declaration) = declaration else {
+            return;
+        };
+        self.field(b'f', &declaration.fragment.0);
+        if let Some(definition) = declaration.definition {
+            self.field(b'd', &definition.0);
+        }
+        for name in declaration.parameters {
+            self.field(b'p', name.as_bytes());
+        }
+        for name in declaration.depends_on {
+            self.field(b'e', name.as_bytes());
+        }
+        let policy = Policy {
+            // The state machine maintains this field, and differences ignore it.
+            moved_from: None,
+            ..declaration.policy.cloned().unwrap_or_default()
+        };
+        let settings = (policy, declaration.traits);
+        if settings != self.settings {
+            self.field(b's', format!("{settings:?}").as_bytes());
+            self.settings = settings;
+        }
+    }
+
+    fn field(&mut self, tag: u8, bytes: &[u8]) {
+        let prefix = (bytes.len() as u64) << 8 | u64::from(tag);
+        self.hasher.update(&prefix.to_le_bytes()).update(bytes);
+    }
+
+    fn finish(self) -> blake3::Hash {
+        self.hasher.finalize()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,182 @@
+//! Measures whether the time to add a member to a group depends on the size of the group.
+
+use std::time::{Duration, Instant};
+
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+
+use super::{
+    markdown::{figure, head, row},
+    stats::median,
+    testbed::{ClusterFlags, Testbed, at_least_one},
+};
+
+/// Number of members in the small baseline group.
+const SMALL_GROUP_SIZE: usize = 100;
+
+const MEMBER: &str = "heat_template_version: 2021-04-16
+parameters:
+  name: {type: string}
+resources:
+  server: {type: OS::Heat::None, properties: {name: {get_param: name}}}
+";
+
+/// Options for `bench groups`.
+#[derive(Args, Clone, Debug)]
+pub struct Flags {
+    /// Number of nested templates in the large group
+    #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
+    resources: usize,
+    /// Number of members to add to each group in each way
+    #[arg(long, default_value_t = 9, value_parser = at_least_one())]
+    times: usize,
+    /// Kinds of group to measure
+    #[arg(long, value_delimiter = ',', default_value = "plain,scaling")]
+    kinds: Vec<Kind>,
+    #[command(flatten)]
+    members: ClusterFlags,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Kind {
+    /// A resource group to which nothing refers
+    Plain,
+    /// A resource group whose `refs` attribute is an output
+    Listed,
+    /// A scaling group with a scaling policy
+    Scaling,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Method {
+    Update,
+    Patch,
+    Signal,
+}
+
+impl Kind {
+    fn methods(self) -> &'static [Method] {
+        match self {
+            Self::Plain | Self::Listed => &[Method::Update, Method::Patch],
+            Self::Scaling => &[Method::Signal],
+        }
+    }
+
+    fn resources(self, size: usize) -> Value {
+        let member = json!({ "type": "member.yaml", "properties": { "name": "n%index%" } });
+        match self {
+            Self::Plain | Self::Listed => json!({ "group": {
+                "type": "OS::Heat::ResourceGroup",
+                "properties": { "count": size, "resource_def": member },
+            } }),
+            Self::Scaling => json!({
+                "group": {
+                    "type": "OS::Heat::AutoScalingGroup",
+                    "properties": { "min_size": size, "max_size": u32::MAX, "resource": member },
+                },
+                "grow": { "type": "OS::Heat::ScalingPolicy", "properties": {
+                    "auto_scaling_group_id": { "get_resource": "group" },
+                    "adjustment_type": "change_in_capacity",
+                    "scaling_adjustment": 1,
+                } },
+            }),
+        }
+    }
+
+    fn template(self, size: usize) -> String {
+        let mut template = json!({ "heat_template_version": "2021-04-16" });
+        template["resources"] = self.resources(size);
+        if let Self::Listed = self {
+            template["outputs"] = json!({ "ids": { "value": { "get_attr": ["group", "refs"] } } });
+        }
+        template.to_string()
+    }
+}
+
+/// Prints the median time to add a member to each group, and the ratio between the groups.
+///
+/// # Errors
+///
+/// Returns an error if a measurement fails or times out.
+pub fn run(flags: &Flags) -> Result<(), String> {
+    let [small, large] = [SMALL_GROUP_SIZE, flags.resources].map(|it| format!("{it} members, ms"));
+    println!(
+        "{}",
+        head(&["group", "change", &small, &large, "ratio", "slowest, ms"])
+    );
+    flags
+        .kinds
+        .iter()
+        .try_for_each(|kind| measure(*kind, flags))?;
+    println!(
+        "\nEach change adds a nested template to the group. Times run from CLI startup until the \
+         stack has converged, and are the medians of {} samples.",
+        flags.times
+    );
+    Ok(())
+}
+
+fn measure(kind: Kind, flags: &Flags) -> Result<(), String> {
+    let testbed = Testbed::start(&flags.members)?;
+    testbed.write_file("member.yaml", MEMBER)?;
+    let mut stacks = [("small", SMALL_GROUP_SIZE), ("large", flags.resources)];
+    for (name, size) in stacks {
+        testbed.write_file("bench.json", &kind.template(size))?;
+        testbed.timed_with_wait(&["stack", "create", name, "-f", "bench.json"])?;
+    }
+    for &method in kind.methods() {
+        let mut millis = [Vec::new(), Vec::new()];
+        // Alternate between the stacks so that background load affects both equally.
+        for _ in 0..flags.times {
+            for ((name, size), millis) in stacks.iter_mut().zip(&mut millis) {
+                *size += 1;
+                millis.push(grow(&testbed, kind, method, name, *size)?.as_secs_f64() * 1e3);
+                // This command fails if the member was not added.
+                let added = format!("group/{}/server", *size - 1);
+                testbed.timed(&["resource", "show", name, &added])?;
+            }
+        }
+        let (small, large) = (median(&millis[0]), median(&millis[1]));
+        let cells = [
+            format!("{kind:?}").to_lowercase(),
+            format!("{method:?}").to_lowercase(),
+            figure(small, 1),
+            figure(large, 1),
+            figure(large.zip(small).map(|(large, small)| large / small), 2),
+            figure(millis[1].iter().copied().reduce(f64::max), 1),
+        ];
+        println!("{}", row(&cells));
+    }
+    Ok(())
+}
+
+/// Grows the group to `size` members, and returns the time until the stack has converged.
+fn grow(
+    testbed: &Testbed,
+    kind: Kind,
+    method: Method,
+    stack: &str,
+    size: usize,
+) -> Result<Duration, String> {
+    let (verb, document) = match method {
+        Method::Update => ("update", kind.template(size)),
+        Method::Patch => (
+            "patch",
+            json!({ "resources": kind.resources(size) }).to_string(),
+        ),
+        Method::Signal => return signal(testbed, stack),
+    };
+    testbed.write_file("bench.json", &document)?;
+    testbed.timed_with_wait(&["stack", verb, stack, "-f", "bench.json"])
+}
+
+fn signal(testbed: &Testbed, stack: &str) -> Result<Duration, String> {
+    let show = || testbed.json(&["stack", "show", stack]);
+    let (before, start) = (show()?, Instant::now());
+    testbed.timed(&["resource", "signal", stack, "grow"])?;
+    testbed.poll_until(&format!("{stack} has grown"), start, || {
+        let now = show()?;
+        Ok((now["revision"] != before["revision"] && now["status"] == "converged").then_some(()))
+    })?;
+    Ok(start.elapsed())
+}
