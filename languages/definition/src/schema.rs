@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use serde_json::Value as Json;
 
+use crate::excerpt::ExcerptContext;
 use crate::source_stack::SourceStack;
 
 /// The key of the map that wraps binary file contents, as in `{base64: …}`.
@@ -33,6 +34,11 @@ pub trait Catalog {
 
     /// Returns the value that the namespace's secrets provide for the parameter `name`.
     fn secret_parameter(&self, _name: &str) -> Option<String> {
+        None
+    }
+
+    /// Returns the context of the source if the caller compiles [excerpts](crate::excerpt).
+    fn excerpt(&self) -> Option<&dyn ExcerptContext> {
         None
     }
 

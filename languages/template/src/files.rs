@@ -1,5 +1,7 @@
 //! Finds the files that a document includes, so that the caller can fetch them. Performs no I/O.
 
+mod scan;
+
 use std::sync::Arc;
 
 use anneal_definition::problem::Collector;
@@ -8,7 +10,9 @@ use anneal_definition::{Files, Limits, Problems, SourceText};
 use crate::environment::is_template_file;
 use crate::function::Function;
 use crate::source::is_blank;
-use crate::tree::{Entry, NodeRef, Tree};
+use crate::tree::{Entry, NodeRef, SyntaxError, Tree};
+
+pub use scan::scan_files;
 
 /// The resource type whose `template` property contains a whole template.
 pub(crate) const STACK: &str = "OS::Heat::Stack";
@@ -29,10 +33,18 @@ pub struct FileReference {
 /// Returns every use of a file in a template, patch or environment, in source order. A file is used
 /// through `get_file` or as a resource type. Only the document's syntax is checked.
 pub fn files_used(text: SourceText<'_>, limits: &Limits) -> Result<Vec<FileReference>, Problems> {
+    files_in(text, Tree::read(text.text, limits), limits)
+}
+
+fn files_in(
+    text: SourceText<'_>,
+    tree: Result<Tree, SyntaxError>,
+    limits: &Limits,
+) -> Result<Vec<FileReference>, Problems> {
     let mut collector = Collector::new(limits.problems);
     let source = collector.source(text.name);
     let mut found = Vec::new();
-    match Tree::read(text.text, limits) {
+    match tree {
         // The compiler reports blank documents.
         Err(_) if is_blank(text.text) => {}
         Err(error) => {

@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
-use anneal_definition::provider::{BUILTIN_PLUGIN, PLUGIN_KEY, ProviderConfig};
+use anneal_definition::provider::{BUILTIN_PLUGIN, PLUGIN_KEY, PREFIX, ProviderConfig};
 use anneal_definition::{ParameterValues, body};
 use anneal_policy::{Policy, Violation};
 use anneal_provider::{Registry, is_hosted};
@@ -79,13 +79,27 @@ impl Compliance<'_> {
         stack: Option<StackId>,
         difference: &Difference,
     ) -> Result<(), ComplianceError> {
+        self.check_difference(stack, difference)?;
+        let Some(stack) = stack.filter(|_| self.policy.has_allow_lists()) else {
+            return Ok(());
+        };
+        self.check_objects(stack)?;
+        let parameters = self.parameters_after(Some(stack), difference)?;
+        let set = difference.set.iter().map(|it| &it.name);
+        let replaced = set.chain(&difference.remove).collect();
+        self.scan(stack, DefinitionUse::Declaration, &parameters, &replaced)
+    }
+
+    /// Checks only the resources that `difference` sets.
+    pub fn check_difference(
+        self,
+        stack: Option<StackId>,
+        difference: &Difference,
+    ) -> Result<(), ComplianceError> {
         if !self.policy.has_allow_lists() && self.policy.allows_host_access() {
             return Ok(());
         }
-        let parameters = match &difference.parameters {
-            Some(blob) => read_parameters(&blob.bytes)?,
-            None => self.parameters(stack)?,
-        };
+        let parameters = self.parameters_after(stack, difference)?;
         for resource in &difference.set {
             if let Some(definition) = &resource.definition {
                 self.check_definition(&definition.type_name, &definition.body, &parameters)
@@ -94,11 +108,31 @@ impl Compliance<'_> {
                     .map_err(|violation| violation.in_resource(&resource.name))?;
             }
         }
-        let Some(stack) = stack else { return Ok(()) };
-        self.check_objects(stack)?;
-        let set = difference.set.iter().map(|it| &it.name);
-        let replaced = set.chain(&difference.remove).collect();
-        self.scan(stack, DefinitionUse::Declaration, &parameters, &replaced)
+        Ok(())
+    }
+
+    /// Returns whether `difference` leaves the plugin of every stored definition as it is.
+    pub fn keeps_plugins(self, stack: StackId, difference: &Difference) -> io::Result<bool> {
+        let Some(blob) = &difference.parameters else {
+            return Ok(true);
+        };
+        let plugins = |values: ParameterValues| {
+            let values = values.into_iter();
+            values
+                .filter(|(name, it)| name.starts_with(PREFIX) || it.value.get(PLUGIN_KEY).is_some())
+        };
+        Ok(plugins(read_parameters(&blob.bytes)?).eq(plugins(self.parameters(Some(stack))?)))
+    }
+
+    fn parameters_after(
+        self,
+        stack: Option<StackId>,
+        difference: &Difference,
+    ) -> io::Result<ParameterValues> {
+        match &difference.parameters {
+            Some(blob) => read_parameters(&blob.bytes),
+            None => self.parameters(stack),
+        }
     }
 
     fn parameters(self, stack: Option<StackId>) -> io::Result<ParameterValues> {

@@ -9,7 +9,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use anneal_client::{Text, v1};
-use anneal_template::{FileReference, Limits, files_used, folder_of, resolve_path};
+use anneal_template::{FileReference, Limits, folder_of, resolve_path, scan_files};
 use bytes::Bytes;
 
 use super::{
@@ -69,7 +69,7 @@ impl<'l> IncludedFiles<'l> {
         while let Some(document) = queue.pop_front().filter(|_| !self.is_full) {
             let used = decode_utf8(&document.text).map_err(|problem| vec![*problem]);
             let used = used.and_then(|text| {
-                files_used(text, self.limits).map_err(|problems| problems_of(problems.list))
+                scan_files(text, self.limits).map_err(|problems| problems_of(problems.list))
             });
             match used {
                 Ok(used) => queue.extend(

@@ -1,5 +1,7 @@
 //! Applies a namespace's policy to the changes that the compiler prepares.
 
+mod compliant;
+
 use std::sync::{Arc, OnceLock};
 
 use anneal_policy::{Policy, Violation};
@@ -9,11 +11,14 @@ use anneal_resource::compliance::{Compliance, ComplianceError};
 use anneal_statemachine::{command::Difference, id::StackId};
 use anneal_store::replica::Replica;
 
+pub(crate) use self::compliant::{CompliantStacks, StackVersion};
 use super::{error::SubmitError, prepare::Compiler};
 
 /// The policy under which one job runs.
 pub(crate) struct Admission {
     pub(crate) policy: Policy,
+    pub(crate) policy_version: u64,
+    compliant: Arc<CompliantStacks>,
     replica: Replica,
     registry: Arc<Registry>,
     /// The first forbidden plugin. The front end passes on only the message of the violation.
@@ -22,10 +27,17 @@ pub(crate) struct Admission {
 
 impl Admission {
     /// Returns `None` if the namespace has no policy.
-    pub(crate) fn of(replica: &Replica, registry: &Arc<Registry>, namespace: &str) -> Option<Self> {
-        let policy = replica.read(|state| Policy::of(state, namespace));
-        policy.is_set().then(|| Self {
-            policy,
+    pub(crate) fn of(
+        replica: &Replica,
+        registry: &Arc<Registry>,
+        compliant: &Arc<CompliantStacks>,
+        namespace: &str,
+    ) -> Option<Self> {
+        let (rules, policy_version) = replica.read(|state| Policy::stored(state, namespace))?;
+        Some(Self {
+            policy: Policy::new(namespace, rules),
+            policy_version,
+            compliant: Arc::clone(compliant),
             replica: replica.clone(),
             registry: Arc::clone(registry),
             forbidden_plugin: OnceLock::new(),
@@ -46,12 +58,40 @@ impl Admission {
             .read(|state| state.stack_named(namespace, name))
     }
 
-    /// Checks a change to the stack `name` against the allow-lists and the limits.
-    pub(crate) fn check(&self, name: &str, difference: &Difference) -> Result<(), SubmitError> {
+    /// Checks a change to the stack `name` against the allow-lists and the limits. Returns the
+    /// stack's current version if the stack is compliant both before and after the change.
+    pub(crate) fn check(
+        &self,
+        name: &str,
+        difference: &Difference,
+    ) -> Result<Option<StackVersion>, SubmitError> {
         let stack = self.stack(name);
-        self.compliance().check_change(stack, difference)?;
-        let growth = (self.replica).read(|it| self.policy.check_growth(it, stack, difference));
-        Ok(growth?)
+        let base = stack.and_then(|stack| self.compliant_base(stack, difference));
+        match base {
+            Some(_) => self.compliance().check_difference(stack, difference)?,
+            None => self.compliance().check_change(stack, difference)?,
+        }
+        (self.replica).read(|it| self.policy.check_growth(it, stack, difference))?;
+        Ok(base)
+    }
+
+    /// Returns the stack's current version if the resources outside `difference` need no check.
+    fn compliant_base(&self, stack: StackId, difference: &Difference) -> Option<StackVersion> {
+        let revision = || self.replica.read(|it| Some(it.stack(stack)?.row.revision));
+        let version = StackVersion {
+            stack,
+            revision: revision().filter(|_| self.policy.has_allow_lists())?,
+            policy_version: self.policy_version,
+        };
+        // While an earlier change is applied in steps, a superseded declaration can still create an
+        // object that the scan does not see.
+        let scan = || {
+            !self.replica.read(|state| state.has_pending_changes(stack))
+                && self.compliance().check_stack(stack).is_ok()
+                && revision() == Some(version.revision)
+        };
+        let keeps_plugins = self.compliance().keeps_plugins(stack, difference).ok()?;
+        (keeps_plugins && self.compliant.check(version, scan)).then_some(version)
     }
 
     /// Checks a plugin before its download.
@@ -67,7 +107,8 @@ impl Admission {
 impl Compiler {
     /// Returns a compiler for one job, which enforces the current policy of `namespace`.
     pub(crate) fn under_policy(mut self, replica: &Replica, namespace: &str) -> Self {
-        self.admission = Admission::of(replica, &self.registry, namespace).map(Arc::new);
+        self.admission =
+            Admission::of(replica, &self.registry, &self.compliant, namespace).map(Arc::new);
         if let Some(admission) = &self.admission {
             // A custom constraint calls its provider even if no resource uses that provider.
             self.checkers.retain(|provider| {
@@ -85,7 +126,7 @@ impl Compiler {
         header: &v1::SubmitHeader,
         difference: &Difference,
     ) -> Result<(), SubmitError> {
-        (self.admission.iter()).try_for_each(|it| it.check(&header.name, difference))
+        (self.admission.iter()).try_for_each(|it| it.check(&header.name, difference).map(drop))
     }
 
     /// Checks a template by itself, because a validation does not say which stack is replaced.

@@ -62,6 +62,7 @@ fn with_workers(built_in: &Compiler, types: &WorkerSchemas) -> Compiler {
     }
     Compiler {
         limits: Arc::clone(&built_in.limits),
+        compliant: Arc::clone(&built_in.compliant),
         output_reader: built_in.output_reader.clone(),
         ..Compiler::new(Arc::clone(&built_in.frontend), Arc::new(registry))
     }

@@ -6,22 +6,25 @@ use super::{
     ChangeContext, Submitter,
     lanes::{Lane, Turn},
 };
-use crate::submit::{SubmitError, admission::Admission};
+use crate::submit::{
+    SubmitError,
+    admission::{Admission, StackVersion},
+};
 
 impl Submitter {
     /// Checks a change. The caller holds the returned turn until the change is committed, so that
-    /// concurrent changes cannot exceed a limit together.
+    /// concurrent changes cannot exceed a limit together. See [`Admission::check`] for the version.
     pub(super) async fn admit(
         &self,
         context: &ChangeContext,
         difference: Difference,
-    ) -> Result<(Difference, Option<Turn>), SubmitError> {
+    ) -> Result<(Difference, Option<StackVersion>, Option<Turn>), SubmitError> {
         // Such a change records that a scaling signal was rejected.
         let is_bookkeeping =
             difference.automatic && difference.set.is_empty() && difference.remove.is_empty();
         let admission = self.admission(&context.namespace);
         let Some(admission) = admission.filter(|_| !is_bookkeeping) else {
-            return Ok((difference, None));
+            return Ok((difference, None, None));
         };
         let mut turn = None;
         if admission.policy.limits_size() {
@@ -31,8 +34,13 @@ impl Submitter {
             self.linearize().await?;
         }
         let name = context.name.clone();
-        let check = move || admission.check(&name, &difference).map(|()| difference);
-        Ok((run_blocking(check).await?, turn))
+        let check = move || {
+            admission
+                .check(&name, &difference)
+                .map(|base| (difference, base))
+        };
+        let (difference, base) = run_blocking(check).await?;
+        Ok((difference, base, turn))
     }
 
     /// Rejects a request for a stack that has forbidden objects.
@@ -62,7 +70,12 @@ impl Submitter {
     }
 
     fn admission(&self, namespace: &str) -> Option<Admission> {
-        Admission::of(&self.replica, &self.compilers.built_in.registry, namespace)
+        Admission::of(
+            &self.replica,
+            &self.compilers.built_in.registry,
+            &self.compilers.built_in.compliant,
+            namespace,
+        )
     }
 }
 

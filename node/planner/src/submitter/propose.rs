@@ -64,7 +64,7 @@ impl Submitter {
         change_kind: ChangeKind,
         difference: Difference,
     ) -> Result<SubmitOutcome, SubmitError> {
-        let (difference, _turn) = self.admit(request, difference).await?;
+        let (difference, compliant_base, _turn) = self.admit(request, difference).await?;
         let SplitDifference { parts, rest } = split_difference(difference).await?;
         let change = request.to_command(change_kind.into_change(rest));
         // Use a new stage id for each attempt, so that the parts of a superseded attempt cannot mix
@@ -87,7 +87,11 @@ impl Submitter {
                 change,
             }),
         };
-        self.commit_accepted(kind).await.and_then(to_submit_outcome)
+        let outcome = to_submit_outcome(self.commit_accepted(kind).await?)?;
+        if let Some(base) = compliant_base.filter(|_| outcome.changed) {
+            (self.compilers.built_in.compliant).advance(base, outcome.stack, outcome.revision);
+        }
+        Ok(outcome)
     }
 
     /// Stages `parts` in a pipeline, and returns their number.

@@ -1,0 +1,88 @@
+//! Remembers which stacks satisfy their namespace's allow-lists, so that a change to such a stack
+//! is checked without a scan of the other resources.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use anneal_statemachine::id::{Revision, StackId};
+
+/// Maximum number of remembered stacks. A full cache is cleared.
+const MAX_STACKS: usize = 100_000;
+
+/// A revision of a stack, under a version of the policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StackVersion {
+    pub(super) stack: StackId,
+    pub(super) revision: Revision,
+    pub(super) policy_version: u64,
+}
+
+/// The latest version of each stack that had no forbidden declaration or object. Objects are
+/// created only from declarations, so a version never stops being compliant.
+#[derive(Default)]
+pub(crate) struct CompliantStacks(Mutex<HashMap<StackId, StackVersion>>);
+
+impl CompliantStacks {
+    /// Returns whether `version` is compliant. Calls `scan` unless the version is known to be.
+    pub(super) fn check(&self, version: StackVersion, scan: impl FnOnce() -> bool) -> bool {
+        let is_known = self.lock().get(&version.stack) == Some(&version);
+        let is_compliant = is_known || scan();
+        if is_compliant && !is_known {
+            self.insert(version);
+        }
+        is_compliant
+    }
+
+    /// Records that a change, which was admitted on the compliant version `base`, has created
+    /// `revision` of `stack`. Has no effect if another change came in between.
+    pub(crate) fn advance(&self, base: StackVersion, stack: StackId, revision: Revision) {
+        if (stack, revision) == (base.stack, Revision(base.revision.0 + 1)) {
+            self.insert(StackVersion { revision, ..base });
+        }
+    }
+
+    fn insert(&self, version: StackVersion) {
+        let mut stacks = self.lock();
+        if stacks.len() >= MAX_STACKS {
+            stacks.clear();
+        }
+        stacks.insert(version.stack, version);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<StackId, StackVersion>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn version(revision: u64, policy_version: u64) -> StackVersion {
+        StackVersion {
+            stack: StackId(1),
+            revision: Revision(revision),
+            policy_version,
+        }
+    }
+
+    #[test]
+    fn only_admitted_successors_of_a_scanned_version_skip_the_scan() {
+        let stacks = CompliantStacks::default();
+        let is_known = |version| stacks.check(version, || false);
+        assert!(!is_known(version(1, 7)));
+        assert!(!is_known(version(1, 7)), "a failed scan was remembered");
+        assert!(stacks.check(version(1, 7), || true));
+        assert!(is_known(version(1, 7)) && !is_known(version(2, 7)));
+
+        stacks.advance(version(1, 7), StackId(1), Revision(2));
+        assert!(is_known(version(2, 7)) && !is_known(version(2, 8)));
+
+        stacks.advance(version(2, 7), StackId(1), Revision(4));
+        assert!(!is_known(version(4, 7)));
+        stacks.advance(version(2, 7), StackId(9), Revision(3));
+        assert!(!is_known(version(3, 7)));
+    }
+}

@@ -1,0 +1,91 @@
+//! The summary of a compiled template that the leader keeps between submissions.
+
+use std::hash::RandomState;
+
+use anneal_statemachine::{digest::Digest, id::Text};
+
+/// Describes each resource of a template, in source order. Takes 17 bytes and the name for each
+/// resource, and 4 bytes for each dependency.
+#[derive(Debug, Default)]
+pub(crate) struct SourceIndex {
+    /// The random key of all hashes. A hash is compared only with the previous hash of the same
+    /// item and never leaves the process, so a change is missed with a probability of 2^-64.
+    pub(super) hasher: RandomState,
+    /// Hash of the submitted inputs that all resources share.
+    pub(super) inputs: u64,
+    /// Hash of the shared sections as the front end parsed them.
+    pub(super) shared: u64,
+    /// Digest of the resolved parameters, which include secrets and the selected plugins.
+    pub(super) parameters: Digest,
+    /// An upper bound of the size that `Limits::compiled_bytes` restricts.
+    pub(super) compiled_bytes: usize,
+    /// The names, each followed by a line feed, which no name contains.
+    pub(super) names: String,
+    pub(super) resources: Vec<IndexedResource>,
+    /// The concatenated dependencies of all resources, as indices into `resources`.
+    pub(super) edges: Vec<u32>,
+    /// The distinct types. `None` represents disabled resources.
+    pub(super) types: Vec<Option<Text>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct IndexedResource {
+    /// Hash of the resource's source.
+    pub(super) hash: u64,
+    /// The end of the resource's range in [`SourceIndex::edges`].
+    pub(super) edges_end: u32,
+    /// Index into [`SourceIndex::types`].
+    pub(super) type_id: u16,
+    /// Whether the resource must be compiled again even if its source is unchanged.
+    pub(super) is_pinned: bool,
+}
+
+impl SourceIndex {
+    pub(super) fn heap_bytes(&self) -> usize {
+        self.names.capacity()
+            + self.resources.capacity() * size_of::<IndexedResource>()
+            + self.edges.capacity() * size_of::<u32>()
+    }
+
+    pub(super) fn dependencies(&self, resource: usize) -> &[u32] {
+        let previous = resource.checked_sub(1);
+        let start = previous.map_or(0, |it| self.resources[it].edges_end);
+        &self.edges[start as usize..self.resources[resource].edges_end as usize]
+    }
+
+    pub(super) fn type_name(&self, resource: usize) -> Option<&Text> {
+        self.types[usize::from(self.resources[resource].type_id)].as_ref()
+    }
+
+    pub(super) fn intern_type(&mut self, name: Option<&Text>) -> Option<u16> {
+        let known = self.types.iter().position(|it| it.as_ref() == name);
+        let id = known.unwrap_or_else(|| {
+            self.types.push(name.cloned());
+            self.types.len() - 1
+        });
+        id.try_into().ok()
+    }
+
+    /// Returns the number of resources in the longest dependency chain of each of `roots`, or
+    /// `None` if a root leads to a cycle.
+    pub(super) fn depths(&self, roots: &[usize]) -> Option<Vec<u32>> {
+        const UNVISITED: u32 = 0;
+        const ON_PATH: u32 = u32::MAX;
+        let mut depths = vec![UNVISITED; self.resources.len()];
+        // Each resource is pushed once to enter, and again to leave after its dependencies.
+        let mut pending: Vec<(usize, bool)> = roots.iter().map(|root| (*root, false)).collect();
+        while let Some((resource, is_leaving)) = pending.pop() {
+            let dependencies = self.dependencies(resource).iter().map(|it| *it as usize);
+            if is_leaving {
+                depths[resource] = 1 + dependencies.map(|it| depths[it]).max().unwrap_or(0);
+            } else if depths[resource] == ON_PATH {
+                return None;
+            } else if depths[resource] == UNVISITED {
+                depths[resource] = ON_PATH;
+                pending.push((resource, true));
+                pending.extend(dependencies.map(|it| (it, false)));
+            }
+        }
+        Some(roots.iter().map(|root| depths[*root]).collect())
+    }
+}

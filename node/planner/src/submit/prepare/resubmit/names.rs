@@ -1,0 +1,55 @@
+//! Looks up the entries of a template by name.
+
+use std::hash::{BuildHasher, RandomState};
+
+use anneal_definition::excerpt::SourceEntry;
+
+const VACANT: u32 = u32::MAX;
+
+/// A hash table with linear probing. With a million names, a `HashMap` takes three times the memory,
+/// and its cache misses dominate the time of a small change.
+pub(super) struct NameTable {
+    hasher: RandomState,
+    /// The hash and the index of each entry. At least half of the slots are [`VACANT`].
+    slots: Vec<(u32, u32)>,
+    pub(super) has_duplicates: bool,
+}
+
+impl NameTable {
+    pub(super) fn new(entries: &[SourceEntry<'_>], indices: impl Iterator<Item = usize>) -> Self {
+        let hasher = RandomState::new();
+        // Hashing in a separate pass lets the cache misses of the insertions overlap.
+        let hashed = indices.map(|at| (hasher.hash_one(entries[at].name) as u32, at as u32));
+        let hashed = Vec::from_iter(hashed);
+        let mut table = Self {
+            hasher,
+            slots: vec![(0, VACANT); (2 * hashed.len()).next_power_of_two()],
+            has_duplicates: false,
+        };
+        for (hash, index) in hashed {
+            let slot = table.slot(entries, hash, entries[index as usize].name);
+            table.has_duplicates |= table.slots[slot].1 != VACANT;
+            table.slots[slot] = (hash, index);
+        }
+        table
+    }
+
+    /// Looks up a name among the entries from which the table was built.
+    pub(super) fn get(&self, entries: &[SourceEntry<'_>], name: &str) -> Option<u32> {
+        let slot = self.slot(entries, self.hasher.hash_one(name) as u32, name);
+        Some(self.slots[slot].1).filter(|index| *index != VACANT)
+    }
+
+    /// Returns the slot that holds `name`, or the vacant slot for `name`.
+    fn slot(&self, entries: &[SourceEntry<'_>], hash: u32, name: &str) -> usize {
+        let mask = self.slots.len() - 1;
+        let mut slot = hash as usize & mask;
+        loop {
+            let (found, index) = self.slots[slot];
+            if index == VACANT || (found == hash && entries[index as usize].name == name) {
+                return slot;
+            }
+            slot = (slot + 1) & mask;
+        }
+    }
+}
