@@ -1,10 +1,10 @@
-//! Plans of Terraform configurations that need no member.
+//! Plans of Terraform configurations that need no member, and the settings of plans.
 
 use anneal_configuration::{Configurations, Settings};
 use anneal_definition::{Files, Limits};
 pub use anneal_planner::configuration::ConfigurationPlan;
 use anneal_planner::{
-    configuration::{ConfigurationRequest, Purpose},
+    configuration::{ConfigurationRequest, IncrementalPlans, Purpose},
     submit::SubmitError,
 };
 use anneal_proto::v1;
@@ -37,5 +37,20 @@ pub fn preview_without_stack(
         limits,
         policy: &Default::default(),
         sandbox: &Sandbox::default(),
+        incremental: None,
+        repeats: None,
     })
+}
+
+/// Reads the setting `ANNEAL_INCREMENTAL_PLANS` from the environment.
+pub(crate) fn incremental_plans() -> Result<IncrementalPlans, String> {
+    let value = std::env::var_os("ANNEAL_INCREMENTAL_PLANS").unwrap_or_default();
+    match &*value.to_string_lossy() {
+        "" | "on" => Ok(IncrementalPlans::On),
+        "off" => Ok(IncrementalPlans::Off),
+        "verify" => Ok(IncrementalPlans::Verify),
+        other => Err(format!(
+            "invalid value `{other}` for ANNEAL_INCREMENTAL_PLANS: use on, off or verify"
+        )),
+    }
 }

@@ -78,7 +78,7 @@ pub fn output_value(body: &[u8], lookup: &dyn Lookup) -> Result<Value, EvaluateE
 }
 
 /// Returns the attributes that a stored output reads, or `None` if the body is damaged.
-pub(crate) fn output_references(body: &[u8]) -> Option<BTreeSet<Reference>> {
+pub fn output_references(body: &[u8]) -> Option<BTreeSet<Reference>> {
     let mut references = BTreeSet::new();
     for node in as_list(&output_nodes(body).ok()?)? {
         if let [Plain::Text(name), parameter, ..] = as_list(node)?

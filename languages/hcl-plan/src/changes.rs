@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_hcl_config::address::{
-    AbsResource, ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, Name,
+    AbsResource, ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath, Name,
     ProviderConfigAddress,
 };
 use anneal_hcl_value::schema::Schema;
 use anneal_hcl_value::{Path, Value};
 
 use crate::coverage::{Coverage, DeferralReason, keep_dependencies};
+use crate::interior::Interior;
 use crate::providers::ProviderInstance;
 use crate::state::State;
 
@@ -52,6 +53,8 @@ pub struct Plan {
     /// Replaced objects whose deletion is still pending. The caller adds them for display.
     pub deposed: Vec<DeposedObject>,
     pub coverage: Coverage,
+    /// Empty unless [`Options::omitted`](crate::Options::omitted) is set.
+    pub interiors: BTreeMap<ModulePath, Interior>,
 }
 
 /// An object that an earlier apply has replaced, but not yet deleted.

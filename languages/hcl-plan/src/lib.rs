@@ -14,6 +14,7 @@ mod changes;
 mod coverage;
 mod expansion;
 mod graph;
+mod interior;
 mod late;
 mod moves;
 mod object;
@@ -33,6 +34,7 @@ pub use changes::{
     OutputChange, Plan, ResourceChange,
 };
 pub use coverage::{Coverage, DeferralReason};
+pub use interior::{Input, InputName, Interior, Omitted};
 pub use late::{LateError, LateRequest, LateTarget};
 pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};
 pub use provider_function::call_provider_function;

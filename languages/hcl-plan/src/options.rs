@@ -9,6 +9,7 @@ use anneal_hcl_functions::Host;
 use anneal_hcl_value::Value;
 use anneal_hcl_value::schema::Schema;
 
+use crate::interior::Omitted;
 use crate::providers::{ProviderInstance, Providers};
 
 /// A configuration and the effects that its evaluation may use.
@@ -42,6 +43,9 @@ pub struct Options {
     /// Identifies the instances that are planned as unchanged without any provider call, and the
     /// objects whose deletion is planned without a refresh.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
+    /// If set, the plan omits these interiors, and fills in
+    /// [`Plan::interiors`](crate::Plan::interiors). Not valid with `targets`, `replace` or `destroy`.
+    pub omitted: Option<Omitted>,
 }
 
 /// The configurations with which the stored objects were last applied.

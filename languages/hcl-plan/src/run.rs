@@ -71,10 +71,11 @@ fn try_plan(
     stored.dedup();
     let graph = Graph::new(context, &stored, report)?;
     let may_be_unchanged = objects.keys().filter(|_| options.applied.is_some());
+    let omitted = options.omitted.iter().flat_map(|it| &it.blocks).cloned();
     validate_graph(
         &graph,
         report,
-        may_be_unchanged.map(|it| it.config_resource()),
+        omitted.chain(may_be_unchanged.map(|it| it.config_resource())),
     );
     if report.error_count() > 0 {
         return None;

@@ -33,6 +33,8 @@ pub(crate) struct ExpandedModule {
     /// The calling instance. The root module is its own parent.
     pub(crate) parent: Site,
     pub(crate) item: Item,
+    /// Whether the walk skips the interior of this instance.
+    pub(crate) is_omitted: bool,
 }
 
 /// The results of the nodes that are already evaluated.
@@ -58,6 +60,7 @@ impl Values {
             address: ModuleInstance::root(),
             parent: Site::ROOT,
             item: Item::default(),
+            is_omitted: false,
         });
         Self {
             instances,

@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 use anneal_hcl_host::providers::PluginPool;
 use anneal_planner::configuration::{
-    ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
+    Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
 };
 use anneal_planner::submit::SubmitError;
 use anneal_terraform::FileAccess;
@@ -85,14 +85,14 @@ impl Configurations {
         &self,
         request: &ConfigurationRequest<'_>,
     ) -> Result<ConfigurationPlan, SubmitError> {
-        on_large_stack(request.limits, || self.run(request, true))?
+        on_large_stack(request.limits, || self.run(request, true))??.complete()
     }
 
     fn run(
         &self,
         request: &ConfigurationRequest<'_>,
         is_display_only: bool,
-    ) -> Result<ConfigurationPlan, SubmitError> {
+    ) -> Result<Attempt<ConfigurationPlan>, SubmitError> {
         let missing = || SubmitError::Argument("the request has no configuration".to_owned());
         let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
         let host_directory = &self.settings.host_directory;
@@ -129,7 +129,10 @@ impl Configurations {
 }
 
 impl ConfigurationPlanner for Configurations {
-    fn plan(&self, request: &ConfigurationRequest<'_>) -> Result<ConfigurationPlan, SubmitError> {
+    fn plan(
+        &self,
+        request: &ConfigurationRequest<'_>,
+    ) -> Result<Attempt<ConfigurationPlan>, SubmitError> {
         on_large_stack(request.limits, || self.run(request, false))?
     }
 

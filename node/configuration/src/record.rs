@@ -102,6 +102,10 @@ impl Record {
         Ok(Some(decoded))
     }
 
+    pub(crate) fn repeated(request: &ConfigurationRequest<'_>) -> Option<Self> {
+        Self::decode(request.repeats?).ok()
+    }
+
     /// Starts the record of a plan. An apply repeats the choices of the `reviewed` plan.
     pub(crate) fn begin(
         request: &ConfigurationRequest<'_>,
@@ -322,7 +326,7 @@ pub(crate) fn digest_inputs(
     hasher.finalize().as_bytes().to_vec()
 }
 
-fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
+pub(crate) fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
     hasher.update(&(bytes.len() as u64).to_le_bytes());
     hasher.update(bytes);
 }

@@ -2,6 +2,7 @@
 
 mod changes;
 mod directory;
+mod incremental;
 mod late;
 
 use std::cell::RefCell;
@@ -19,7 +20,7 @@ use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_f
 use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_planner::configuration::{
-    ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
+    Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
 };
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
@@ -66,7 +67,7 @@ struct Session<'a> {
 }
 
 impl Run<'_> {
-    pub(crate) fn execute(&self) -> Result<ConfigurationPlan, SubmitError> {
+    pub(crate) fn execute(&self) -> Result<Attempt<ConfigurationPlan>, SubmitError> {
         let reviewed = Record::reviewed(self.request)?;
         let no_stack = StoredStack::default();
         let stored = Stored::new(self.request.stack.unwrap_or(&no_stack));
@@ -77,10 +78,11 @@ impl Run<'_> {
             namespace::mask(self.request.sandbox, errors);
         }
         match result {
-            Ok(mut plan) => {
+            Ok(Attempt::Complete(mut plan)) => {
                 plan.summary.warnings = to_problems(&diagnostics);
-                Ok(plan)
+                Ok(Attempt::Complete(plan))
             }
+            Ok(incomplete) => Ok(incomplete),
             Err(failure) => Err(failure.into_error(diagnostics)),
         }
     }
@@ -90,9 +92,11 @@ impl Run<'_> {
         stored: &Stored<'_>,
         reviewed: Option<&Record>,
         diagnostics: &mut Diagnostics,
-    ) -> Result<ConfigurationPlan, Failure> {
+    ) -> Result<Attempt<ConfigurationPlan>, Failure> {
         let is_directory_lost = self.directory.lost_on().is_some();
-        let mut record = Record::begin(self.request, reviewed, is_directory_lost);
+        let repeated = Record::repeated(self.request);
+        let earlier = repeated.as_ref().or(reviewed);
+        let mut record = Record::begin(self.request, earlier, is_directory_lost);
         let root = &self.directory.plan_root;
         let host = self.host(record.time);
         let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
@@ -110,6 +114,7 @@ impl Run<'_> {
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions());
         let no_results = Results::new();
+        let progress = self.progress().map_or(&no_results, |it| &it.data_sources);
         let apply_root = &self.directory.apply_root;
         let sources =
             SourceStacks::new(self.request, self.configuration, &loaded.config, apply_root);
@@ -118,7 +123,7 @@ impl Run<'_> {
             host: &host,
             sources: &sources,
             copies: self.directory.copies(),
-            reviewed: reviewed.map_or(&no_results, |it| &it.data_sources),
+            reviewed: earlier.map_or(progress, |it| &it.data_sources),
             results: RefCell::default(),
         };
         let context = self.context(&loaded.config, &recorder, &host);
@@ -132,6 +137,7 @@ impl Run<'_> {
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
         let (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
+        let has_warnings = !found.is_empty();
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
@@ -146,6 +152,16 @@ impl Run<'_> {
         record.sources = sources.digest(&record.seed());
         record.files = host.digests();
         record.data_sources = recorder.results.take();
+        // A replayed data source would not repeat its warnings.
+        let reads = match has_warnings {
+            true => &no_results,
+            false => &record.data_sources,
+        };
+        let unchanged =
+            match self.check_interiors(&session, (&plan, changes.as_ref()), &record, reads) {
+                Ok(modules) => modules,
+                Err(retry) => return Ok(Attempt::Incomplete(retry)),
+            };
         if let Some(changes) = &changes {
             record.set_changes(&plan, &changes.instances, stored, reviewed);
         }
@@ -171,7 +187,8 @@ impl Run<'_> {
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);
         finished.summary.has_changes |= sources_note.is_some();
-        Ok(finished)
+        finished.unchanged_modules = unchanged;
+        Ok(Attempt::Complete(finished))
     }
 
     fn context<'b>(
@@ -225,7 +242,8 @@ impl Run<'_> {
             None => stored.state()?,
         };
         namespace::check_state(policy, &state)?;
-        let earlier = stored.programs(&state);
+        let mut earlier = stored.programs(&state);
+        self.add_omitted_programs(&mut earlier);
         let plugins = self.pool.plugins(&requirements, &earlier, &options)?;
         plugins.start_all();
         if self.request.terraform_state.is_none() {
@@ -249,6 +267,7 @@ impl Run<'_> {
             skip_refresh: self.configuration.skip_refresh,
             allow_deferral: !self.configuration.destroy,
             applied: record.trusts_observations.then(applied),
+            omitted: self.omitted(),
             ..Options::default()
         })
     }
@@ -313,6 +332,7 @@ impl Run<'_> {
             observed_ms: observed_ms.unwrap_or_default(),
             ..document::counts(plan, &changes.instances)
         };
+        summary.unchanged += self.omitted_instances() as u64;
         let outputs = changes.deferred_outputs.iter();
         (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
         let new_host = self
@@ -325,6 +345,7 @@ impl Run<'_> {
             retained: changes.retained,
             instances: changes.instances,
             blocks: changes.blocks,
+            unchanged_modules: Vec::new(),
             new_host,
             summary,
             document,

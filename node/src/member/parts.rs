@@ -82,6 +82,7 @@ pub(super) async fn start(
     });
     let submitter = Submitter::new(context.replica.clone(), compiler)
         .with_memory(memory)
+        .with_incremental_plans(crate::configuration::incremental_plans()?)
         .with_configurations(Arc::new(
             configurations.with_late_inputs(Arc::clone(&late_inputs)),
         ));

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::{Reference, budget};
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModuleInstance, ModulePath};
+use anneal_hcl_config::address::{
+    ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath,
+};
 use anneal_hcl_config::{Config, Resource};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_syntax::{Diagnostic, Traversal};
@@ -28,6 +30,9 @@ pub(super) struct Dependencies<'a> {
     barrier_names: BTreeMap<(&'a ConfigResource, ModuleInstance), String>,
     /// The names of the instances that each barrier waits for.
     pub(super) barriers: BTreeMap<String, Vec<String>>,
+    /// The blocks that use a barrier, or whose number of instances in other module instances
+    /// decides whether they do.
+    pub(super) coupled: BTreeSet<ConfigResource>,
 }
 
 impl<'a> Dependencies<'a> {
@@ -49,6 +54,7 @@ impl<'a> Dependencies<'a> {
             blocks_by_name,
             barrier_names: BTreeMap::new(),
             barriers: BTreeMap::new(),
+            coupled: BTreeSet::new(),
         }
     }
 
@@ -113,9 +119,11 @@ impl<'a> Dependencies<'a> {
         own: &ConfigResource,
         needed: &'a ConfigResource,
     ) -> Vec<String> {
-        let pairs = address.module.steps().iter().zip(needed.module.names());
-        let shared = pairs.take_while(|(step, name)| step.name == **name);
-        let module: ModuleInstance = shared.map(|(step, _)| step.clone()).collect();
+        let module = shared_module(&address.module, needed);
+        let mut unshared = address.module.steps()[module.steps().len()..].iter();
+        if unshared.any(|it| it.key != InstanceKey::None) && self.below(needed, &module).len() > 1 {
+            self.coupled.insert(own.clone());
+        }
         let (dependents, instances) = (self.below(own, &module).len(), self.below(needed, &module));
         let names = || Vec::from_iter(instances.iter().map(|it| it.to_resource_name()));
         if dependents.min(instances.len()) < 2 || dependents * instances.len() <= MAX_DIRECT_EDGES {
@@ -123,6 +131,7 @@ impl<'a> Dependencies<'a> {
         }
         let key = (needed, module);
         if let Some(name) = self.barrier_names.get(&key) {
+            self.coupled.insert(own.clone());
             return vec![name.clone()];
         }
         // Other members give another name. The old barrier then outlives the old dependents, and
@@ -133,11 +142,16 @@ impl<'a> Dependencies<'a> {
         let digest = u64::from_be_bytes(std::array::from_fn(|at| digest[at]));
         let name = format!("{}:{digest:016x}{BARRIER}", needed.resource);
         self.barriers.insert(name.clone(), members);
+        self.coupled.insert(own.clone());
         self.barrier_names.insert(key, name.clone());
         vec![name]
     }
 
-    fn below(&self, block: &ConfigResource, module: &ModuleInstance) -> &[&'a InstanceAddress] {
+    pub(super) fn below(
+        &self,
+        block: &ConfigResource,
+        module: &ModuleInstance,
+    ) -> &[&'a InstanceAddress] {
         let steps = module.steps();
         let all = self.instances.get(block).map_or(&[][..], Vec::as_slice);
         let order = |other: &&InstanceAddress| other.module.steps()[..steps.len()].cmp(steps);
@@ -158,6 +172,13 @@ impl<'a> Dependencies<'a> {
             (module, entries) = (&parent.path, &call.depends_on);
         }
     }
+}
+
+/// Returns the innermost instance around `module` that also contains the block `needed`.
+pub(super) fn shared_module(module: &ModuleInstance, needed: &ConfigResource) -> ModuleInstance {
+    let pairs = module.steps().iter().zip(needed.module.names());
+    let shared = pairs.take_while(|(step, name)| step.name == **name);
+    shared.map(|(step, _)| step.clone()).collect()
 }
 
 /// Returns whether an entry of `depends_on` in `module` may stand for the block `needed`.

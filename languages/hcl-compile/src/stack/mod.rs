@@ -3,7 +3,9 @@
 mod conditions;
 mod credentials;
 mod dependencies;
+mod hashing;
 mod instances;
+mod interiors;
 mod outputs;
 mod providers;
 mod provisioners;
@@ -17,8 +19,10 @@ use anneal_definition::{
     Compiled, CompiledResource, FileContent, Head, Limits, Meta, Moved, ParameterValue,
     ParameterValues, body, budget, order,
 };
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ProviderAddress};
-use anneal_hcl_plan::{Action, Context, Plan};
+use anneal_hcl_config::address::{
+    ConfigResource, InstanceAddress, ModuleInstance, ProviderAddress,
+};
+use anneal_hcl_plan::{Action, Context, Plan, ProviderInstance};
 use anneal_hcl_syntax::Diagnostic;
 use serde_json::{Value as Json, json};
 
@@ -56,6 +60,8 @@ pub struct CompileOptions {
     pub declared: BTreeSet<String>,
     /// The name and the body of each output in the stack's current revision.
     pub outputs: Vec<(String, Vec<u8>)>,
+    /// The providers of the instances that the plan omits, which still need their parameters.
+    pub omitted_providers: BTreeSet<ProviderInstance>,
 }
 
 /// The new declaration of a stack.
@@ -70,6 +76,9 @@ pub struct Compilation {
     pub deferred: BTreeMap<ConfigResource, String>,
     /// The planned outputs that cannot be compiled until more values are known.
     pub deferred_outputs: BTreeSet<String>,
+    /// The digests of [`Plan::interiors`], whether or not they were omitted. With the same plugins
+    /// and stored objects, equal digests mean equal arguments and equal definitions.
+    pub interiors: BTreeMap<ModuleInstance, [u8; 32]>,
 }
 
 /// Compiles the part of a configuration that `plan` covers. The plan supplies the variables, the
@@ -148,6 +157,7 @@ fn compile_stack(
         ..compiler.declaration()?
     };
     Ok(Compilation {
+        interiors: compiler.interior_digests(&compiled.resources),
         compiled,
         retained,
         deferred: compiler.deferred,
@@ -306,6 +316,9 @@ impl<'a> Compiler<'a> {
                 let encoded = self.providers.encode(&change.provider);
                 encoded.map_err(|obstacle| rejection(obstacle).for_address(&change.address))?;
             }
+        }
+        for provider in &self.options.omitted_providers {
+            self.providers.encode(provider).map_err(rejection)?;
         }
         let mut parameters = std::mem::take(&mut self.providers.parameters);
         if self.providers.has_late_inputs {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anneal_hcl_config::address::{AbsResource, InstanceKey, ResourceAddress, ResourceMode};
 use anneal_hcl_config::{Repetition, Variable};
+use anneal_hcl_plan::{Input, InputName};
 use anneal_hcl_syntax::{StepKind, Traversal};
 use anneal_hcl_value::{Marks, Name, Type, Value};
 
@@ -170,6 +171,16 @@ impl<'a> Symbolic<'a> {
 
     pub(crate) fn output(&self, site: &Site<'a>, name: &Name) -> Outcome {
         self.named(&site.module, &Symbol::Output(name.clone()))
+    }
+
+    pub(crate) fn input(&self, input: &Input) -> Outcome {
+        let symbol = match input.name.clone() {
+            InputName::Variable(name) => Symbol::Variable(name),
+            InputName::Local(name) => Symbol::Local(name),
+            InputName::Output(name) => Symbol::Output(name),
+            InputName::Resource(address) => Symbol::Resource(address),
+        };
+        self.named(&input.module, &symbol)
     }
 
     pub(super) fn define(&self, site: &Site<'a>, symbol: &Symbol) -> Outcome {

@@ -6,6 +6,7 @@
 mod analysis;
 mod closure;
 mod declare;
+mod interior;
 mod link;
 mod order;
 mod reference;

@@ -64,7 +64,7 @@ impl Walk<'_> {
     fn is_expansion_pending(&self, id: NodeId, repetition: &Repetition, module: ModuleId) -> bool {
         let is_unknown = |site| {
             budget::credit_resource();
-            matches!(expand(repetition, &self.scope(site)), Ok(None))
+            !self.is_omitted(id, site) && matches!(expand(repetition, &self.scope(site)), Ok(None))
         };
         repetition.expr().is_some()
             && self.values.sites(module).any(is_unknown)

@@ -8,6 +8,7 @@ mod data;
 mod deferral;
 mod deletions;
 mod imports;
+mod interior;
 mod late;
 mod managed;
 mod modules;
@@ -68,6 +69,8 @@ pub(crate) struct Walk<'a> {
     values: Values,
     /// Whether the walk evaluates each node.
     selected: Vec<bool>,
+    /// Whether each node is skipped in the omitted module instances.
+    is_interior: Vec<bool>,
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
     deferred: BTreeMap<NodeId, DeferralReason>,
@@ -108,9 +111,13 @@ impl<'a> Walk<'a> {
             prior,
             values: Values::new(graph),
             selected: vec![true; graph.nodes.len()],
+            is_interior: match options.omitted {
+                Some(_) => graph.interior_nodes(),
+                None => vec![false; graph.nodes.len()],
+            },
             failed: vec![false; graph.nodes.len()],
             deferred: BTreeMap::new(),
-            instance_count: Cell::new(0),
+            instance_count: Cell::new(options.omitted.as_ref().map_or(0, |it| it.instances)),
             providers: BTreeMap::new(),
             unclaimed: BTreeMap::new(),
             stored: BTreeMap::new(),
@@ -168,6 +175,7 @@ impl<'a> Walk<'a> {
             self.plan_deletions(refactorings);
             self.plan_output_deletions();
             self.check_options();
+            self.describe_interiors();
         }
         self.finish()
     }
@@ -265,6 +273,9 @@ impl<'a> Walk<'a> {
     fn store(&mut self, id: NodeId, compute: impl Fn(&Self, &InstanceScope<'_>) -> Option<Value>) {
         let sites = self.values.sites(self.graph.nodes[id].module);
         let values = sites.map(|site| {
+            if self.is_omitted(id, site) {
+                return Value::dynamic();
+            }
             budget::credit_resource();
             let value = budget::retain(BYTES_PER_VALUE)
                 .ok()

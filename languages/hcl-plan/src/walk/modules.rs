@@ -53,10 +53,15 @@ impl Walk<'_> {
             }
             let placeholder = (self.mode == Mode::Validate).then(Item::default);
             let items = expansion.into_iter().flatten().chain(placeholder);
-            instances.extend(items.map(|item| ExpandedModule {
-                address: caller.child(call.name.clone(), item.key.clone()),
-                parent,
-                item,
+            instances.extend(items.map(|item| {
+                let address = caller.child(call.name.clone(), item.key.clone());
+                let omitted = self.options.omitted.as_ref();
+                ExpandedModule {
+                    is_omitted: omitted.is_some_and(|it| it.modules.contains(&address)),
+                    address,
+                    parent,
+                    item,
+                }
             }));
             if self.instance_count.get() > MAX_INSTANCES {
                 break;

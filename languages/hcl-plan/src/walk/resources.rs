@@ -23,7 +23,7 @@ use crate::scope::{InstanceScope, Site};
 struct Group {
     id: NodeId,
     site: Site,
-    /// `None` if the instances are unknown.
+    /// `None` if the instances are unknown or omitted.
     keys: Option<Vec<InstanceKey>>,
 }
 
@@ -96,6 +96,11 @@ impl<'a> Walk<'a> {
     fn expand_resources(&mut self, batch: &[NodeId]) -> (Vec<Group>, Vec<InstanceTask<'a>>) {
         let (mut groups, mut tasks) = (Vec::new(), Vec::new());
         for (id, node, site) in self.sites(batch) {
+            if self.is_omitted(id, site) {
+                let keys = None;
+                groups.push(Group { id, site, keys });
+                continue;
+            }
             let errors = self.report.error_count();
             let items = self.resource_instances(node.block, site);
             let keys = (items.as_ref()).map(|all| all.iter().map(|it| it.key.clone()).collect());
@@ -238,6 +243,7 @@ impl<'a> Walk<'a> {
 
     fn record_task(&mut self, mut task: InstanceTask<'a>) {
         let id = task.detail.id;
+        self.note_unsettled(&task);
         if self.mode == Mode::Plan {
             (self.plan.configs).insert(task.address.clone(), task.config.clone());
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::Compiled;
 use anneal_hcl_compile::{Compilation, CompileOptions};
+use anneal_hcl_config::address::ModuleInstance;
 use anneal_hcl_plan::{DeferralReason, Plan};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
 use anneal_planner::configuration::{BlockGraph, PlannedInstance, Purpose};
@@ -21,6 +22,7 @@ pub(super) struct Changes {
     pub(super) instances: Vec<PlannedInstance>,
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
+    pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
     /// Whether the actions run on this host, in the working directory.
     pub(super) is_pinned: bool,
 }
@@ -82,6 +84,7 @@ impl Run<'_> {
         let Compilation {
             mut compiled,
             retained,
+            interiors,
             deferred_outputs,
             ..
         } = compilation;
@@ -100,6 +103,7 @@ impl Run<'_> {
             retained,
             instances,
             deferred_outputs,
+            interiors,
             is_pinned: options.host.is_some(),
         })
     }
@@ -146,6 +150,7 @@ impl Run<'_> {
             retained,
             deferred: BTreeMap::new(),
             deferred_outputs: BTreeSet::new(),
+            interiors: BTreeMap::new(),
         })
     }
 
@@ -182,6 +187,7 @@ impl Run<'_> {
             lock_file: session.lock_file.clone(),
             time: record.time,
             seed: record.seed(),
+            omitted_providers: self.omitted_providers(),
             declared: stack.declared.clone(),
             outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
         }

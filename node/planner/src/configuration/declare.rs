@@ -20,7 +20,7 @@ use super::{InstanceAction, PlannedInstance, StoredStack};
 use crate::submit::{
     Compiler, CurrentStack, StackReader, SubmitError, blobs,
     define::DefinitionBuilder,
-    difference::{StackDeclaration, for_existing_stack, for_new_stack},
+    difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
     import::disambiguate_ids,
     plugin_catalog::{SCHEMA_TIMEOUT, block_with_timeout},
     rollback::restore_resource,
@@ -71,7 +71,10 @@ impl Declarer<'_> {
                 ..for_new_stack(declared)
             });
         };
-        let mut difference = for_existing_stack(self.stored, current, declared);
+        let mut difference = match stack.is_partial {
+            true => self.for_partial_stack(current, stack, declared, &names),
+            false => for_existing_stack(self.stored, current, declared),
+        };
         difference.imports = imports;
         let moves = self.moves(stack, &names)?;
         let sources: HashSet<&str> = moves.values().copied().collect();
@@ -83,6 +86,23 @@ impl Declarer<'_> {
         }
         self.drop_removed_dependencies(current.id, &names, &mut difference)?;
         Ok(difference)
+    }
+
+    /// Compares `declared` with only those stored resources that the plan has read.
+    fn for_partial_stack(
+        &self,
+        current: &CurrentStack,
+        stack: &StoredStack,
+        mut declared: StackDeclaration,
+        names: &HashSet<Text>,
+    ) -> Difference {
+        declared.resources.retain(|set| {
+            let desired = self.stored.desired(current.id, &set.name);
+            !desired.is_some_and(|it| is_unchanged(&it, set))
+        });
+        let stored = stack.declared.iter().map(String::as_str);
+        let removed = stored.filter(|name| !names.contains(*name));
+        of_changes(current, declared, removed.map(Text::from).collect())
     }
 
     fn imports(&self, declared: &HashSet<Text>) -> Result<Vec<Import>, SubmitError> {
@@ -166,7 +186,8 @@ impl Declarer<'_> {
             };
             if desired.depends_on.iter().any(|it| removed.contains(it)) {
                 let kept = desired.depends_on.iter().filter(|it| !removed.contains(it));
-                desired.depends_on = kept.cloned().collect();
+                let kept = kept.cloned().collect();
+                desired.extras.edit(|extras| extras.depends_on = kept);
                 difference
                     .set
                     .push(restore_resource(self.stored, name, desired)?);

@@ -4,7 +4,9 @@
 //! sources and on existing objects. The planner supplies the stored stack, and turns the result into
 //! log entries. The planner knows nothing about the language.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_policy::Policy;
@@ -21,7 +23,10 @@ pub trait ConfigurationPlanner: Send + Sync {
     /// # Errors
     ///
     /// Returns an error if the configuration is invalid, or if the reviewed plan is stale.
-    fn plan(&self, request: &ConfigurationRequest<'_>) -> Result<ConfigurationPlan, SubmitError>;
+    fn plan(
+        &self,
+        request: &ConfigurationRequest<'_>,
+    ) -> Result<Attempt<ConfigurationPlan>, SubmitError>;
 
     /// Returns the host of a stack's working directory, if the stack with this head needs one.
     fn pinned_host(&self, head: &str) -> Option<String>;
@@ -45,6 +50,75 @@ pub struct ConfigurationRequest<'a> {
     pub limits: &'a Limits,
     pub policy: &'a Policy,
     pub sandbox: &'a Sandbox,
+    /// If set, the plan reports its [`ConfigurationPlan::unchanged_modules`].
+    pub incremental: Option<Incremental<'a>>,
+    /// The record of a plan whose time, random values and data sources this plan repeats.
+    pub repeats: Option<&'a [u8]>,
+}
+
+/// Whether a member's plans omit unchanged modules.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum IncrementalPlans {
+    #[default]
+    On,
+    Off,
+    /// Plans stacks of any size both incrementally and fully, and fails if the results differ.
+    Verify,
+}
+
+/// The additional inputs of an incremental plan.
+#[derive(Clone, Copy, Default)]
+pub struct Incremental<'a> {
+    /// The resources that are missing from the [`StoredStack`]. Their rows have not been written
+    /// since a plan reported them as unchanged.
+    pub omitted: &'a [&'a UnchangedModule],
+    /// The [`Retry::progress`] of the previous attempt.
+    pub progress: Option<&'a (dyn Any + Send + Sync)>,
+}
+
+/// Resources of a module instance that have no actions, and on which no other resource depends.
+#[derive(Debug)]
+pub struct UnchangedModule {
+    /// The prefix and the blocks of the resources' names. See [`split_name`].
+    pub prefix: String,
+    pub blocks: Arc<BTreeSet<String>>,
+    pub instances: usize,
+    /// The data with which the planner decides whether the resources are still unchanged.
+    pub summary: Box<dyn Any + Send + Sync>,
+}
+
+/// Returns the module prefix and the block in a resource's name: `module.a[0]/` and `b.c` for
+/// `module.a[0]/b.c[1]`.
+pub fn split_name(name: &str) -> (&str, &str) {
+    let (prefix, own) = name.split_at(name.rfind('/').map_or(0, |at| at + 1));
+    (prefix, own.split_once('[').map_or(own, |(block, _)| block))
+}
+
+/// The result of planning with omitted modules.
+pub enum Attempt<T> {
+    Complete(T),
+    Incomplete(Retry),
+}
+
+impl<T> Attempt<T> {
+    /// Returns the result of a request that omits no module.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the attempt is incomplete, which is a bug.
+    pub fn complete(self) -> Result<T, SubmitError> {
+        match self {
+            Self::Complete(result) => Ok(result),
+            Self::Incomplete(_) => Err(SubmitError::Internal("the plan is incomplete".to_owned())),
+        }
+    }
+}
+
+/// A request to plan again with fewer omitted modules.
+pub struct Retry {
+    /// The prefixes of the modules to include.
+    pub needed: Vec<String>,
+    pub progress: Box<dyn Any + Send + Sync>,
 }
 
 /// The use of a plan.
@@ -65,6 +139,8 @@ pub struct StoredStack {
     pub revision: u64,
     pub is_deleting: bool,
     pub is_converged: bool,
+    /// Whether `declared` and `instances` lack the [`Incremental::omitted`] resources.
+    pub is_partial: bool,
     /// When drift detection last read all objects, in milliseconds since the Unix epoch. `None` if
     /// that result is missing or older than the stack's drift check interval allows.
     pub observed_ms: Option<u64>,
@@ -128,6 +204,8 @@ pub struct ConfigurationPlan {
     /// The instances that have an action, have moved or have drifted.
     pub instances: Vec<PlannedInstance>,
     pub blocks: BlockGraph,
+    /// The planned modules that the next plan can omit, unless their stored definitions differ.
+    pub unchanged_modules: Vec<UnchangedModule>,
     /// The host on which the change recreates a lost working directory.
     pub new_host: Option<String>,
     /// The counts, `plan_id`, `has_changes`, `deferred`, `refreshed` and the warnings.

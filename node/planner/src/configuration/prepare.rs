@@ -11,11 +11,12 @@ use anneal_statemachine::{
 use anneal_store::replica::Replica;
 
 use super::{
-    ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, InstanceAction, Purpose,
-    StoredStack,
+    Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, Incremental,
+    InstanceAction, Purpose, StoredStack,
     actions::{
         check_deletions_are_planned, check_unfinished_deletions_are_targeted, planned_actions,
     },
+    cache::{CachedModules, ModuleCache},
     declare::Declarer,
     planning_host,
     stacks::isolation,
@@ -42,6 +43,19 @@ pub(crate) struct ConfigurationSources<'a> {
     pub(crate) compiler: &'a Compiler,
     pub(crate) replica: &'a Replica,
     pub(crate) monitor: &'a dyn DriftMonitor,
+    pub(crate) cache: &'a ModuleCache,
+}
+
+/// The inputs that all attempts at a plan share.
+#[derive(Clone)]
+pub(super) struct Job<'a> {
+    pub(super) received: &'a ReceivedSubmission,
+    pub(super) purpose: Purpose<'a>,
+    pub(super) base: Option<CurrentStack>,
+    /// See [`StoredStack::observed_ms`].
+    pub(super) observed_ms: Option<u64>,
+    /// See [`ConfigurationRequest::repeats`].
+    pub(super) repeats: Option<&'a [u8]>,
 }
 
 /// A plan, and the change that applies the plan.
@@ -55,12 +69,11 @@ pub(crate) struct PreparedConfiguration {
 }
 
 impl ConfigurationSources<'_> {
-    /// Plans a configuration. Blocks.
-    pub(crate) fn prepare(
+    pub(super) fn begin<'a>(
         &self,
-        received: &ReceivedSubmission,
-        purpose: Purpose<'_>,
-    ) -> Result<PreparedConfiguration, SubmitError> {
+        received: &'a ReceivedSubmission,
+        purpose: Purpose<'a>,
+    ) -> Result<Job<'a>, SubmitError> {
         let (replica, header) = (self.replica, &received.header);
         if replica.feature_level() < Feature::Configurations.since() {
             let message = "Terraform configurations require a higher cluster feature level: run \
@@ -68,35 +81,65 @@ impl ConfigurationSources<'_> {
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let base = resolve_base(header, replica.stack(&header.namespace, &header.name))?;
-        let stack = base
-            .as_ref()
-            .map(|it| self.read_stack(it, &header.name))
-            .transpose()?;
-        let pinned = stack.as_ref();
-        let pinned = pinned.and_then(|it| self.planner.pinned_host(&it.head));
+        Ok(Job {
+            received,
+            purpose,
+            observed_ms: base.as_ref().and_then(|it| self.observed_ms(it)),
+            base,
+            repeats: None,
+        })
+    }
+
+    pub(super) fn attempt(
+        &self,
+        job: &Job<'_>,
+        stack: Option<&StoredStack>,
+        incremental: Option<Incremental<'_>>,
+    ) -> Result<Attempt<PreparedConfiguration>, SubmitError> {
+        let (replica, received, header) = (self.replica, job.received, &job.received.header);
+        let pinned = stack.and_then(|it| self.planner.pinned_host(&it.head));
         if planning_host(replica, pinned.as_deref(), self.monitor.host()).is_some() {
             // The stack or the members have changed since the leader selected this host.
             return Err(SubmitError::stack_changed());
         }
-        let options = stack_options(header, base.as_ref())?;
+        let options = stack_options(header, job.base.as_ref())?;
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
-        let mut plan = self.planner.plan(&ConfigurationRequest {
+        let attempt = self.planner.plan(&ConfigurationRequest {
             header,
             files: &received.files,
             terraform_state: received.exported.terraform_state.as_deref(),
-            purpose,
+            purpose: job.purpose,
             cluster_id: &replica.addressee().cluster_id,
             host: self.monitor.host(),
-            stack: stack.as_ref(),
+            stack,
             output_reader: self.compiler.output_reader.as_deref(),
             limits: &self.compiler.limits,
             policy: &policy,
             sandbox: &sandbox,
+            incremental,
+            repeats: job.repeats,
         })?;
-        plan.summary.base_revision = stack.as_ref().map_or(0, |stack| stack.revision);
+        Ok(match attempt {
+            Attempt::Complete(plan) => {
+                Attempt::Complete(sandbox.sync_scope(|| self.finish(job, stack, plan, options))?)
+            }
+            Attempt::Incomplete(retry) => Attempt::Incomplete(retry),
+        })
+    }
+
+    /// Derives the change that applies `plan`.
+    fn finish(
+        &self,
+        job: &Job<'_>,
+        stack: Option<&StoredStack>,
+        mut plan: ConfigurationPlan,
+        options: StackOptions,
+    ) -> Result<PreparedConfiguration, SubmitError> {
+        let (replica, header, base) = (self.replica, &job.received.header, job.base.clone());
+        plan.summary.base_revision = stack.map_or(0, |stack| stack.revision);
         if plan.record.is_empty() {
             // The plan can be displayed, but not applied.
-            return match purpose {
+            return match job.purpose {
                 Purpose::Preview => Ok(PreparedConfiguration {
                     plan,
                     base,
@@ -112,14 +155,14 @@ impl ConfigurationSources<'_> {
         plan.summary.has_changes |= base
             .as_ref()
             .is_some_and(|it| deletes_stack || it.options != options);
-        let stored = base.as_ref().zip(stack.as_ref());
+        let stored = base.as_ref().zip(stack);
         if let Some((current, _)) = stored {
             check_protection(current, &header.name, &plan, deletes_stack)?;
         }
-        let difference = sandbox.sync_scope(|| self.difference(&mut plan, stored, options))?;
+        let difference = self.difference(&mut plan, stored, options)?;
         let settings = header.configuration.as_ref();
         let is_targeted = settings.is_some_and(|it| !it.targets.is_empty());
-        if let Some(stack) = stack.as_ref().filter(|_| is_targeted) {
+        if let Some(stack) = stack.filter(|_| is_targeted) {
             check_unfinished_deletions_are_targeted(replica, stack, &plan, &difference)?;
         }
         stage::check(&difference)?;
@@ -131,13 +174,28 @@ impl ConfigurationSources<'_> {
         })
     }
 
-    fn read_stack(&self, current: &CurrentStack, name: &str) -> Result<StoredStack, SubmitError> {
+    /// Returns `None` for a new stack.
+    pub(super) fn read_stack(
+        &self,
+        job: &Job<'_>,
+        omitted: Option<&CachedModules>,
+    ) -> Result<Option<StoredStack>, SubmitError> {
+        let (name, Some(current)) = (&job.received.header.name, &job.base) else {
+            return Ok(None);
+        };
         if !is_configuration(self.replica, current)? {
             return Err(SubmitError::Argument(format!(
                 "stack {name} is declared by a template, so a Terraform configuration cannot \
                  change it: choose another name with --stack"
             )));
         }
+        Ok(Some(StoredStack {
+            observed_ms: job.observed_ms,
+            ..stored::read(self.replica, current, omitted)?
+        }))
+    }
+
+    fn observed_ms(&self, current: &CurrentStack) -> Option<u64> {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let max_age_ms = current
             .options
@@ -146,10 +204,7 @@ impl ConfigurationSources<'_> {
         let is_fresh = |at_ms: &u64| {
             max_age_ms > 0 && now.as_millis() <= u128::from(at_ms.saturating_add(max_age_ms))
         };
-        Ok(StoredStack {
-            observed_ms: self.monitor.observed_ms(current.id).filter(is_fresh),
-            ..stored::read(self.replica, current)?
-        })
+        self.monitor.observed_ms(current.id).filter(is_fresh)
     }
 
     fn difference(

@@ -83,7 +83,7 @@ impl StoredStacks {
         let head = current.head.map(|digest| stored_head(&self.0, digest));
         let files = head.transpose()?.unwrap_or_default().files.into_iter();
         let files = files.map(|file| (file.path, file.content[..].into()));
-        Ok((stored::read(&self.0, &current)?, files.collect()))
+        Ok((stored::read(&self.0, &current, None)?, files.collect()))
     }
 
     fn current(&self, id: u64) -> Option<CurrentStack> {

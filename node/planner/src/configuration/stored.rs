@@ -11,7 +11,7 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::{Replica, Rows};
 
-use super::{RecordedDrift, StoredInstance, StoredStack};
+use super::{RecordedDrift, StoredInstance, StoredStack, cache::CachedModules};
 use crate::submit::{
     CurrentStack, PAGE, StackReader as _, SubmitError, prepare::stored_parameters, read_fragment,
     stored_head, values::read_value,
@@ -25,7 +25,11 @@ struct ListedInstance {
 }
 
 /// Reads the stack one page at a time. Each page is a consistent snapshot.
-pub(super) fn read(replica: &Replica, current: &CurrentStack) -> Result<StoredStack, SubmitError> {
+pub(super) fn read(
+    replica: &Replica,
+    current: &CurrentStack,
+    omitted: Option<&CachedModules>,
+) -> Result<StoredStack, SubmitError> {
     let head = current.head.map(|digest| stored_head(replica, digest));
     let head = head.transpose()?.unwrap_or_default();
     let outputs = head.outputs.into_iter().map(|it| (it.name, it.body));
@@ -34,6 +38,7 @@ pub(super) fn read(replica: &Replica, current: &CurrentStack) -> Result<StoredSt
         revision: current.revision.0,
         is_deleting: current.deleting,
         is_converged: replica.is_converged(current.id),
+        is_partial: omitted.is_some(),
         head: head.template,
         parameters: stored_parameters(replica, current)?,
         outputs: outputs.collect(),
@@ -42,7 +47,7 @@ pub(super) fn read(replica: &Replica, current: &CurrentStack) -> Result<StoredSt
     let mut after = None;
     loop {
         let (last, instances) = replica.read_then(
-            |state| list_page(state, current, after.as_ref(), &mut stack.declared),
+            |state| list_page(state, current, omitted, after.as_ref(), &mut stack.declared),
             |page, rows| {
                 let (last, listed) = page?;
                 let instances = listed.into_iter().map(|it| complete(it, rows));
@@ -61,6 +66,7 @@ pub(super) fn read(replica: &Replica, current: &CurrentStack) -> Result<StoredSt
 fn list_page(
     state: &StateMachine,
     current: &CurrentStack,
+    omitted: Option<&CachedModules>,
     after: Option<&Text>,
     declared: &mut BTreeSet<String>,
 ) -> Result<(Option<Text>, Vec<ListedInstance>), SubmitError> {
@@ -69,15 +75,25 @@ fn list_page(
         return Err(SubmitError::stack_changed());
     }
     let (mut last, mut listed) = (None, Vec::new());
-    let page = state.resources_after(current.id, after).take(PAGE);
-    for resource in page.filter_map(|id| state.resource(id)) {
+    let next = |after: Option<&Text>| {
+        let mut rest = state.resources_after(current.id, after);
+        rest.find_map(|id| state.resource(id))
+    };
+    for _ in 0..PAGE {
+        let Some(resource) = next(last.as_ref().or(after)) else {
+            break;
+        };
+        last = omitted.and_then(|it| it.omitted_through(resource.name));
+        if last.is_some() {
+            continue;
+        }
         if resource.desired.is_some_and(|it| it.definition.is_some()) {
             declared.insert(resource.name.to_string());
         }
         listed.extend(list_instances(state, &resource));
-        last = Some(resource.name);
+        last = Some(resource.name.clone());
     }
-    Ok((last.cloned(), listed))
+    Ok((last, listed))
 }
 
 fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<ListedInstance> {

@@ -14,7 +14,8 @@ use super::{
 };
 use crate::{
     configuration::{
-        ConfigurationSources, InstanceAction, PlannedInstance, PreparedConfiguration, Purpose,
+        ConfigurationSources, IncrementalPlans, InstanceAction, ModuleCache, PlannedInstance,
+        PreparedConfiguration, Purpose,
     },
     submit::{ReceivedSubmission, SubmitError},
 };
@@ -33,6 +34,13 @@ pub(super) struct ConfigurationChange {
 }
 
 impl Submitter {
+    /// Sets whether the plans of configurations omit unchanged modules.
+    #[must_use]
+    pub fn with_incremental_plans(mut self, mode: IncrementalPlans) -> Self {
+        self.module_cache = Arc::new(ModuleCache::new(mode));
+        self
+    }
+
     /// Returns the summary, the changed instances and the documents of a configuration's plan.
     pub(super) async fn preview_configuration(
         &self,
@@ -156,13 +164,14 @@ impl Submitter {
         self.wait_for_pending_change(&header.namespace, &header.name)
             .await?;
         self.check_objects(&header.namespace, &header.name).await?;
-        let submission = Arc::clone(received);
+        let (submission, cache) = (Arc::clone(received), Arc::clone(&self.module_cache));
         self.run_submission_job(received, move |compiler, replica| {
             let sources = ConfigurationSources {
                 planner: &*planner,
                 compiler,
                 replica,
                 monitor: &*monitor,
+                cache: &cache,
             };
             let record = &submission.document.data;
             let purpose = match applies {

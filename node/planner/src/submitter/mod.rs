@@ -32,7 +32,7 @@ use tokio::time::timeout;
 pub use self::previews::{find_leftovers, preview};
 use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
-    configuration::ConfigurationPlanner,
+    configuration::{ConfigurationPlanner, ModuleCache},
     machine::MemoryMonitor,
     preview::DriftMonitor,
     submit::{
@@ -110,6 +110,7 @@ pub struct Submitter {
     lanes: Arc<Lanes>,
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
+    module_cache: Arc<ModuleCache>,
     /// If set, a configuration that destroys or forgets an object is rejected with this message.
     pub destruction_refusal: Option<String>,
 }
@@ -124,6 +125,7 @@ impl Submitter {
             lanes: Arc::new(Lanes::new()),
             monitor: None,
             configurations: None,
+            module_cache: Arc::default(),
             destruction_refusal: None,
         }
     }

@@ -90,6 +90,7 @@ impl ApplyBatch<'_> {
                 Some(value) => self.batch.put(family, key, value),
                 None => self.batch.delete(family, key),
             }
+            state.journal.record(index, &change.key);
             match &change.key {
                 RowKey::Instance(instance) => self.changes.instances.push(*instance),
                 RowKey::Engine(_) => self.changes.engines = true,

@@ -31,6 +31,7 @@ use tokio::sync::{broadcast, watch};
 
 use super::{
     apply::{ApplyBatch, DecodedEntry, decode},
+    journal::WriteJournal,
     rows,
 };
 use crate::{
@@ -102,6 +103,7 @@ pub(super) struct AppliedState {
     /// Local time at which a command was last applied or the state was loaded.
     pub(super) last_applied_at: Instant,
     pub(super) digests: DigestHistory,
+    pub(super) journal: WriteJournal,
 }
 
 type Group = std::vec::IntoIter<DecodedEntry>;
@@ -274,6 +276,7 @@ impl AppliedState {
             None => Ok(Self {
                 machine: machine
                     .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?,
+                journal: WriteJournal::starting_after(position.index()),
                 store,
                 position,
                 last_applied_at: Instant::now(),

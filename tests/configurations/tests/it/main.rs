@@ -6,6 +6,7 @@ mod converter;
 mod deferral;
 mod directories;
 mod expressions;
+mod incremental;
 mod lifecycle;
 mod messages;
 mod moving;

@@ -1,0 +1,181 @@
+//! Digests everything that determines the arguments and the definitions of an [`Interior`].
+//!
+//! An incremental plan trusts these digests, so any new input of a definition must be added here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_definition::CompiledResource;
+use anneal_definition::order::dependency_names;
+use anneal_hcl_config::ModuleNode;
+use anneal_hcl_config::address::{ConfigResource, ModuleInstance};
+use anneal_hcl_plan::{Input, Interior};
+
+use super::dependencies::{BARRIER, shared_module};
+use super::hashing::{Digest, Digests, Fields};
+use super::{Compiler, is_auxiliary};
+
+impl Compiler<'_> {
+    /// Leaves out the interiors that have unknown inputs, or whose edges depend on other interiors.
+    pub(super) fn interior_digests(
+        &self,
+        resources: &[CompiledResource],
+    ) -> BTreeMap<ModuleInstance, Digest> {
+        let mut found = BTreeMap::new();
+        if self.plan.interiors.is_empty() {
+            return found;
+        }
+        let mut hasher = InteriorHasher {
+            compiler: self,
+            digests: Digests::default(),
+            awaited: BTreeMap::new(),
+        };
+        let stack = hasher.stack(resources);
+        for (path, interior) in &self.plan.interiors {
+            let node = self.context.config.module(path);
+            let Some(module) = node.and_then(|node| hasher.module(stack, node, interior)) else {
+                continue;
+            };
+            for (address, inputs) in &interior.inputs {
+                let digest = hasher.instance(&module, address, inputs);
+                found.extend(digest.map(|digest| (address.clone(), digest)));
+            }
+        }
+        found
+    }
+}
+
+struct InteriorHasher<'c, 'a> {
+    compiler: &'c Compiler<'a>,
+    digests: Digests,
+    /// The digest of a block's instances below a module instance.
+    awaited: BTreeMap<(&'a ConfigResource, ModuleInstance), Digest>,
+}
+
+/// The properties that all instances of a module share.
+struct HashedModule<'a> {
+    node: &'a ModuleNode,
+    digest: Digest,
+    /// The blocks outside the interior on which the interior depends directly.
+    dependencies: BTreeSet<&'a ConfigResource>,
+}
+
+impl<'a> InteriorHasher<'_, 'a> {
+    fn stack(&mut self, resources: &[CompiledResource]) -> Digest {
+        let (context, options) = (self.compiler.context, self.compiler.options);
+        let mut fields = Fields::default();
+        fields.add(context.workspace).add(context.cwd);
+        fields.add(&*context.config.root().directory);
+        fields.add(&options.directory).list(&options.host);
+        for (provider, config) in &self.compiler.plan.provider_configs {
+            let config = self.digests.value(config);
+            fields.add(provider.to_string()).add(config);
+        }
+        for node in context.config.modules() {
+            for moved in &node.module.moved {
+                fields.add(node.path.manifest_key());
+                fields.list([&moved.from, &moved.to]);
+            }
+        }
+        // A definition may wait for the conditions of any module.
+        let is_condition = |name: &str| is_auxiliary(name) && !name.ends_with(BARRIER);
+        for condition in resources.iter().filter(|it| is_condition(&it.name)) {
+            let needed = condition.definition.iter().flat_map(dependency_names);
+            fields.add(&condition.name).list(needed);
+        }
+        fields.finish()
+    }
+
+    fn module(
+        &self,
+        stack: Digest,
+        node: &'a ModuleNode,
+        interior: &Interior,
+    ) -> Option<HashedModule<'a>> {
+        let (config, plan) = (self.compiler.context.config, self.compiler.plan);
+        let mut fields = Fields::default();
+        fields.add(stack).add(&*node.directory);
+        for source in &node.module.sources {
+            fields.add(source.name()).add(source.text());
+        }
+        let mut path = &node.path;
+        while let Some((parent, call)) = config.caller(path) {
+            fields.list(&call.depends_on);
+            path = &parent.path;
+        }
+        let mut dependencies = BTreeSet::new();
+        for (resource, provider) in &interior.blocks {
+            let (module, resource) = (node.path.clone(), resource.clone());
+            let block = ConfigResource { module, resource };
+            if self.compiler.dependencies.coupled.contains(&block) {
+                return None;
+            }
+            let direct = plan.dependencies.get(&block)?;
+            fields.add(block.to_string()).add(provider.to_string());
+            fields.add([u8::from(plan.create_before_destroy.contains(&block))]);
+            fields.list(direct.iter());
+            dependencies.extend(direct.iter());
+        }
+        dependencies
+            .retain(|it| it.module != node.path || !interior.blocks.contains_key(&it.resource));
+        Some(HashedModule {
+            node,
+            digest: fields.finish(),
+            dependencies,
+        })
+    }
+
+    fn instance(
+        &mut self,
+        module: &HashedModule<'a>,
+        address: &ModuleInstance,
+        inputs: &[Input],
+    ) -> Option<Digest> {
+        let Compiler { symbolic, plan, .. } = self.compiler;
+        let mut fields = Fields::default();
+        fields.add(module.digest);
+        for call in module.node.module.module_calls.keys() {
+            fields.list(plan.module_keys.get(&(address.clone(), call.clone()))?);
+        }
+        for input in inputs {
+            if !input.value.is_wholly_known() {
+                return None;
+            }
+            // Equal values yield different definitions if they come from different resources.
+            let term = symbolic.run(|| symbolic.input(input)).ok()?;
+            fields.add(format!("{:?}", input.name));
+            fields.add(self.digests.value(&input.value));
+            fields.add(self.digests.term(&term)?);
+        }
+        self.add_awaited(&mut fields, module, address);
+        Some(fields.finish())
+    }
+
+    /// Adds the instances that `Dependencies::unreferenced` may return.
+    fn add_awaited(
+        &mut self,
+        fields: &mut Fields,
+        module: &HashedModule<'a>,
+        address: &ModuleInstance,
+    ) {
+        let mut open = Vec::from_iter(module.dependencies.iter().copied());
+        let mut visited = BTreeSet::new();
+        while let Some(needed) = open.pop() {
+            if !visited.insert(needed) {
+                continue;
+            }
+            let shared = shared_module(address, needed);
+            let instances = self.compiler.dependencies.below(needed, &shared);
+            if instances.is_empty()
+                && let Some(direct) = self.compiler.plan.dependencies.get(needed)
+            {
+                fields.list(direct.iter());
+                open.extend(direct.iter());
+            }
+            fields.add(self.awaited.entry((needed, shared)).or_insert_with(|| {
+                let mut names = Fields::default();
+                names.list(instances);
+                names.finish()
+            }));
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! Checks that the module interiors which a plan omits are still unchanged, and finds the interiors
+//! that the next plan can omit.
+//!
+//! An interior qualifies once a plan has evaluated the interior and needed no provider for any of
+//! its instances. That result holds for as long as the interior's digest and its stored rows stay
+//! the same. The planner watches the rows, and this module compares the digests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::order::dependency_names;
+use anneal_definition::provider::PREFIX;
+use anneal_definition::{Compiled, CompiledResource};
+use anneal_hcl_compile::late::LATE_KEY;
+use anneal_hcl_compile::{InstanceRecord, output_references};
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModuleInstance};
+use anneal_hcl_host::providers::StoredPrograms;
+use anneal_hcl_plan::{Omitted, Plan, ProviderInstance};
+use anneal_planner::configuration::{Retry, StoredStack, UnchangedModule, split_name};
+
+use super::changes::Changes;
+use super::{Programs, Run, Session};
+use crate::data_sources::Results;
+use crate::record::{Record, add};
+use crate::stored::managed_address;
+
+/// The conditions under which an interior was unchanged, and its contributions to the rest of a plan.
+struct Summary {
+    address: ModuleInstance,
+    digest: [u8; 32],
+    environment: blake3::Hash,
+    contents: Arc<Contents>,
+}
+
+/// The part of a summary that similar module instances share.
+struct Contents {
+    /// The digest of the blocks and of their edges.
+    shape: [u8; 32],
+    /// The blocks that have instances.
+    blocks: BTreeSet<ConfigResource>,
+    providers: BTreeSet<ProviderInstance>,
+    programs: Programs,
+}
+
+/// The results of the earlier attempts at a plan.
+#[derive(Default)]
+pub(super) struct Progress {
+    pub(super) data_sources: Results,
+    /// The shapes of the unchanged interiors that are included only for their edges.
+    represented: BTreeSet<[u8; 32]>,
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn progress(&self) -> Option<&'a Progress> {
+        self.request.incremental?.progress?.downcast_ref()
+    }
+
+    fn omitted_modules(&self) -> impl Iterator<Item = (&'a UnchangedModule, &'a Summary)> {
+        let modules = self
+            .request
+            .incremental
+            .into_iter()
+            .flat_map(|it| it.omitted);
+        modules.map(|module| {
+            let summary = module.summary.downcast_ref();
+            (*module, summary.expect("this planner wrote the summary"))
+        })
+    }
+
+    fn omitted_contents(&self) -> impl Iterator<Item = &'a Contents> {
+        let all = self.omitted_modules().map(|(_, it)| &*it.contents);
+        BTreeMap::from_iter(all.map(|it| (it.shape, it))).into_values()
+    }
+
+    pub(super) fn omitted_instances(&self) -> usize {
+        self.omitted_modules().map(|(it, _)| it.instances).sum()
+    }
+
+    pub(super) fn omitted(&self) -> Option<Omitted> {
+        let modules = self.omitted_modules().map(|(_, it)| it.address.clone());
+        let blocks = self.omitted_contents().flat_map(|it| &it.blocks);
+        self.request.incremental.map(|_| Omitted {
+            modules: modules.collect(),
+            blocks: blocks.cloned().collect(),
+            instances: self.omitted_instances(),
+        })
+    }
+
+    pub(super) fn omitted_providers(&self) -> BTreeSet<ProviderInstance> {
+        let providers = self.omitted_contents().flat_map(|it| &it.providers);
+        providers.cloned().collect()
+    }
+
+    pub(super) fn add_omitted_programs(&self, programs: &mut StoredPrograms) {
+        for (provider, program) in self.omitted_contents().flat_map(|it| &it.programs) {
+            (programs.entry(provider.clone())).or_insert_with(|| Some(program.clone()));
+        }
+    }
+
+    /// Returns the interiors that the plan has evaluated and found unchanged. Fails with a request
+    /// for another attempt if the plan may differ from a full plan. That attempt replays `reads`.
+    pub(super) fn check_interiors(
+        &self,
+        session: &Session<'_>,
+        (plan, changes): (&Plan, Option<&Changes>),
+        record: &Record,
+        reads: &Results,
+    ) -> Result<Vec<UnchangedModule>, Retry> {
+        if self.request.incremental.is_none() {
+            return Ok(Vec::new());
+        }
+        let changes = changes.filter(|it| record.trusts_observations && is_regular(plan, it));
+        let current = changes.and_then(|changes| {
+            let compiled = changes.compiled.as_ref()?;
+            Some((changes, compiled, self.environment(session, compiled)))
+        });
+        let read_by_outputs = read_by_outputs(session.stored.stack);
+        let is_unchanged = |(module, summary): &(&UnchangedModule, &Summary)| {
+            let mut read = read_by_outputs.get(&module.prefix).into_iter().flatten();
+            current.is_some_and(|(changes, _, environment)| {
+                summary.environment == environment
+                    && changes.interiors.get(&summary.address) == Some(&summary.digest)
+            }) && !read.any(|block| module.blocks.contains(block))
+        };
+        let (unchanged, mut needed): (Vec<_>, Vec<_>) =
+            self.omitted_modules().partition(is_unchanged);
+
+        // Deletions are ordered by block, so one interior can stand in for all of its shape.
+        let earlier = self.progress().map(|it| it.represented.clone());
+        let mut represented = earlier.unwrap_or_default();
+        let ordered = changes.filter(|_| !unchanged.is_empty());
+        let ordered = ordered.map(|it| ordered_blocks(session.stored.stack, it));
+        let ordered = ordered.unwrap_or_default();
+        needed.extend(unchanged.into_iter().filter(|(_, it)| {
+            !it.contents.blocks.is_disjoint(&ordered) && represented.insert(it.contents.shape)
+        }));
+        if !needed.is_empty() {
+            return Err(Retry {
+                needed: needed.iter().map(|(it, _)| it.prefix.clone()).collect(),
+                progress: Box::new(Progress {
+                    data_sources: reads.clone(),
+                    represented,
+                }),
+            });
+        }
+        Ok(current.map_or_else(Vec::new, |it| summarize(plan, it, &session.programs)))
+    }
+
+    /// Digests the inputs that the compiler does not know about.
+    fn environment(&self, session: &Session<'_>, compiled: &Compiled) -> blake3::Hash {
+        let mut hasher = blake3::Hasher::new();
+        for parameters in [&session.stored.stack.parameters, &compiled.parameters] {
+            for (name, it) in parameters.iter().filter(|it| it.0.starts_with(PREFIX)) {
+                add(&mut hasher, name.as_bytes());
+                add(&mut hasher, it.value.to_string().as_bytes());
+                add(&mut hasher, &[u8::from(it.given)]);
+            }
+            add(&mut hasher, &[]);
+        }
+        // An argument that names an uploaded file pins the stack to its host.
+        add(&mut hasher, self.directory.apply_root.as_bytes());
+        for path in self.request.files.keys() {
+            add(&mut hasher, path.as_bytes());
+        }
+        hasher.finalize()
+    }
+}
+
+/// Moves, imports, deferred blocks and late inputs may involve any instance of the stack.
+fn is_regular(plan: &Plan, changes: &Changes) -> bool {
+    let mut all = plan.resources.iter().chain(&plan.drift);
+    all.all(|it| it.previous_address.is_none() && it.import_id.is_none())
+        && plan.deferred.is_empty()
+        && changes.retained.is_empty()
+        && changes.deferred_outputs.is_empty()
+        && (changes.compiled.iter()).all(|it| !it.parameters.contains_key(LATE_KEY))
+}
+
+/// Returns the blocks from which the previous values of the outputs are read, by module prefix.
+fn read_by_outputs(stack: &StoredStack) -> BTreeMap<String, BTreeSet<String>> {
+    let mut blocks = BTreeMap::<_, BTreeSet<_>>::new();
+    let bodies = stack.outputs.iter();
+    for reference in bodies.filter_map(|it| output_references(&it.1)).flatten() {
+        let (prefix, block) = split_name(&reference.resource);
+        (blocks.entry(prefix.to_owned()).or_default()).insert(block.to_owned());
+    }
+    blocks
+}
+
+/// Returns the blocks whose edges can affect the order of the plan's deletions.
+fn ordered_blocks(stack: &StoredStack, changes: &Changes) -> BTreeSet<ConfigResource> {
+    let names = changes.blocks.by_name.keys();
+    let addresses = names.filter_map(|name| managed_address(name));
+    let mut blocks: BTreeSet<_> = addresses.map(|it| it.config_resource()).collect();
+    if !blocks.is_empty() {
+        let fragments = BTreeSet::from_iter(stack.instances.iter().map(|it| &*it.fragment));
+        let records = fragments.into_iter().filter_map(InstanceRecord::parse);
+        blocks.extend(records.flat_map(|it| it.dependency_blocks()));
+    }
+    blocks
+}
+
+fn summarize(
+    plan: &Plan,
+    (changes, compiled, environment): (&Changes, &Compiled, blake3::Hash),
+    programs: &Programs,
+) -> Vec<UnchangedModule> {
+    let mut by_prefix = BTreeMap::<_, Vec<_>>::new();
+    for resource in &compiled.resources {
+        let (prefix, _) = split_name(&resource.name);
+        by_prefix.entry(prefix).or_default().push(resource);
+    }
+    let (mut names, mut shapes) = (BTreeMap::new(), BTreeMap::new());
+    let modules = by_prefix.into_iter().filter_map(|(prefix, mut resources)| {
+        let address = (resources.iter().find_map(|it| managed_address(&it.name)))?.module;
+        let (path, interior) = plan.interiors.get_key_value(&address.path())?;
+        let digest = changes.interiors.get(&address);
+        let digest = *digest.filter(|_| !interior.unsettled.contains(&address))?;
+        let blocks: &Arc<BTreeSet<String>> = names
+            .entry(path)
+            .or_insert_with(|| Arc::new(interior.blocks.keys().map(ToString::to_string).collect()));
+        resources.retain(|it| blocks.contains(split_name(&it.name).1));
+        let contents = contents(&resources, programs)?;
+        let contents = shapes.entry(contents.shape).or_insert(Arc::new(contents));
+        Some(UnchangedModule {
+            prefix: prefix.to_owned(),
+            blocks: Arc::clone(blocks),
+            instances: resources.len(),
+            summary: Box::new(Summary {
+                address,
+                digest,
+                environment,
+                contents: Arc::clone(contents),
+            }),
+        })
+    });
+    modules.filter(|it| it.instances > 0).collect()
+}
+
+fn contents(resources: &[&CompiledResource], programs: &Programs) -> Option<Contents> {
+    let mut by_block = BTreeMap::new();
+    for resource in resources {
+        let entry = by_block.entry(split_name(&resource.name).1);
+        let (_, needed) = entry.or_insert((resource, BTreeSet::new()));
+        needed.extend(resource.definition.iter().flat_map(dependency_names));
+    }
+    let (mut blocks, mut providers) = (BTreeSet::new(), BTreeSet::new());
+    let mut shape = blake3::Hasher::new();
+    for (first, needed) in by_block.into_values() {
+        let block = InstanceAddress::from_resource_name(&first.name)?.config_resource();
+        let needed = needed.into_iter().map(|name| match managed_address(name) {
+            Some(address) => address.config_resource().to_string(),
+            None => name.to_owned(),
+        });
+        let (needed, record) = (BTreeSet::from_iter(needed), &first.fragment.text);
+        add(
+            &mut shape,
+            format!("{block} {record} {needed:?}").as_bytes(),
+        );
+        providers.insert(InstanceRecord::parse(record)?.provider_instance()?);
+        blocks.insert(block);
+    }
+    let mut programs = programs.clone();
+    programs.retain(|source, _| providers.iter().any(|it| it.config.provider == *source));
+    Some(Contents {
+        shape: shape.finalize().into(),
+        blocks,
+        providers,
+        programs,
+    })
+}

@@ -1,0 +1,207 @@
+//! Remembers the module instances that recent plans found unchanged.
+//!
+//! An entry is dropped when any row of its module instance is written, whether by an apply, a drift
+//! check or an operator. The [`ConfigurationPlanner`](super::ConfigurationPlanner) checks that the
+//! configuration still yields the same resources.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use anneal_statemachine::{
+    command::Difference,
+    id::{StackId, Text},
+};
+use anneal_store::replica::{Replica, RowOwner};
+
+use super::{ConfigurationPlan, IncrementalPlans, StoredStack, UnchangedModule, split_name};
+use crate::submit::PAGE;
+
+/// Maximum estimated size of the cache in bytes. The least recently planned stacks are evicted.
+const MAX_BYTES: usize = 128 << 20;
+/// Estimated size of an entry, and of each of its blocks, in bytes.
+const ENTRY_BYTES: usize = 512;
+const BLOCK_BYTES: usize = 128;
+
+/// The start of the names in child modules, after the prefix of their parent.
+const CHILD: &str = "module.";
+
+/// The unchanged module instances of each stack.
+#[derive(Default)]
+pub(crate) struct ModuleCache {
+    /// The stacks with their estimated sizes, most recently planned first.
+    stacks: Mutex<VecDeque<(CachedModules, usize)>>,
+    pub(super) mode: IncrementalPlans,
+}
+
+/// The unchanged module instances of a stack, by prefix.
+#[derive(Clone)]
+pub(super) struct CachedModules {
+    stack: StackId,
+    feature_level: u32,
+    /// The log index up to which writes are accounted for.
+    index: u64,
+    entries: BTreeMap<Text, Arc<Entry>>,
+}
+
+struct Entry {
+    module: UnchangedModule,
+    /// The sorted ids of the instances. A deleted instance has no name.
+    ids: Vec<u64>,
+    /// Whether the entry covers every resource of the module instance, except in child modules.
+    is_whole: bool,
+}
+
+impl ModuleCache {
+    pub(crate) fn new(mode: IncrementalPlans) -> Self {
+        let stacks = Mutex::default();
+        Self { stacks, mode }
+    }
+
+    /// Returns the entries whose rows are unchanged. Must be called before the stack is read.
+    pub(super) fn get(&self, replica: &Replica, stack: StackId) -> CachedModules {
+        let mut current = replica.read_at(|state, index| CachedModules {
+            stack,
+            feature_level: state.feature_level(),
+            index,
+            entries: BTreeMap::new(),
+        });
+        let earlier = self.stacks().iter().find(|it| it.0.stack == stack).cloned();
+        if let Some((earlier, _)) = earlier
+            && earlier.feature_level == current.feature_level
+            && let Some(written) = replica.written_after(earlier.index)
+        {
+            current.entries = earlier.entries;
+            current.drop_written(replica, &written);
+        }
+        current
+    }
+
+    pub(super) fn put(&self, modules: CachedModules) {
+        let bytes = modules.entries.values().map(|it| it.bytes()).sum();
+        let mut stacks = self.stacks();
+        stacks.retain(|(it, _)| it.stack != modules.stack);
+        if (1..=MAX_BYTES).contains(&bytes) {
+            stacks.push_front((modules, bytes));
+        }
+        let mut total = 0;
+        stacks.retain(|(_, bytes)| {
+            total += bytes;
+            total <= MAX_BYTES
+        });
+    }
+
+    fn stacks(&self) -> MutexGuard<'_, VecDeque<(CachedModules, usize)>> {
+        self.stacks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl CachedModules {
+    pub(super) fn modules(&self) -> impl Iterator<Item = &UnchangedModule> {
+        self.entries.values().map(|entry| &entry.module)
+    }
+
+    pub(super) fn instances(&self) -> usize {
+        self.modules().map(|module| module.instances).sum()
+    }
+
+    pub(super) fn remove(&mut self, prefix: &str) {
+        self.entries.remove(prefix);
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.entries.clear();
+    }
+
+    /// If the resource `name` is omitted, returns a name up to which all resources are omitted.
+    pub(super) fn omitted_through(&self, name: &Text) -> Option<Text> {
+        let (prefix, block) = split_name(name);
+        let entry = self.entries.get(prefix)?;
+        let end = match &name[prefix.len()..] {
+            _ if !entry.module.blocks.contains(block) => return None,
+            own if own.starts_with(CHILD) => return Some(name.clone()),
+            own if entry.is_whole && own < CHILD => format!("{prefix}{CHILD}"),
+            _ if entry.is_whole => format!("{prefix}{}", char::MAX),
+            own if own == block => return Some(name.clone()),
+            _ => format!("{prefix}{block}[{}", char::MAX),
+        };
+        Some(end.into())
+    }
+
+    /// Adds the plan's unchanged modules, except those whose stored definitions differ.
+    pub(super) fn extend(
+        &mut self,
+        stack: &StoredStack,
+        plan: &mut ConfigurationPlan,
+        difference: &Difference,
+    ) {
+        let redefined = difference.set.iter().map(|it| &it.name);
+        let changed = redefined.chain(&difference.remove).map(|name| &**name);
+        let changed = changed.chain(plan.instances.iter().map(|it| &*it.name));
+        let changed: HashSet<_> = changed.map(split_name).collect();
+        let mut by_prefix = HashMap::<_, Vec<_>>::new();
+        for instance in &stack.instances {
+            let (prefix, block) = split_name(&instance.name);
+            by_prefix.entry(prefix).or_default().push((block, instance));
+        }
+        let mut declared = HashMap::<_, usize>::new();
+        for name in &stack.declared {
+            *declared.entry(split_name(name).0).or_default() += 1;
+        }
+        for module in plan.unchanged_modules.drain(..) {
+            let prefix = module.prefix.as_str();
+            let all = by_prefix.get(prefix).map_or(&[][..], Vec::as_slice);
+            let own = all.iter().filter(|it| module.blocks.contains(it.0));
+            let mut ids = Vec::from_iter(own.map(|(_, instance)| instance.id));
+            let is_changed = |block: &String| changed.contains(&(prefix, block));
+            if ids.len() != module.instances || module.blocks.iter().any(is_changed) {
+                continue;
+            }
+            ids.sort_unstable();
+            let is_whole = all.len() == ids.len() && declared.get(prefix) == Some(&ids.len());
+            let key = prefix.into();
+            let entry = Entry {
+                module,
+                ids,
+                is_whole,
+            };
+            self.entries.insert(key, Arc::new(entry));
+        }
+    }
+
+    fn drop_written(&mut self, replica: &Replica, written: &[RowOwner]) {
+        let mut instances = BTreeSet::new();
+        for page in written.chunks(PAGE) {
+            replica.read(|state| {
+                for owner in page {
+                    let resource = match *owner {
+                        RowOwner::Resource(id) => Some(id),
+                        RowOwner::Instance(id) => {
+                            instances.insert(id.0);
+                            state.instance(id).map(|it| it.row.resource)
+                        }
+                    };
+                    let resource = resource.and_then(|id| state.resource(id));
+                    if let Some(resource) = resource.filter(|it| it.stack == self.stack) {
+                        self.remove(split_name(resource.name).0);
+                    }
+                }
+            });
+        }
+        self.entries.retain(|_, entry| !entry.has_any(&instances));
+    }
+}
+
+impl Entry {
+    fn has_any(&self, instances: &BTreeSet<u64>) -> bool {
+        let bounds = self.ids.first().zip(self.ids.last());
+        bounds.is_some_and(|(first, last)| instances.range(first..=last).next().is_some())
+            && self.ids.iter().any(|id| instances.contains(id))
+    }
+
+    fn bytes(&self) -> usize {
+        let UnchangedModule { prefix, blocks, .. } = &self.module;
+        ENTRY_BYTES + 3 * prefix.len() + blocks.len() * BLOCK_BYTES + size_of_val(&*self.ids)
+    }
+}

@@ -1,0 +1,177 @@
+//! Plans a configuration without the module instances that are known to be unchanged.
+//!
+//! The first attempt omits every cached module instance. The planner names the instances that it
+//! needs after all, and the next attempt includes them. Any error leads to a full plan.
+
+use std::collections::{BTreeSet, HashSet};
+
+use anneal_proto::v1;
+use anneal_statemachine::{
+    command::{Consent, Difference, PlannedStep},
+    id::InstanceId,
+};
+
+use super::{
+    Attempt, Incremental, IncrementalPlans, Purpose, Retry, StoredStack,
+    cache::CachedModules,
+    prepare::{ConfigurationSources, Job, PreparedConfiguration},
+};
+use crate::submit::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, SubmitError};
+
+/// Maximum number of incremental attempts: to find the changed modules, to find the modules that
+/// order their deletions, to plan, and one spare.
+const MAX_ATTEMPTS: usize = 4;
+
+/// Minimum number of instances that a plan omits, because each attempt configures the providers.
+const MIN_OMITTED_INSTANCES: usize = 500;
+
+impl ConfigurationSources<'_> {
+    /// Plans a configuration. Blocks.
+    pub(crate) fn prepare(
+        &self,
+        received: &ReceivedSubmission,
+        purpose: Purpose<'_>,
+    ) -> Result<PreparedConfiguration, SubmitError> {
+        let job = self.begin(received, purpose)?;
+        let Some((current, minimum)) = self.eligibility(&job) else {
+            return self.plan_fully(&job, None).map(|(prepared, _)| prepared);
+        };
+        let mut cached = self.cache.get(self.replica, current.id);
+        let (mut prepared, stack) = match self.plan_incrementally(&job, &mut cached, minimum) {
+            Some(planned) if self.cache.mode == IncrementalPlans::Verify => {
+                self.verify(&job, &planned.0)?;
+                planned
+            }
+            Some(planned) => planned,
+            None => {
+                cached.clear();
+                self.plan_fully(&job, Some(Incremental::default()))?
+            }
+        };
+        let (read, omitted) = (stack.instances.len(), cached.instances());
+        tracing::debug!(stack = %received.header.name, read, omitted, "planned a configuration");
+        cached.extend(&stack, &mut prepared.plan, &prepared.difference);
+        self.cache.put(cached);
+        Ok(prepared)
+    }
+
+    /// If the plan can be incremental, returns the stack and the minimum number of instances to omit.
+    fn eligibility<'j>(&self, job: &'j Job<'_>) -> Option<(&'j CurrentStack, usize)> {
+        let (header, current) = (&job.received.header, job.base.as_ref()?);
+        let settings = header.configuration.as_ref()?;
+        let size = (self.replica).read(|it| Some(it.stack(current.id)?.counts.total() as usize))?;
+        let minimum = match self.cache.mode {
+            IncrementalPlans::On => MIN_OMITTED_INSTANCES.max(size / 2),
+            IncrementalPlans::Verify => 1,
+            IncrementalPlans::Off => return None,
+        };
+        let is_eligible = !(header.refresh || settings.destroy || settings.terraform_json)
+            && header.replace.is_empty()
+            && settings.targets.is_empty()
+            && job.received.exported.terraform_state.is_none()
+            && job.observed_ms.is_some()
+            && size >= minimum
+            && self.replica.is_converged(current.id);
+        is_eligible.then_some((current, minimum))
+    }
+
+    /// Returns `None` if a full plan is needed. Removes the included modules from `cached`.
+    fn plan_incrementally(
+        &self,
+        job: &Job<'_>,
+        cached: &mut CachedModules,
+        minimum: usize,
+    ) -> Option<(PreparedConfiguration, StoredStack)> {
+        let mut previous: Option<Retry> = None;
+        for _ in 0..MAX_ATTEMPTS {
+            if cached.instances() < minimum {
+                break;
+            }
+            let stack = self.read_stack(job, Some(cached)).ok()??;
+            let incremental = Incremental {
+                omitted: &Vec::from_iter(cached.modules()),
+                progress: previous.as_ref().map(|it| &*it.progress),
+            };
+            match self.attempt(job, Some(&stack), Some(incremental)).ok()? {
+                Attempt::Complete(prepared) => {
+                    let is_ordered = !prepared.plan.blocks.by_name.is_empty();
+                    let is_exact = stack.is_converged && (!is_ordered || self.is_closed(&stack));
+                    return is_exact.then_some((prepared, stack));
+                }
+                Attempt::Incomplete(retry) => {
+                    retry.needed.iter().for_each(|prefix| cached.remove(prefix));
+                    previous = Some(retry);
+                }
+            }
+        }
+        None
+    }
+
+    fn plan_fully(
+        &self,
+        job: &Job<'_>,
+        incremental: Option<Incremental<'_>>,
+    ) -> Result<(PreparedConfiguration, StoredStack), SubmitError> {
+        let stack = self.read_stack(job, None)?;
+        let prepared = self.attempt(job, stack.as_ref(), incremental)?;
+        Ok((prepared.complete()?, stack.unwrap_or_default()))
+    }
+
+    /// Returns whether no instance that was read depends on an omitted instance.
+    fn is_closed(&self, stack: &StoredStack) -> bool {
+        let read: HashSet<u64> = stack.instances.iter().map(|it| it.id).collect();
+        stack.instances.chunks(PAGE).all(|page| {
+            self.replica.read(|state| {
+                let rows = page
+                    .iter()
+                    .filter_map(|it| state.instance(InstanceId(it.id)));
+                let mut required = rows.flat_map(|it| it.row.requires.iter());
+                required.all(|id| read.contains(&id.0))
+            })
+        })
+    }
+
+    /// Fails if a full plan differs from the incremental plan `fast`.
+    fn verify(&self, job: &Job<'_>, fast: &PreparedConfiguration) -> Result<(), SubmitError> {
+        let job = Job {
+            repeats: Some(&fast.plan.record),
+            ..job.clone()
+        };
+        let (full, _) = self.plan_fully(&job, None)?;
+        let summary = |it: &PreparedConfiguration| v1::PreviewSummary {
+            plan_id: String::new(),
+            ..it.plan.summary.clone()
+        };
+        let part = if fast.plan.document != full.plan.document {
+            "text"
+        } else if summary(fast) != summary(&full) {
+            "summary"
+        } else if fast.plan.record != full.plan.record {
+            "record"
+        } else if normalized(&fast.difference) != normalized(&full.difference) {
+            "definitions or actions"
+        } else {
+            return Ok(());
+        };
+        Err(SubmitError::Internal(format!(
+            "the incremental and the full plan differ in their {part}: unless an object changed \
+             meanwhile, report this bug and set ANNEAL_INCREMENTAL_PLANS=off on the members"
+        )))
+    }
+}
+
+/// Separates a difference from its steps, whose numbering is arbitrary. Each step is described by
+/// its actions and by the actions that the step waits for.
+fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSet<String>)>) {
+    let mut difference = difference.clone();
+    let steps = match &mut difference.consent {
+        Consent::Actions(actions) => std::mem::take(&mut actions.order),
+        _ => Vec::new(),
+    };
+    let label = |step: &PlannedStep| format!("{:?}", step.actions);
+    let described = steps.iter().map(|step| {
+        let awaited = step.after.iter().map(|at| label(&steps[*at as usize]));
+        (label(step), awaited.collect())
+    });
+    (difference, described.collect())
+}

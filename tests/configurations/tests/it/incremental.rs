@@ -1,0 +1,247 @@
+//! Plans that omit unchanged modules. In the mode `verify`, the member compares each such plan with
+//! a full plan, so a command fails if the two differ.
+
+use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{Launch, MemberProcess};
+
+/// The files of a configuration. Each `«a|b»` is a choice that an edit can switch.
+const FILES: [(&str, &str); 5] = [
+    ("main.tf", MAIN),
+    ("service/main.tf", SERVICE),
+    ("leaf/main.tf", LEAF),
+    ("service/note.txt", "«one|two»"),
+    ("terraform.tfvars", "secret = \"«red|blue»\""),
+];
+
+const MAIN: &str = r#"
+variable "secret" { sensitive = true }
+provider "rehearsal" { endpoint = "@ENDPOINT@" }
+provider "rehearsal" {
+  alias    = "other"
+  endpoint = "@ENDPOINT@"
+}
+data "rehearsal_thing" "outside" { name = "outside" }
+resource "terraform_data" "left" {
+  input = "same"
+  «|lifecycle {
+    postcondition {
+      condition     = self.id != ""
+      error_message = "no id"
+    }
+  }»
+}
+resource "terraform_data" "right" { input = "same" }
+resource "terraform_data" "base" {
+  input            = «1|2»
+  triggers_replace = «1|2»
+}
+resource "terraform_data" "gate" { count = «1|2» }
+module "service" {
+  source    = "./service"
+  for_each  = { a = «1|2», "b/c" = «2|0», d = 2, e = 2, «|f = 1» }
+  name      = each.key
+  size      = each.value
+  providers = { rehearsal = «rehearsal|rehearsal.other» }
+}
+module "reference" {
+  source = "./leaf"
+  value  = terraform_data.«left|right».output
+}
+module "checked" {
+  source = "./leaf"
+  value  = [terraform_data.left.id, terraform_data.base.output]
+}
+module "ordered" {
+  source     = "./leaf"
+  value      = «"x"|sensitive("x")»
+  depends_on = [terraform_data.gate«|, module.reference»]
+}
+module "secret" {
+  source = "./leaf"
+  value  = [var.secret, «tolist|toset»(["a"]), data.rehearsal_thing.outside.value]
+}
+module "chained" {
+  source = "./leaf"
+  count  = «2|1»
+  value  = «0|module.secret.id»
+}
+module "volatile" {
+  source = "./leaf"
+  value  = «0|uuid()»
+}
+output "ids" { value = «0|[for it in module.chained : it.id]» }
+"#;
+
+const SERVICE: &str = r#"
+variable "name" {}
+variable "size" {}
+locals { size = var.size }
+resource "rehearsal_thing" "thing" {
+  name  = "thing-${replace(var.name, "/", "-")}"
+  value = var.size
+}
+resource "terraform_data" "worker" {
+  count            = local.size
+  triggers_replace = var.size
+  input            = [rehearsal_thing.thing.id, «0|module.inner.id»]
+  lifecycle { create_before_destroy = «false|true» }
+}
+resource "terraform_data" "note" { input = file("${path.module}/note.txt") }
+module "inner" {
+  source = "../leaf"
+  value  = var.size
+}
+"#;
+
+const LEAF: &str = r#"«|
+»
+variable "value" {}
+resource "terraform_data" "first" { input = var.value }
+resource "terraform_data" "second" { input = terraform_data.first.id }
+output "id" { value = terraform_data.first.id }
+"#;
+
+fn served(mode: &str) -> Project {
+    let mut project = Project::new("");
+    let mut variables = project.variables();
+    let log = "info,anneal_planner::configuration=debug";
+    variables.push(("ANNEAL_INCREMENTAL_PLANS".into(), mode.into()));
+    variables.push(("ANNEAL_LOG".into(), log.into()));
+    let mut member = MemberProcess::start(Launch {
+        variables,
+        ..Launch::new(project.path("../member"))
+    });
+    member.wait_until_serving();
+    project.member = Some(member);
+    project
+}
+
+fn create(project: &Project) {
+    project.ok(&["apply", "--yes", "--observe-interval", "1000h"]);
+    project.assert_no_changes();
+}
+
+/// Returns a field of each plan in the member's log: `read` or `omitted` instances.
+fn counts(project: &Project, field: &str) -> Vec<usize> {
+    let log = project.member.as_ref().unwrap().log();
+    let plans = log
+        .lines()
+        .filter(|it| it.contains("planned a configuration"));
+    let words = plans.flat_map(str::split_whitespace);
+    let numbers = words.filter_map(|it| it.strip_prefix(field)?.strip_prefix('='));
+    numbers.map(|it| it.parse().unwrap()).collect()
+}
+
+/// Writes the files with the choices that the bits of `choices` select.
+fn write(project: &Project, mut choices: u64) {
+    for (name, source) in FILES {
+        let mut text = String::new();
+        for part in source.split(['«', '»']) {
+            text += part.split_once('|').map_or(part, |(first, second)| {
+                let chosen = if choices & 1 == 0 { first } else { second };
+                choices >>= 1;
+                chosen
+            });
+        }
+        project.write(name, &text);
+    }
+}
+
+fn choice_count() -> usize {
+    FILES.iter().map(|it| it.1.matches('«').count()).sum()
+}
+
+fn verified() -> Project {
+    let project = served("verify");
+    project.cloud.insert("outside", 0);
+    write(&project, 0);
+    create(&project);
+    project
+}
+
+#[test]
+fn incremental_and_full_plans_agree_on_every_single_edit() {
+    let project = verified();
+    for choice in 0..choice_count() {
+        println!("choice {choice}");
+        write(&project, 1 << choice);
+        project.ok(&["plan"]);
+        write(&project, 0);
+        project.assert_no_changes();
+    }
+    let omitted = counts(&project, "omitted");
+    let incremental = omitted.iter().filter(|it| **it > 0).count();
+    assert!(incremental > choice_count(), "{omitted:?}");
+}
+
+#[test]
+fn incremental_and_full_plans_agree_over_random_edits() {
+    const STEPS: u64 = 24;
+    let seed = std::env::var("ANNEAL_TEST_SEED").map_or(1, |it| it.parse().unwrap());
+    let mut state: u64 = seed;
+    let mut random = |bound: usize| {
+        state = (state.wrapping_mul(6_364_136_223_846_793_005)).wrapping_add(1);
+        (state >> 33) as usize % bound
+    };
+    let (project, mut choices) = (verified(), 0);
+    for step in 0..STEPS {
+        choices ^= 1 << random(choice_count());
+        println!("seed {seed}, step {step}, choices {choices:b}");
+        write(&project, choices);
+        match random(6) {
+            0 => project.cloud.set_value("outside", step),
+            1 => {
+                project.cloud.set_value("thing-d", 100 + step);
+                project.ok(&["stack", "check", ROOT]);
+            }
+            _ => {}
+        }
+        match random(6) {
+            0 | 1 => project.ok(&["plan"]),
+            // A full plan changes the stack without updating the cache.
+            2 => project.ok(&["apply", "--yes", "--refresh"]),
+            _ => project.apply(),
+        };
+    }
+    let omitted = counts(&project, "omitted");
+    let incremental = omitted.iter().filter(|it| **it > 0).count();
+    assert!(incremental as u64 > STEPS / 2, "{omitted:?}");
+}
+
+#[test]
+fn changes_outside_the_configuration_reach_omitted_modules() {
+    let project = verified();
+    let assert_plans = |expected: &str| {
+        let plan = project.ok(&["plan"]).out;
+        assert!(plan.contains(expected), "{plan}");
+        assert_ne!(counts(&project, "omitted").pop().unwrap(), 0);
+    };
+    project.cloud.set_value("thing-d", 9);
+    project.ok(&["stack", "check", ROOT]);
+    assert_plans("module.service[\"d\"].rehearsal_thing.thing will be updated");
+    project.cloud.set_value("outside", 9);
+    assert_plans("module.secret.terraform_data.first will be updated");
+
+    // The cache never sees the configuration without the module instance.
+    project.edit("e = 2,", "");
+    project.ok(&["apply", "--yes", "--refresh"]);
+    write(&project, 0);
+    assert_plans("module.service[\"e\"].module.inner.terraform_data.first will be created");
+}
+
+#[test]
+fn changing_an_input_reads_only_the_instances_of_its_module() {
+    let project = served("on");
+    let module = "variable \"value\" {}\n\
+                  resource \"terraform_data\" \"item\" {\n count = 10\n input = var.value\n}\n";
+    project.write("part/main.tf", module);
+    let root = "module \"part\" {\n source = \"./part\"\n count = 52\n \
+                value = count.index == 7 ? \"old\" : \"same\"\n}\n";
+    project.write("main.tf", root);
+    create(&project);
+    project.edit("old", "new");
+    let applied = project.apply().out;
+    assert!(applied.contains("10 to change"), "{applied}");
+    assert_eq!(counts(&project, "read"), [520, 10, 10]);
+    project.ok(&["plan", "--refresh", "--detailed-exitcode"]);
+}
