@@ -63,9 +63,62 @@ impl TokenBucket {
     }
 }
 
+/// A [`TokenBucket`] that pauses whenever it runs out, so that throttled work runs in batches and
+/// shares the cost of wake-ups and messages. Tokens accumulate during the pause.
+#[derive(Debug)]
+pub(crate) struct BatchingBucket {
+    bucket: TokenBucket,
+    pause_ms: u64,
+    resumes_at_ms: u64,
+}
+
+impl BatchingBucket {
+    /// Creates a full bucket. A pause that approaches a second would lower the rate.
+    pub(crate) fn new(per_second: u64, pause_ms: u64) -> Self {
+        Self {
+            bucket: TokenBucket::new(per_second, 0),
+            pause_ms,
+            resumes_at_ms: 0,
+        }
+    }
+
+    /// Returns the available tokens in thousandths, which make up at least a whole token, or else
+    /// the milliseconds to wait.
+    pub(crate) fn available_parts(&mut self, now_ms: u64) -> Result<usize, u64> {
+        if now_ms >= self.resumes_at_ms {
+            let parts = self.bucket.available_parts(now_ms);
+            if parts >= PARTS_PER_TOKEN {
+                return Ok(parts);
+            }
+            self.resumes_at_ms = now_ms.saturating_add(self.bucket.wait_ms().max(self.pause_ms));
+        }
+        Err(self.resumes_at_ms - now_ms)
+    }
+
+    /// Consumes `count` thousandths of a token.
+    pub(crate) fn spend_parts(&mut self, count: usize) {
+        self.bucket.spend_parts(count);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn batching_keeps_the_rate_with_fewer_wakeups() {
+        let mut budget = BatchingBucket::new(400, 125);
+        let mut starts = Vec::new();
+        for now_ms in 0..=10_000 {
+            while budget.available_parts(now_ms).is_ok() {
+                budget.spend_parts(PARTS_PER_TOKEN);
+                starts.push(now_ms);
+            }
+        }
+        assert_eq!(starts.len(), 400 + 4_000);
+        starts.dedup();
+        assert_eq!(starts.len(), 1 + 80);
+    }
 
     #[test]
     fn sustained_rate_stays_within_limit() {

@@ -3,6 +3,7 @@
 
 mod hosts;
 mod offline;
+mod reuse;
 mod router;
 
 use std::sync::Arc;

@@ -5,6 +5,7 @@
 //! releases depends only on [`message`] and on the file layout in [`place`].
 
 mod busy;
+mod call_files;
 mod calls;
 mod launch;
 pub(crate) mod message;

@@ -110,7 +110,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
 }
 
 /// Returns a template that declares `count` files in an existing directory.
-fn files_template(count: usize, directory: &Path) -> String {
+pub(super) fn files_template(count: usize, directory: &Path) -> String {
     let mut resources = serde_json::Map::new();
     for n in 0..count {
         let path = directory.join(format!("f{n}"));

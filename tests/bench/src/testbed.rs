@@ -88,6 +88,19 @@ impl Testbed {
         Self::launch(members, |size| Cluster::start_with(openstack, size, &[]))
     }
 
+    /// Starts a cluster with additional flags for `anneal serve`. Both the members and the CLI have
+    /// the environment `variables`.
+    pub(super) fn with_flags(
+        variables: Variables,
+        members: &ClusterFlags,
+        flags: &[&str],
+    ) -> Result<Self, String> {
+        let start = |size| Cluster::start_with(variables.clone(), size, flags);
+        let mut testbed = Self::launch(members, start)?;
+        testbed.anneal = testbed.anneal.with_variables(variables);
+        Ok(testbed)
+    }
+
     /// Starts a cluster with TLS and an encryption key.
     pub(super) fn secure(members: &ClusterFlags) -> Result<Self, String> {
         Self::launch(members, |size| {

@@ -23,6 +23,8 @@ struct Fixture {
     selector: Selector,
     /// Policy for resources declared from now on.
     policy: Policy,
+    /// Type for the second half of the resources in stacks declared from now on.
+    second_type: Option<&'static str>,
 }
 
 impl Fixture {
@@ -43,6 +45,7 @@ impl Fixture {
             selector: Selector::new(&registry),
             registry,
             policy: Policy::default(),
+            second_type: None,
         }
     }
 
@@ -100,6 +103,8 @@ impl Fixture {
         parallelism: Option<u32>,
     ) -> StackId {
         let resource = |place: usize| {
+            let second_type = self.second_type.filter(|_| place >= count / 2);
+            let type_name = second_type.unwrap_or(type_name);
             let body = bytes::Bytes::from(format!("{name} {place}"));
             let text = bytes::Bytes::from_static(b"{}");
             let before = (chain && place > 0).then(|| format!("r{}", place - 1).into());
@@ -279,6 +284,32 @@ fn calls_are_spread_within_engine_capacity() {
     };
     assert_eq!((on(1), on(2)), (4, 8));
     assert!(fixture.decide().is_empty(), "all engines are full");
+}
+
+#[test]
+fn types_of_large_stack_progress_together() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 2);
+    fixture.second_type = Some(LIMITED);
+    fixture.stack("mixed", 1_000, CALL, false, None);
+    let mut types = Vec::new();
+    while types.len() < 1_000 {
+        let picked = fixture.decide();
+        assert_eq!(fixture.propose(&picked), 2, "both slots are used");
+        assert!(
+            !fixture.selector.was_truncated(),
+            "the scan stops once the slots are full"
+        );
+        for picked in picked {
+            let engine = picked.item.engine;
+            fixture.selector.remove_load(engine, LoadKind::Call);
+            types.push(picked.type_name);
+        }
+    }
+    for period in types.chunks(200) {
+        let limited = period.iter().filter(|name| &***name == LIMITED).count();
+        assert!((70..=130).contains(&limited), "{limited} of 200");
+    }
 }
 
 #[test]

@@ -32,12 +32,16 @@ use super::{
     CheckMode, CheckRequest, DriftReport, DriftedResource, MaskedDifference, ReadFailure,
     RefreshSettings,
 };
-use crate::budget::{PARTS_PER_TOKEN, TokenBucket};
+use crate::budget::{BatchingBucket, PARTS_PER_TOKEN};
 use crate::lease::hub::{EngineHub, ReadResponse};
 
 /// Maximum number of outstanding reads across all engines. Batched reads count as a fraction of a
 /// read.
 const MAX_PENDING_READS: usize = 256;
+/// Pause after the read budget runs out. A wake-up and a request for each read would cost more than
+/// the reads. At the default rate, a batch has 50 reads, which fit into an engine's request queue
+/// even if each read belongs to a different stack.
+const THROTTLE_PAUSE_MS: u64 = 125;
 /// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
 /// How long to wait for an engine's response. Longer than the engine's own read timeout.
@@ -96,7 +100,7 @@ pub(super) struct DriftCoordinator {
     started_at: Instant,
     schedule: ScanSchedule<StackId, Text>,
     pub(super) freshness: Freshness,
-    budget: TokenBucket,
+    budget: BatchingBucket,
     /// Types whose providers batch concurrent reads.
     batched_types: BTreeSet<Text>,
     pending: BTreeMap<InstanceId, PendingRead>,
@@ -127,7 +131,7 @@ impl DriftCoordinator {
             started_at: Instant::now(),
             schedule: ScanSchedule::default(),
             freshness: Freshness::default(),
-            budget: TokenBucket::new(settings.reads_per_second, 0),
+            budget: BatchingBucket::new(settings.reads_per_second, THROTTLE_PAUSE_MS),
             batched_types: batched.map(|schema| schema.name.as_str().into()).collect(),
             pending: BTreeMap::new(),
             pending_parts: 0,
@@ -248,10 +252,6 @@ impl DriftCoordinator {
                 return Duration::ZERO;
             }
             let now_ms = self.now_ms();
-            let parts = self
-                .budget
-                .available_parts(now_ms)
-                .min(READS_PER_TURN * PARTS_PER_TOKEN);
             let Some(next_at_ms) = self.schedule.next_at_ms() else {
                 return self.until_next_timeout();
             };
@@ -259,10 +259,10 @@ impl DriftCoordinator {
                 let wait = Duration::from_millis(next_at_ms - now_ms);
                 return wait.min(self.until_next_timeout());
             }
-            if parts < PARTS_PER_TOKEN {
-                let wait = Duration::from_millis(self.budget.wait_ms().max(1));
-                return wait.min(self.until_next_timeout());
-            }
+            let parts = match self.budget.available_parts(now_ms) {
+                Ok(parts) => parts.min(READS_PER_TURN * PARTS_PER_TOKEN),
+                Err(ms) => return Duration::from_millis(ms).min(self.until_next_timeout()),
+            };
             if parts > self.free_parts() {
                 // The next response or timeout wakes the loop.
                 return self.until_next_timeout();

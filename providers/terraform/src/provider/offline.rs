@@ -11,6 +11,8 @@ use anneal_provider::{
 };
 use async_trait::async_trait;
 
+use super::reuse::ReusedConnection;
+use crate::client::Client;
 use crate::diagnostics::{error_summary, errors, format_diagnostic};
 use crate::digest::digest;
 use crate::installed::{InstalledPlugin, split_type_name};
@@ -36,6 +38,7 @@ pub(crate) struct PluginTypes {
     types: Vec<Arc<Schema>>,
     /// The sandbox in which `program` was loaded, and whose validation results `program` caches.
     sandbox: Sandbox,
+    connection: ReusedConnection<Client>,
 }
 
 impl PluginTypes {
@@ -59,6 +62,7 @@ impl PluginTypes {
             schemas,
             types,
             sandbox: Sandbox::current(),
+            connection: ReusedConnection::new(),
         })
     }
 
@@ -82,12 +86,16 @@ impl PluginTypes {
         };
         let sessions = &self.hosted.sessions;
         let place = self.sandbox.sync_scope(CallEnvironment::for_preview);
-        let client = sessions.unconfigured(&place, &self.program).await?;
-        let response = match is_data_source {
-            true => client.validate_data_source(&request).await,
-            false => client.validate_resource(&request).await,
+        let request = &request;
+        let validate = |client: Client| async move {
+            let response = match is_data_source {
+                true => client.validate_data_source(request).await,
+                false => client.validate_resource(request).await,
+            };
+            response.map_err(|error| Failure::refused(error.to_string()))
         };
-        let response = response.map_err(|error| Failure::refused(error.to_string()))?;
+        let connect = sessions.unconfigured(&place, &self.program);
+        let response = self.connection.send(connect, validate).await?;
         if errors(&response.diagnostics).next().is_none() {
             self.program.mark_validated(diagnostic);
         }

@@ -8,10 +8,8 @@
 //! configuration changed.
 
 use std::collections::HashMap;
-use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::ffi::OsStrExt as _;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,6 +20,7 @@ use prost::Message as _;
 use tokio::sync::watch;
 use tonic::{Request, Status};
 
+use super::call_files::{CallFiles, TEMP_PREFIX};
 use super::message::{CallRecord, KeyRequest, OutcomeResponse, State};
 use super::place::{SupervisorDir, connect_supervisor, create_private_dir};
 use super::serve::unavailable_status;
@@ -33,8 +32,6 @@ use crate::digest::digest;
 const CLAIM_TAG: u8 = b'k';
 const PLAINTEXT_TAG: u8 = b'o';
 const SEALED_TAG: u8 = b's';
-/// Name prefix of temporary files that are still being written.
-const TEMP_PREFIX: &[u8] = b".unfinished-";
 /// Maximum length of a key that is used directly as a file name.
 const NAME_MAX: usize = 200;
 /// Age after which a temporary file is considered abandoned.
@@ -57,6 +54,7 @@ pub(super) enum CallProgress {
 pub(super) struct CallStore {
     supervisor: SupervisorDir,
     dir: PathBuf,
+    files: CallFiles,
     write_key: Mutex<Option<WriteKey>>,
     /// Calls in this supervisor, by file name. An entry is added before the file is created, and
     /// removed once the response is on disk.
@@ -133,7 +131,9 @@ impl CallStore {
         let dir = supervisor.calls();
         create_private_dir(&dir)?;
         remove_unfinished(&dir)?;
+        let claim = [&[CLAIM_TAG], supervisor.name().as_bytes()].concat();
         Ok(Self {
+            files: CallFiles::new(dir.clone(), supervisor.claim(), claim),
             supervisor,
             dir,
             write_key: Mutex::default(),
@@ -230,10 +230,7 @@ impl CallStore {
     /// Durably records that this supervisor runs the call. Returns `false` if another supervisor
     /// has already claimed the key.
     pub(super) async fn claim(&self, key: &str) -> io::Result<bool> {
-        let mut claim = vec![CLAIM_TAG];
-        claim.extend_from_slice(self.supervisor.name().as_bytes());
-        let written = self.write(key, claim, true).await;
-        match written {
+        match self.files.claim(&file_name(key)).await {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
             written => written.map(|()| true),
         }
@@ -253,7 +250,7 @@ impl CallStore {
                 // The plugin never received the request, so a later call may reuse the key.
                 self.remove(key)
             } else {
-                self.write(key, stored.to_vec(), false).await
+                self.files.replace(&file_name(key), stored.to_vec()).await
             }
         };
         let mut is_persisted = persist_response().await.is_ok();
@@ -301,12 +298,6 @@ impl CallStore {
         };
         [&[kind][..], &bytes].concat().into()
     }
-
-    async fn write(&self, key: &str, bytes: Vec<u8>, is_new: bool) -> io::Result<()> {
-        let (dir, name) = (self.dir.clone(), file_name(key));
-        let write = tokio::task::spawn_blocking(move || write(&dir, &name, &bytes, is_new));
-        write.await.map_err(io::Error::other)?
-    }
 }
 
 /// Removes old temporary files that killed supervisors left behind.
@@ -324,23 +315,6 @@ fn remove_unfinished(dir: &Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// Atomically and durably writes a file that only the owner can read. If `is_new` is set, fails if
-/// the file exists.
-fn write(dir: &Path, name: &str, bytes: &[u8], is_new: bool) -> io::Result<()> {
-    let mut file = tempfile::Builder::new()
-        .prefix(OsStr::from_bytes(TEMP_PREFIX))
-        .tempfile_in(dir)?;
-    file.write_all(bytes)?;
-    file.as_file().sync_data()?;
-    let path = dir.join(name);
-    let put = match is_new {
-        true => file.persist_noclobber(path),
-        false => file.persist(path),
-    };
-    put.map_err(|error| error.error)?;
-    File::open(dir)?.sync_data()
 }
 
 pub(super) async fn wait_until_finished(

@@ -90,6 +90,7 @@ fn remove_stale_dirs(place: &SupervisorDir) {
         // directory.
         if let Ok(Some(lock)) = HostLock::try_take(&other.lock()) {
             let _ = fs::remove_file(other.socket());
+            let _ = fs::remove_file(other.claim());
             let _ = fs::remove_dir_all(other.provider());
             drop(lock);
             let _ = fs::remove_dir(&other.dir);
@@ -130,6 +131,7 @@ async fn supervise(arguments: &[OsString]) -> io::Result<()> {
     };
     remove_stale_dirs(&place);
     let served = serve(&place, spec, || println!("{READY}")).await;
+    let _ = fs::remove_file(place.claim());
     drop(lock);
     // Fails if a new supervisor is already using the directory.
     let _ = fs::remove_dir(&place.dir);

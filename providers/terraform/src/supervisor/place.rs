@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `terraform/keepers/NAME/lock` | locked while the supervisor runs |
 //! | `terraform/keepers/NAME/socket` | the supervisor's socket |
+//! | `terraform/keepers/NAME/claim` | the file that the supervisor's running calls link to |
 //! | `terraform/keepers/NAME/provider/` | directory for the plugin's socket |
 //! | `terraform/calls/KEY` | an apply call and later its response (see [`super::calls`]) |
 //!
@@ -53,6 +54,10 @@ impl SupervisorDir {
 
     pub(super) fn socket(&self) -> PathBuf {
         self.dir.join("socket")
+    }
+
+    pub(super) fn claim(&self) -> PathBuf {
+        self.dir.join("claim")
     }
 
     pub(super) fn provider(&self) -> PathBuf {

@@ -26,7 +26,7 @@ use timings::{RunTimings, StepTiming};
 /// CIDR of every subnet. Overlap is harmless because each subnet has its own network.
 const CIDR: &str = "10.91.0.0/24";
 /// Number of objects per group.
-const OBJECTS_PER_GROUP: usize = 5;
+pub(super) const OBJECTS_PER_GROUP: usize = 5;
 /// Performance target: Anneal's create time should be at most this multiple of the baseline.
 const TARGET_RATIO: f64 = 1.2;
 
@@ -228,31 +228,37 @@ impl AnnealRun<'_> {
     }
 
     fn template(&self, changed: bool) -> String {
-        let mut resources = Map::new();
-        let mut add = |name: String, kind: &str, properties: Value| {
-            let resource = json!({ "type": format!("OS::{kind}"), "properties": properties });
-            resources.insert(name, resource);
-        };
-        for number in 0..self.flags.groups {
-            let of = |kind_name: &str| json!({ "get_resource": format!("{kind_name}{number}") });
-            let name = |kind_name: &str| format!("{kind_name}{number}");
-            let subnet = json!({ "network": of("network"), "cidr": CIDR });
-            let mut port =
-                json!({ "network": of("network"), "fixed_ips": [{ "subnet": of("subnet") }] });
-            if changed && number == 0 {
-                port["name"] = "anneal-bench-changed".into();
-            }
-            let server = json!({
-                "image": self.flags.image, "flavor": self.flags.flavor, "networks": [{ "port": of("port") }],
-            });
-            add(name("network"), "Neutron::Net", json!({}));
-            add(name("subnet"), "Neutron::Subnet", subnet);
-            add(name("port"), "Neutron::Port", port);
-            add(name("server"), "Nova::Server", server);
-            add(name("volume"), "Cinder::Volume", json!({ "size": 1 }));
-        }
-        json!({ "heat_template_version": "2021-04-16", "resources": resources }).to_string()
+        let flags = self.flags;
+        template(flags.groups, &flags.image, &flags.flavor, changed)
     }
+}
+
+/// Returns a template with `groups` groups of objects. If `changed` is set, a port is renamed.
+pub(super) fn template(groups: usize, image: &str, flavor: &str, changed: bool) -> String {
+    let mut resources = Map::new();
+    let mut add = |name: String, kind: &str, properties: Value| {
+        let resource = json!({ "type": format!("OS::{kind}"), "properties": properties });
+        resources.insert(name, resource);
+    };
+    for number in 0..groups {
+        let of = |kind_name: &str| json!({ "get_resource": format!("{kind_name}{number}") });
+        let name = |kind_name: &str| format!("{kind_name}{number}");
+        let subnet = json!({ "network": of("network"), "cidr": CIDR });
+        let mut port =
+            json!({ "network": of("network"), "fixed_ips": [{ "subnet": of("subnet") }] });
+        if changed && number == 0 {
+            port["name"] = "anneal-bench-changed".into();
+        }
+        let server = json!({
+            "image": image, "flavor": flavor, "networks": [{ "port": of("port") }],
+        });
+        add(name("network"), "Neutron::Net", json!({}));
+        add(name("subnet"), "Neutron::Subnet", subnet);
+        add(name("port"), "Neutron::Port", port);
+        add(name("server"), "Nova::Server", server);
+        add(name("volume"), "Cinder::Volume", json!({ "size": 1 }));
+    }
+    json!({ "heat_template_version": "2021-04-16", "resources": resources }).to_string()
 }
 
 /// Message that the OpenStack client library logs for each API call.

@@ -1,5 +1,7 @@
 //! Neutron listings: filtering, field selection and pagination.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::{
@@ -20,6 +22,22 @@ const NON_FILTER_PARAMS: [&str; 6] = [
     "sort_dir",
     "page_reverse",
 ];
+
+/// Returns a predicate for the request's filters on IDs. Applying these filters to the stored
+/// objects avoids copying the whole table for each request.
+pub(super) fn prefilter(request: &ApiRequest) -> impl Fn(&&Value) -> bool {
+    let filters = ["id", "network_id", "device_id"].map(|field| {
+        let given = request.query.iter().filter(|(name, _)| name == field);
+        let wanted: BTreeSet<&str> = given.map(|(_, value)| value.as_str()).collect();
+        (field, wanted)
+    });
+    let mut filters = Vec::from(filters);
+    filters.retain(|(_, wanted)| !wanted.is_empty() && !wanted.contains(""));
+    move |object| {
+        let mut filters = filters.iter();
+        filters.all(|(field, wanted)| object[field].as_str().is_none_or(|id| wanted.contains(id)))
+    }
+}
 
 /// Filters, sorts and paginates `objects`, which must contain only objects that the caller can see.
 pub(super) fn list(

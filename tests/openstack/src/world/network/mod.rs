@@ -449,6 +449,7 @@ fn handle_objects(
             let visible_objects = network
                 .table(kind)
                 .all()
+                .filter(listing::prefilter(request))
                 .filter(|object| network.is_visible(caller, object));
             let visible_objects = visible_objects
                 .map(|object| redact(network.with_derived_fields(kind, object)))

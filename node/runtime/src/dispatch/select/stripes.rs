@@ -1,0 +1,80 @@
+//! Mixes the resource types of a large stack, so that their services work at the same time.
+//!
+//! Ready work is sorted by id, which tends to group resources by type. A single cursor would fill
+//! every slot with networks, which then queue for one service while the volume service is idle. The
+//! stack's turns therefore alternate between cursors that are spread evenly over its ready work.
+//! Every turn wraps around, so a cursor affects only the order of the work.
+
+use std::collections::VecDeque;
+
+use anneal_statemachine::id::StackId;
+use anneal_statemachine::view::Work;
+
+use super::{SelectionContext, Selector, is_small};
+use crate::dispatch::load::LoadKind;
+
+/// Number of cursors per stack. A type with this fraction of the ready work gets its own cursor.
+const STRIPES: usize = 8;
+/// Maximum number of ready items to spread the cursors over, which bounds how long the state lock is
+/// held.
+const MAX_STRIPED_ITEMS: usize = 65_536;
+
+/// The cursors of a stack that are waiting for their turn.
+pub(super) struct Stripes {
+    cursors: VecDeque<Work>,
+    /// Number of items to select before the cursors are spread again. Starts at the number of items
+    /// visited, so that spreading has a constant cost per selected item.
+    remaining: usize,
+}
+
+impl Selector {
+    /// Switches to the stack's next cursor, after a turn that selected `selected` items.
+    pub(super) fn next_stripe(
+        &mut self,
+        ctx: &SelectionContext<'_>,
+        stack: StackId,
+        selected: usize,
+    ) {
+        // After a fruitless turn, the search for assignable work continues from the same cursor.
+        let Some(&cursor) = self.cursors.get(&stack).filter(|_| selected > 0) else {
+            return;
+        };
+        let stripes = self.stripes.remove(&stack);
+        let Some(mut stripes) = stripes.or_else(|| self.spread(ctx, stack, cursor)) else {
+            return;
+        };
+        stripes.cursors.push_back(cursor);
+        let next = stripes.cursors.pop_front().unwrap_or(cursor);
+        self.cursors.insert(stack, next);
+        stripes.remaining = stripes.remaining.saturating_sub(selected);
+        if stripes.remaining > 0 {
+            self.stripes.insert(stack, stripes);
+        }
+    }
+
+    /// Returns the cursors to use in addition to `cursor`, or `None` if mixing gains nothing.
+    fn spread(
+        &mut self,
+        ctx: &SelectionContext<'_>,
+        stack: StackId,
+        cursor: Work,
+    ) -> Option<Stripes> {
+        let types = ctx.machine.ready_types(stack);
+        let mut call_types = types.filter(|name| self.load_kind(name) == LoadKind::Call);
+        if call_types.nth(1).is_none() || is_small(ctx, stack) {
+            return None;
+        }
+        drop(call_types);
+        let exists = |stack: &StackId| ctx.machine.stack(*stack).is_some();
+        self.stripes.retain(|stack, _| exists(stack));
+        let beyond = ctx.machine.ready_after(stack, ctx.now_ms, Some(cursor));
+        let around = ctx.machine.ready_in(stack, ctx.now_ms);
+        let ready = beyond.chain(around.take_while(|work| *work <= cursor));
+        let ready: Vec<Work> = ready.take(MAX_STRIPED_ITEMS).collect();
+        let starts = (1..STRIPES).filter_map(|stripe| ready.get(stripe * ready.len() / STRIPES));
+        Some(Stripes {
+            cursors: starts.copied().collect(),
+            remaining: ready.len(),
+        })
+    }
+}

@@ -1,0 +1,154 @@
+//! Writes call files atomically and durably, with few disk flushes.
+//!
+//! A call holds an engine's slot while its files are flushed. A claim is therefore a hard link to a
+//! file that is already on disk, and concurrent calls share the flushes of the directory.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::sync::{Mutex, OnceCell};
+
+/// Name prefix of temporary files that are still being written.
+pub(super) const TEMP_PREFIX: &[u8] = b".unfinished-";
+
+/// Writes files that only the owner can read. A file is never modified, only replaced or removed.
+pub(super) struct CallFiles {
+    dir: PathBuf,
+    /// The content of all claims of this supervisor.
+    claim: Vec<u8>,
+    /// The file that claims link to.
+    claim_path: PathBuf,
+    claim_written: OnceCell<()>,
+    directory_flush: GroupCommit,
+}
+
+impl CallFiles {
+    pub(super) fn new(dir: PathBuf, claim_path: PathBuf, claim: Vec<u8>) -> Self {
+        Self {
+            dir,
+            claim,
+            claim_path,
+            claim_written: OnceCell::new(),
+            directory_flush: GroupCommit::default(),
+        }
+    }
+
+    /// Creates the file `name` with this supervisor's claim. Fails if the file exists.
+    pub(super) async fn claim(&self, name: &str) -> io::Result<()> {
+        let path = self.dir.join(name);
+        let write_claim = || self.write(self.claim_path.clone(), self.claim.clone(), false);
+        let written = self.claim_written.get_or_try_init(write_claim).await;
+        let linked = written.and_then(|()| fs::hard_link(&self.claim_path, &path));
+        // The file system may lack hard links, or limit their number.
+        if linked.is_err() {
+            self.write(path, self.claim.clone(), true).await?;
+        }
+        self.flush_directory().await
+    }
+
+    /// Creates or replaces the file `name`.
+    pub(super) async fn replace(&self, name: &str, bytes: Vec<u8>) -> io::Result<()> {
+        self.write(self.dir.join(name), bytes, false).await?;
+        self.flush_directory().await
+    }
+
+    /// Writes and flushes a file, but not its directory. If `is_new` is set, fails if `path` exists.
+    async fn write(&self, path: PathBuf, bytes: Vec<u8>, is_new: bool) -> io::Result<()> {
+        let dir = self.dir.clone();
+        blocking(move || {
+            let mut file = tempfile::Builder::new()
+                .prefix(OsStr::from_bytes(TEMP_PREFIX))
+                .tempfile_in(dir)?;
+            file.write_all(&bytes)?;
+            file.as_file().sync_data()?;
+            let persisted = match is_new {
+                true => file.persist_noclobber(path),
+                false => file.persist(path),
+            };
+            persisted.map(drop).map_err(|error| error.error)
+        })
+        .await
+    }
+
+    async fn flush_directory(&self) -> io::Result<()> {
+        let dir = self.dir.clone();
+        let flush = blocking(move || File::open(dir)?.sync_data());
+        self.directory_flush.run(flush).await
+    }
+}
+
+async fn blocking(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+    let result = tokio::task::spawn_blocking(work).await;
+    result.map_err(io::Error::other)?
+}
+
+/// Lets concurrent writers share a flush.
+#[derive(Default)]
+struct GroupCommit {
+    /// Number of flushes started so far.
+    started: AtomicU64,
+    /// Sequence number of the last successful flush, counted from 1. Locked during a flush.
+    completed: Mutex<u64>,
+}
+
+impl GroupCommit {
+    /// Runs `flush`, unless another flush starts after this call and succeeds. A flush that is
+    /// already running may have missed the caller's write.
+    async fn run(&self, flush: impl Future<Output = io::Result<()>>) -> io::Result<()> {
+        let started_before = self.started.load(Ordering::SeqCst);
+        let mut completed = self.completed.lock().await;
+        if *completed <= started_before {
+            let sequence = self.started.fetch_add(1, Ordering::SeqCst) + 1;
+            flush.await?;
+            *completed = sequence;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn writers_share_only_a_later_and_successful_flush() {
+        let (group, flushed) = (GroupCommit::default(), &RefCell::new(Vec::new()));
+        let write = |writer: u8| {
+            group.run(async move {
+                flushed.borrow_mut().push(writer);
+                tokio::task::yield_now().await;
+                match writer {
+                    2 => Err(io::Error::other("disk failure")),
+                    _ => Ok(()),
+                }
+            })
+        };
+        let results = tokio::join!(write(1), write(2), write(3), write(4), write(5));
+        assert!(matches!(results, (Ok(()), Err(_), Ok(()), Ok(()), Ok(()))));
+        assert_eq!(*flushed.borrow(), [1, 2, 3]);
+    }
+
+    #[tokio::test]
+    async fn claims_are_exclusive_and_independent_with_or_without_links() {
+        for (claim_path, links) in [("claim", 2), ("missing/claim", 1)] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = |name: &str| dir.path().join(name);
+            let files = CallFiles::new(path(""), path(claim_path), b"mine".to_vec());
+            files.claim("a").await.unwrap();
+            files.claim("b").await.unwrap();
+            files.replace("a", b"response".to_vec()).await.unwrap();
+            let again = files.claim("a").await.unwrap_err();
+            assert_eq!(again.kind(), io::ErrorKind::AlreadyExists);
+            assert_eq!(fs::read(path("a")).unwrap(), b"response");
+            assert_eq!(fs::read(path("b")).unwrap(), b"mine");
+            assert_eq!(fs::metadata(path("b")).unwrap().nlink(), links);
+        }
+    }
+}
