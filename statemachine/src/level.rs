@@ -136,6 +136,8 @@ pub enum Feature {
     /// If a resource changes back to an earlier type, the replaced objects of that type are deleted
     /// before the new object is created.
     EarlierTypeDeletedFirst,
+    /// An update can follow the update of a dependency in a chunk.
+    UpdatesFormChains,
     /// Stacks can be declared by Terraform configurations, whose plans dictate actions.
     Configurations,
     /// Stacks can read the outputs of other stacks. Older members would forward such a submission
@@ -195,6 +197,7 @@ impl Feature {
             | Self::SnapshotData
             | Self::RolloutsDelayDeletion
             | Self::EarlierTypeDeletedFirst
+            | Self::UpdatesFormChains
             | Self::Configurations
             | Self::StackOutputs
             | Self::Namespaces

@@ -8,6 +8,7 @@ mod digests;
 mod dispatch;
 mod encryption;
 mod engine;
+mod engine_chains;
 mod engine_converge;
 mod engine_failover;
 mod external_objects;

@@ -10,6 +10,7 @@ use crate::id::{EngineRef, InstanceId, ResourceId, Token};
 use crate::level::Feature;
 use crate::outcome::{AssignRejection, Assigned, ChunkRejection, Outcome, WaitReason};
 use crate::row::Action;
+use crate::rules::chain::{Follower, chain_member, check_follower};
 use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::delete_readiness;
 use crate::rules::placement::{check_placement, instance_host, live_engine, required_host};
@@ -24,6 +25,8 @@ struct ChunkState {
     engine: Option<EngineRef>,
     length: u32,
     creates: BTreeSet<ResourceId>,
+    /// The updates that another update may follow, in order.
+    updates: Vec<ResourceId>,
     deletes: BTreeSet<InstanceId>,
 }
 
@@ -115,16 +118,22 @@ impl ApplyContext<'_> {
         if chunk_position.is_some() && !traits.is_chunkable() {
             return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
-        let covered = |required: ResourceId| chunk.creates.contains(&required);
+        let covered = |required: ResourceId| {
+            chunk.creates.contains(&required) || chunk.updates.contains(&required)
+        };
         let follows = chunk_position.is_some() && self.state.resource(id).unsettled > 0;
-        if follows {
+        let mut inputs_known = !follows;
+        if !chunk.updates.is_empty() {
+            let follower = check_follower(self.state, id, &chunk.updates);
+            inputs_known = follower.map_err(AssignRejection::NotInChunk)? == Follower::FixedInputs;
+        } else if follows {
             check_chunk_follower(self.state, id, &chunk.creates)
                 .map_err(AssignRejection::NotInChunk)?;
         }
         let action = apply_readiness(self.state, id, covered)
             .at(self.stamp.state_ms)
             .map_err(AssignRejection::Blocked)?;
-        if chunk_position.is_some_and(|(_, position)| position > 0) && action != Action::Create {
+        if chunk.length > 0 && chunk.updates.is_empty() && action != Action::Create {
             return Err(AssignRejection::NotInChunk(ChunkRejection::NotACreate));
         }
         let host = required_host(self.state, id).map_err(|(first, second)| {
@@ -133,7 +142,12 @@ impl ApplyContext<'_> {
         let engine = live_engine(self.state, item.engine)?;
         let type_name = &self.state.catalogue.definition(definition).type_name;
         check_placement(self.state, engine, type_name, host.as_ref(), id, false)?;
-        let instance = self.begin_apply(item, id, action, chunk_position, !follows);
+        if chunk_position.is_some()
+            && (!chunk.updates.is_empty() || chain_member(self.state, id).is_some())
+        {
+            chunk.updates.push(id);
+        }
+        let instance = self.begin_apply(item, id, action, chunk_position, inputs_known);
         if action == Action::Create {
             chunk.creates.insert(id);
         }

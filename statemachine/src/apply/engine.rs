@@ -125,6 +125,12 @@ impl ApplyContext<'_> {
         };
         let assigned: Vec<InstanceId> = engine.assigned.iter().copied().collect();
         for id in assigned {
+            let row = &self.state.instance(id).row;
+            if row.traits.derived_id && row.in_flight().is_some_and(|it| it.is_update_follower()) {
+                // The stored values are the whole object, and the update may not even be needed.
+                self.withdraw_follower(id);
+                continue;
+            }
             self.set_unknown(id, true);
             self.emit_instance(id, EventKind::Unknown, Message::EngineLost { member });
         }

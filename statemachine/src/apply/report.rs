@@ -17,6 +17,7 @@ use crate::message::Message;
 use crate::outcome::{Outcome, ReportOutcome};
 use crate::row::{Action, AssignmentRow, ObservedState};
 use crate::rules::cascade::first_irreplaceable;
+use crate::rules::chain::withdraws_follower;
 use crate::rules::consent::may_replace;
 use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
@@ -53,6 +54,10 @@ impl ApplyContext<'_> {
         else {
             return self.on_late_report(id, result);
         };
+        if withdraws_follower(self.state, id, &result) {
+            self.withdraw_follower(id);
+            return ReportOutcome::Counts;
+        }
         let assignment = assignment.clone();
         self.set_id_scope(id, self.reported.scope);
         self.action_start = self.reported_action_start(id);

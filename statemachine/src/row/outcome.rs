@@ -94,8 +94,8 @@ pub enum AssignRejection {
 /// The reason an item cannot be part of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkRejection {
-    /// The resource already has an instance, or the action is not a create.
-    #[error("a chunk can only contain first creates and deletes")]
+    /// The action is neither a first create nor an update that may follow the earlier actions.
+    #[error("a chunk can only contain first creates, plain updates and deletes")]
     NotACreate,
     /// The provider cannot probe the object, which would be necessary if the chunk's result were
     /// lost.

@@ -4,6 +4,7 @@
 pub(crate) mod brake;
 pub(crate) mod cascade;
 pub(crate) mod cause;
+pub(crate) mod chain;
 pub(crate) mod consent;
 pub(crate) mod create_update;
 pub(crate) mod current;

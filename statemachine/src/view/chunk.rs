@@ -84,8 +84,7 @@ fn has_pending_hooks(state: &State, id: ResourceId) -> bool {
 
 /// Checks whether a resource with unsettled dependencies may follow `creates` in a chunk.
 ///
-/// Only resources without instances qualify. During an update, an instance has both its old and new
-/// dependencies, so an update in a chunk could create a cycle.
+/// Only resources without instances qualify. For updates, see [`crate::rules::chain`].
 pub(crate) fn check_chunk_follower(
     state: &State,
     id: ResourceId,

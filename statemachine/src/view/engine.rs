@@ -4,6 +4,7 @@ use crate::StateMachine;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId, Text, Token};
 use crate::row::{Action, EngineRow, ObservedState};
+use crate::rules::chain::is_outdated_follower;
 use crate::rules::settle::dependency_instances;
 use crate::state::{Engine, State};
 
@@ -59,6 +60,15 @@ pub struct AssignmentView {
     /// Set if the desired state has changed. If the action is already running, it is aborted only
     /// when that is harmless.
     pub superseded: bool,
+}
+
+impl AssignmentView {
+    /// Returns whether the action is an update that follows other updates in a chunk. The engine
+    /// must decline such an update if its inputs differ from the target fingerprint, or if the
+    /// instance already matches them.
+    pub fn is_update_follower(&self) -> bool {
+        self.action == Action::Update && self.chunk.is_some_and(|(_, position)| position > 0)
+    }
 }
 
 /// Whether the dependencies of an assigned create or update are unchanged since the assignment.
@@ -151,7 +161,7 @@ impl StateMachine {
             chunk: flight.chunk,
             physical_id: row.physical_id.clone(),
             observed: row.observed,
-            revoked: superseded || blocker.is_some(),
+            revoked: superseded || blocker.is_some() || is_outdated_follower(state, id),
             cancel: row.traits.cancellable && stack.row.cancelling,
             // Never abort a delete. Deletion is irreversible once started, so aborting would only
             // lead to a probe and another delete.

@@ -3,6 +3,7 @@
 
 mod access;
 mod brief;
+mod chain;
 pub(crate) mod chunk;
 mod consent;
 mod declared;

@@ -41,7 +41,7 @@ pub struct WorkView {
 }
 
 /// The resource, definition and placement that a unit of work applies to.
-struct WorkTarget {
+pub(super) struct WorkTarget {
     resource: ResourceId,
     definition: Digest,
     host: Option<Text>,
@@ -195,7 +195,7 @@ impl StateMachine {
 
     /// Returns the target of a create or update, or `None` if the resource is not desired or its
     /// dependencies are on different hosts.
-    fn resource_target(&self, id: ResourceId) -> Option<WorkTarget> {
+    pub(super) fn resource_target(&self, id: ResourceId) -> Option<WorkTarget> {
         let resource = self.state.resource(id);
         Some(WorkTarget {
             resource: id,
@@ -215,7 +215,7 @@ impl StateMachine {
         }
     }
 
-    fn work_view(
+    pub(super) fn work_view(
         &self,
         work: Work,
         action: Action,
@@ -248,7 +248,7 @@ impl StateMachine {
                 .unwrap_or_default(),
             not_before_ms,
             timeout_ms: policy.and_then(|policy| policy.timeout_ms),
-            chunkable: traits.is_chunkable() && matches!(action, Action::Create | Action::Delete),
+            chunkable: traits.is_chunkable() && action != Action::Probe,
         }
     }
 

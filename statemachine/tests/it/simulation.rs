@@ -301,6 +301,23 @@ fn dictated_actions_preserve_invariants() {
 }
 
 #[test]
+fn chains_of_updates_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_chains(seed);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
+    let required = [
+        "a chain of updates is assigned",
+        "a follower fails",
+        "a follower has unexpected inputs",
+        "a follower is declined",
+        "a follower is lost",
+        "a follower needs a replacement",
+        "a follower needs no update",
+        "a follower succeeds",
+    ];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+}
+
+#[test]
 fn consent_regression_seeds_preserve_invariants() {
     let seeds = [
         (3_197, "an import does not finish a drift repair"),

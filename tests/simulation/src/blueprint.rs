@@ -174,6 +174,8 @@ pub struct BlueprintGenerator<'a> {
     pub renames: bool,
     /// Whether resources may have hooks.
     pub hooks: bool,
+    /// Whether each resource depends on the previous resource, and revisions edit most resources.
+    pub chains: bool,
     /// Whether resources may override the consent settings of their type and stack.
     pub consent: bool,
 }
@@ -231,7 +233,11 @@ impl BlueprintGenerator<'_> {
             declared.hooks = chosen.collect();
         }
         for name in earlier {
-            if !declared.disabled && !so_far[name].disabled && rng.percent(self.density) {
+            let is_link = self.chains && Some(name) == earlier.last();
+            if !declared.disabled
+                && !so_far[name].disabled
+                && (is_link || rng.percent(self.density))
+            {
                 add_dependency(rng, &mut declared, name);
             }
         }
@@ -245,6 +251,15 @@ impl BlueprintGenerator<'_> {
             return self.generate(rng);
         }
         let mut new = old.clone();
+        if self.chains {
+            for declared in new.values_mut() {
+                declared.own += u64::from(rng.percent(75));
+                declared.shape += u64::from(rng.percent(5));
+            }
+            if rng.percent(60) {
+                return new;
+            }
+        }
         for _ in 0..rng.between(1, 3) {
             self.revise_once(rng, &mut new);
         }

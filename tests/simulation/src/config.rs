@@ -54,6 +54,8 @@ pub struct Config {
     pub consent: bool,
     /// Whether most plans dictate actions and their order.
     pub dictated_actions: bool,
+    /// Whether stacks are chains, which revisions edit throughout and the leader updates in chunks.
+    pub chains: bool,
     /// Number of steps to run before fault injection stops.
     pub steps: u64,
 }
@@ -113,6 +115,7 @@ impl Config {
             operations: false,
             consent: false,
             dictated_actions: false,
+            chains: false,
             steps: rng.between(40, 260),
         }
         .maybe_deepen(seed)
@@ -250,6 +253,30 @@ impl Config {
         Self {
             dictated_actions: true,
             ..self.with_consent(seed)
+        }
+    }
+
+    /// Makes chunks of updates frequent, and combines them with hooks, consent or plans.
+    pub fn with_chains(mut self, seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0xc4a1);
+        if rng.percent(40) {
+            let first = &mut self.kinds[0];
+            (first.derived, first.host_bound, first.id_is_name) = (true, false, false);
+            (first.honours_keys, first.fences, first.can_probe) = (false, false, false);
+        }
+        self = match rng.below(6) {
+            0 => self.with_signals(),
+            1 => self.with_consent(seed),
+            2 => self.with_dictated_actions(seed),
+            _ => self,
+        };
+        Self {
+            chains: true,
+            stacks: 1,
+            max_stack_size: rng.between(3, 7),
+            object_names: 30,
+            density: 10,
+            ..self
         }
     }
 

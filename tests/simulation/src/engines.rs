@@ -18,6 +18,7 @@ use super::blueprint::evaluate;
 use super::coverage::Coverage;
 use super::rng::SimRng;
 use super::world::{Call, CallKind, CallResponse, ObjectProperties, World};
+use crate::chains::{decline_reason, is_success};
 use crate::engines::calls::{random_failure, scope_of};
 use crate::reference::{ReferenceModel, Rows};
 
@@ -197,6 +198,10 @@ impl Engine {
         let Some((call, inputs, target)) = self.prepare(&running, row, reference, env) else {
             return self.decline(instance, "a referenced value is missing", env);
         };
+        if let Some(reason) = decline_reason(reference, row, &inputs) {
+            env.coverage.record(reason);
+            return self.decline(instance, reason, env);
+        }
         let trace_line = Some(format!(
             "engine {me} starts {} of i{instance} (token {}, key {})",
             running.action, running.token, call.key
@@ -248,7 +253,7 @@ impl Engine {
             });
             if let Some(earlier) = in_chunk {
                 match &earlier.stage {
-                    AssignmentStage::Reported(report) if is_success(&report.result) => {}
+                    AssignmentStage::Reported(it) if is_success(earlier.action, &it.result) => {}
                     AssignmentStage::Reported(_) => {
                         return Some(DependencyStatus::Unsatisfiable(
                             "an earlier step of the chunk failed",
@@ -586,13 +591,5 @@ fn is_superseded(
                 && reference.is_desired(row.resource)
                 && !reference.is_cascade_deleted(instance)
         }
-    }
-}
-
-fn is_success(result: &ActionResult) -> bool {
-    match result {
-        ActionResult::Done(done) => !done.unhealthy,
-        ActionResult::Gone => true,
-        _ => false,
     }
 }

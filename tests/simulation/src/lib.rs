@@ -8,6 +8,7 @@
 
 pub mod blueprint;
 pub mod candidates;
+pub mod chains;
 pub mod config;
 pub mod consent;
 pub mod coverage;

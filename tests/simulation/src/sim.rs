@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod approvals;
+pub mod chains;
 pub mod faults;
 pub mod final_phase;
 pub mod imports;
@@ -171,12 +172,14 @@ impl Sim {
             delete_first: config.delete_first,
             renames: config.renames,
             hooks: config.signals,
+            chains: config.chains,
             consent: config.consent,
         }
     }
 
     /// Commits a log entry and checks all invariants.
     pub fn propose(&mut self, kind: CommandKind) -> Result<Outcome, Violation> {
+        self.record_follower_coverage(&kind);
         self.index += 1;
         let command = self.command(self.downgrade(kind));
         self.log.push((self.index, command.clone()));

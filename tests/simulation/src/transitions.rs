@@ -199,6 +199,9 @@ fn check_instance_change(
         && assignment.token.0 == index
     {
         check_assignment_admissible(before, id, new)?;
+        if crate::chains::is_follower(new) {
+            crate::chains::check_follower(before, after, id)?;
+        }
     }
     Ok(())
 }

@@ -186,6 +186,10 @@ impl Scheduler {
             }
             if let (LoadKind::Inline, Some(since)) = (tracked.load_kind, tracked.selected_at) {
                 self.selector.record_completion(tracked.engine, since, now);
+            } else if let Some(since) = tracked.selected_at {
+                let duration = now.saturating_duration_since(since);
+                self.selector
+                    .record_call_duration(&tracked.type_name, duration);
             }
             self.untrack(*instance);
         }

@@ -4,8 +4,10 @@
 //! record of pending proposals, so the state machine validates every item. The cost of a selection
 //! is proportional to the work selected, not to the total amount of ready work.
 
+mod chain;
 mod followers;
 mod policy;
+mod stripes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
@@ -68,6 +70,10 @@ pub struct SelectedWork {
 struct TypeProfile {
     load_kind: LoadKind,
     timeout_ms: u64,
+    /// Whether updates of the type may be part of a chunk. See [`chain`].
+    forms_chains: bool,
+    /// Whether the type's last provider call was too slow for a chunk of updates.
+    is_slow: bool,
 }
 
 fn type_profile(schema: &TypeSchema) -> (Text, TypeProfile) {
@@ -84,6 +90,8 @@ fn type_profile(schema: &TypeSchema) -> (Text, TypeProfile) {
         TypeProfile {
             load_kind,
             timeout_ms: time_ms,
+            forms_chains: !schema.is_stateful() && !schema.takes_signals,
+            is_slow: false,
         },
     )
 }
@@ -100,6 +108,7 @@ pub struct Selector {
     pending_per_stack: BTreeMap<StackId, u64>,
     /// The position at which each stack's last turn ended.
     cursors: BTreeMap<StackId, Work>,
+    stripes: BTreeMap<StackId, stripes::Stripes>,
     profiles: HashMap<Text, TypeProfile>,
     truncated: bool,
 }
@@ -128,6 +137,7 @@ impl Selector {
             pending: HashSet::new(),
             pending_per_stack: BTreeMap::new(),
             cursors: BTreeMap::new(),
+            stripes: BTreeMap::new(),
             profiles: registry.schemas().map(type_profile).collect(),
             truncated: false,
         }
@@ -136,7 +146,10 @@ impl Selector {
     /// Registers a type declared by a worker.
     pub fn declare(&mut self, schema: &TypeSchema) {
         self.rates.declare(&schema.name, schema.limits);
-        self.profiles.extend([type_profile(schema)]);
+        let (name, mut profile) = type_profile(schema);
+        // A worker's probe may report no differences for an update that never started.
+        profile.forms_chains = false;
+        self.profiles.insert(name, profile);
     }
 
     /// Returns the kind of load that actions of this type cause.
@@ -216,6 +229,7 @@ impl Selector {
             batch.starved.clear();
             let more = self.serve_stack(ctx, stack, credit, &mut batch);
             let taken = &batch.picked[before..];
+            self.next_stripe(ctx, stack, taken.len());
             let took = i64::try_from(taken.len()).unwrap_or(i64::MAX);
             self.turns.charge(stack, credit, took);
             if took > 0 && is_small(ctx, stack) {
@@ -348,6 +362,10 @@ impl Selector {
             last_seen = Some(work);
             let taken = self.select_work(ctx, work, &policy, batch);
             if taken == 0 {
+                // Usually this turn has taken the last free slot, so the remaining work cannot fit.
+                if skipped == 0 && !self.has_capacity_for_stack(ctx, stack, batch) {
+                    break true;
+                }
                 skipped += 1;
             } else {
                 last_taken = Some(work);

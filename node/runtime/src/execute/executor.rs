@@ -120,6 +120,7 @@ impl Executor {
         actions: VecDeque<AssignedAction>,
         mut chunk: ChunkProgress,
     ) {
+        let started_at = Instant::now();
         for action in actions {
             let prepared = super::placed::prepare_host(&self, &action.assignment).await;
             if !self.wait_for_lease(&action).await {
@@ -128,6 +129,11 @@ impl Executor {
             if let Err(error) = prepared {
                 let reason = format!("cannot update the stack's working directory: {error}");
                 self.report(&action, outcome::declined(reason), ReportedScope::default());
+                continue;
+            }
+            if preflight::has_waited_too_long(&action.assignment, started_at.elapsed()) {
+                let result = outcome::declined(DeclineReason::Expired.to_string());
+                self.report(&action, result, ReportedScope::default());
                 continue;
             }
             match self.prepare(&action, &chunk) {
@@ -263,6 +269,12 @@ impl Executor {
                 signal_wait: Some(_),
                 ..
             }) => {}
+            // An unhealthy or missing object does not settle either.
+            ActionResult::Done(ReportedObject {
+                unhealthy: true, ..
+            })
+            | ActionResult::Gone
+                if action != Action::Delete => {}
             ActionResult::Done(done) if action != Action::Delete => {
                 chunk.done.insert(instance);
                 chunk.produced.add(name, done.values.clone());

@@ -5,17 +5,32 @@
 //! knows nothing about storage, providers or leases.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anneal_provider::IgnoredPaths;
 use anneal_resource::{ignore::ignored_paths, values::ChunkValues};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ExistingObject, Reference, TypeTraits};
-use anneal_statemachine::digest::Digest;
+use anneal_statemachine::digest::{Digest, Input, fingerprint};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
 use anneal_statemachine::view::{AssignmentView, Dependencies};
 
 use super::ledger::AssignedAction;
+
+/// Maximum time for which an update may wait in a chunk. Its deadline runs from the assignment, and
+/// the results of the earlier steps may not have been checked against the newest revision yet.
+const MAX_FOLLOWER_WAIT: Duration = Duration::from_secs(1);
+/// An update may spend at most `1 / FOLLOWER_WAIT_DIVISOR` of its timeout waiting in a chunk.
+const FOLLOWER_WAIT_DIVISOR: u32 = 50;
+
+/// Returns whether an update has waited so long in its chunk that it must be assigned again.
+pub(crate) fn has_waited_too_long(assignment: &AssignmentView, waited: Duration) -> bool {
+    let timeout =
+        Duration::from_millis(assignment.not_after_ms.saturating_sub(assignment.since_ms));
+    assignment.is_update_follower()
+        && waited > MAX_FOLLOWER_WAIT.min(timeout / FOLLOWER_WAIT_DIVISOR)
+}
 
 /// The reason why an assigned action was not started.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,6 +46,9 @@ pub(crate) enum DeclineReason {
     /// An earlier step in the same chunk did not succeed, or is waiting for a signal.
     #[error("instance {0}, an earlier step in the same chunk, is not ready")]
     Predecessor(InstanceId),
+    /// An update in a chunk is not needed, or was assigned for other values.
+    #[error("the earlier steps in the same chunk did not produce the expected values")]
+    UnexpectedInputs,
     /// Another instance still depends on the instance to be deleted.
     #[error("still required by instance {0}")]
     StillRequired(InstanceId),
@@ -60,12 +78,15 @@ pub(crate) struct ActionSnapshot {
     pub(crate) parameters: Option<Digest>,
     /// The definition that was last applied to the instance.
     pub(crate) applied_definition: Digest,
+    pub(crate) applied_fingerprint: Option<Digest>,
     /// The resource's current desired definition, or `None` if the resource is no longer declared.
     pub(crate) desired: Option<Digest>,
     /// An existing object to import instead of creating a new object.
     pub(crate) import: Option<ExistingObject>,
     /// Present if the instance is waiting for signals.
     pub(crate) signal_wait: Option<AwaitedSignals>,
+    /// Whether the instance has any stored attributes other than its reference id.
+    pub(crate) has_attributes: bool,
     /// Whether in-place updates are forbidden for this resource.
     pub(crate) no_update: bool,
     /// The resource's `ignore_changes`.
@@ -91,6 +112,19 @@ pub(crate) struct ActionSnapshot {
 }
 
 impl ActionSnapshot {
+    /// Returns whether the action may run with `inputs`. Only an update that was assigned before its
+    /// dependencies had settled can fail this check.
+    pub(crate) fn accepts_inputs(&self, references: &[Reference], inputs: &[Input]) -> bool {
+        if !self.assignment.is_update_follower() {
+            return true;
+        }
+        let used = fingerprint(self.assignment.definition, references, inputs);
+        match self.assignment.target_fingerprint {
+            Some(target) => target == used,
+            None => self.applied_fingerprint != Some(used),
+        }
+    }
+
     /// Returns whether the action continues a delete that is waiting for signals.
     pub(crate) fn continues_delete(&self) -> bool {
         self.assignment.action == Action::Delete
@@ -186,6 +220,7 @@ pub(crate) fn check_and_snapshot(
         trace: machine.trace(assignment.stack).cloned(),
         parameters: stack.row.parameters,
         applied_definition: row.definition,
+        applied_fingerprint: row.fingerprint,
         desired: resource.desired.and_then(|desired| desired.definition),
         import: current.and(resource.import).cloned(),
         signal_wait: row.signal_wait.as_deref().map(|awaits| AwaitedSignals {
@@ -196,6 +231,7 @@ pub(crate) fn check_and_snapshot(
                 .until_ms
                 .is_some_and(|until_ms| assignment.since_ms >= until_ms),
         }),
+        has_attributes: row.outputs.iter().any(|output| output.name.is_some()),
         no_update: resource
             .policy
             .is_some_and(|policy| policy.restricted.update),
@@ -249,7 +285,7 @@ fn predecessors_of_lost_create(
     all.then(|| LostPredecessors::Present(row.requires.clone()))
 }
 
-/// Checks that all dependencies are settled, or were created earlier in this chunk.
+/// Checks that all dependencies are settled, or were applied earlier in this chunk.
 fn check_dependencies(
     machine: &StateMachine,
     instance: InstanceId,

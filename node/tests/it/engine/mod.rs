@@ -148,6 +148,9 @@ impl FakeCloudProvider {
         let mut listed = schema.clone();
         listed.name = "Test::Listed".into();
         listed.limits.reads_at_a_time = Some(1_000);
+        let mut stateless = schema.clone();
+        stateless.name = "Test::Stateless".into();
+        stateless.stateful = false;
         // Like `Test::Thing`, but a probe needs the desired properties to find the object.
         let mut tie = schema.clone();
         tie.name = TIE.to_owned();
@@ -157,7 +160,7 @@ impl FakeCloudProvider {
         rented.source = Some("landlord".into());
         Self {
             world,
-            schemas: vec![schema, listed, tie, rented],
+            schemas: vec![schema, listed, stateless, tie, rented],
         }
     }
 }

@@ -391,7 +391,7 @@ impl ScenarioRunner {
     }
 
     /// Assigns the named resources to an engine as a single chunk, in the given order. Resources
-    /// with a current instance are deleted, and the rest are created.
+    /// that are no longer declared are deleted, and the rest are created or updated.
     fn chunk(&mut self, member: &str, names: &[&str]) -> Vec<String> {
         let engine = self.engine(member);
         let work = |name: &&str| {
@@ -401,7 +401,7 @@ impl ScenarioRunner {
                 .resource(id)
                 .expect("the resource should exist");
             let desired = view.desired.and_then(|desired| desired.definition);
-            match view.current {
+            match view.current.filter(|_| desired.is_none()) {
                 Some(current) => AssignWork::Delete {
                     instance: current.id,
                 },

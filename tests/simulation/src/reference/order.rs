@@ -69,6 +69,32 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
+    /// Returns the resources whose unfinished actions delay a `DeleteLast` step of `resource`.
+    pub fn delays_last_deletion(&self, resource: ResourceId) -> Vec<ResourceId> {
+        let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
+        let unfinished = |step: &PlannedStep| -> Vec<ResourceId> {
+            match &step.actions {
+                StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => ids
+                    .iter()
+                    .filter(|id| self.instances.contains_key(*id) && self.is_obsolete(**id))
+                    .map(|id| self.instances[id].resource)
+                    .collect(),
+                StepActions::Apply(names) => names
+                    .iter()
+                    .filter_map(|name| self.names.get(&(stack, name.clone())).copied())
+                    .filter(|id| self.is_desired(*id) && !self.settled[id])
+                    .collect(),
+            }
+        };
+        steps
+            .iter()
+            .filter(|step| matches!(step.actions, StepActions::DeleteLast(_)))
+            .filter(|step| unfinished(step).contains(&resource))
+            .flat_map(|step| &step.after)
+            .flat_map(|at| unfinished(&steps[*at as usize]))
+            .collect()
+    }
+
     fn awaits_step(&self, resource: ResourceId, selects: impl Fn(&StepActions) -> bool) -> bool {
         let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
         let own = steps.iter().filter(|step| selects(&step.actions));

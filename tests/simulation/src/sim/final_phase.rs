@@ -482,7 +482,7 @@ impl Sim {
 
     /// Returns whether a resource is blocked by an exempt resource. This happens if it depends on
     /// the exempt resource, needs a name that the exempt resource holds, or has an instance that an
-    /// exempt instance still depends on.
+    /// exempt instance still depends on or that a plan deletes after the exempt resource.
     fn is_blocked_by(
         &self,
         model: &ReferenceModel,
@@ -510,7 +510,8 @@ impl Sim {
             Some(Obstacle::NameHeld(holder)) => exempt.contains(&model.instances[&holder].resource),
             _ => false,
         };
-        upstream || downstream || name
+        let planned = model.delays_last_deletion(id);
+        upstream || downstream || name || planned.iter().any(|it| exempt.contains(it))
     }
 
     /// Returns whether another object already has the name that this resource declares.

@@ -81,6 +81,9 @@ impl Sim {
             not_after_ms,
             chunk: None,
         };
+        if expected && self.config.chains && self.assign_chain(&item, rng)? {
+            return Ok(true);
+        }
         let chunk = if expected && rng.percent(50) {
             self.build_chunk(&item, rng)
         } else {
@@ -124,7 +127,7 @@ impl Sim {
         }
     }
 
-    fn assign_chunk(&mut self, items: Vec<AssignItem>) -> Result<bool, Violation> {
+    pub(super) fn assign_chunk(&mut self, items: Vec<AssignItem>) -> Result<bool, Violation> {
         let text = format!("{:?}", items.iter().map(|i| i.work).collect::<Vec<_>>());
         let Outcome::Assigned(results) = self.propose(CommandKind::Assign { items })? else {
             return violated("`Assign` returns per-item results", text);

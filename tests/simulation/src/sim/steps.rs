@@ -94,6 +94,7 @@ pub fn plan(config: &Config, seed: u64) -> Vec<Step> {
     let weights = weights.map(|(kind, weight)| match kind {
         StepKind::Tamper | StepKind::Observe if config.deep => (kind, weight + 8),
         StepKind::LeaderMaintenance if config.deep => (kind, weight / 2),
+        StepKind::Converge if config.chains => (kind, 14),
         StepKind::Intervene if config.signals => (kind, weight + 20),
         _ => (kind, weight),
     });

@@ -25,6 +25,9 @@ impl Selector {
         if !first.chunkable {
             return followers;
         }
+        if first.action == Action::Update {
+            return self.update_followers(ctx, first, candidate, limit);
+        }
         let parallelism = ctx.machine.stack(first.stack);
         if parallelism.is_some_and(|stack| stack.row.options.parallelism.is_some()) {
             return followers;

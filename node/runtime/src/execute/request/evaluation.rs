@@ -11,7 +11,7 @@ use anneal_store::replica::Rows;
 use super::{MAX_PROPERTIES_BYTES, ProviderRequest};
 use crate::execute::outcome;
 use crate::execute::outcome::ActionInputs;
-use crate::execute::preflight::ChunkProgress;
+use crate::execute::preflight::{ChunkProgress, DeclineReason};
 
 impl ProviderRequest {
     /// Loads the available values that the definition references.
@@ -56,6 +56,11 @@ impl ProviderRequest {
             Ok(values) => values,
             Err(unreadable) => return Ok(Some(outcome::permanent_failure(unreadable.to_string()))),
         };
+        if !(self.snapshot).accepts_inputs(&self.definition.references, values.inputs()) {
+            return Ok(Some(outcome::declined(
+                DeclineReason::UnexpectedInputs.to_string(),
+            )));
+        }
         let evaluated = match self.evaluator.evaluate(&self.definition.body, &values) {
             Ok(evaluated) => evaluated,
             Err(error @ (EvaluateError::NotKnown(_) | EvaluateError::StackIdNotKnown)) => {

@@ -1,0 +1,67 @@
+//! Decides when the updates along a dependency chain are assigned as one chunk.
+//!
+//! A chunk saves two commits per link, but all its objects must be probed if the engine is lost.
+//! Chunks are therefore used only where commits dominate: in long chains of fast updates.
+//! Stateful types are left out. Some probe with user-written commands or requests, which may
+//! misjudge an object whose update never started.
+
+use std::time::Duration;
+
+use anneal_statemachine::view::WorkView;
+
+use super::{MAX_BATCH_ITEMS, SelectionContext, Selector};
+use crate::dispatch::candidate::Candidate;
+use crate::dispatch::load::LoadKind;
+
+/// Minimum number of updates in a chunk. A shorter chunk would save only milliseconds.
+const MIN_CHAIN_STEPS: usize = 8;
+/// Duration of a call above which two more commits make no noticeable difference.
+const SLOW_CALL: Duration = Duration::from_millis(500);
+
+impl Selector {
+    /// Records the time from the selection of a provider call to the commit of its result.
+    pub fn record_call_duration(&mut self, type_name: &str, duration: Duration) {
+        if let Some(profile) = self.profiles.get_mut(type_name) {
+            profile.is_slow = duration > SLOW_CALL;
+        }
+    }
+
+    /// Returns the updates that follow the update `first` in a chunk of at most `limit` steps.
+    pub(super) fn update_followers(
+        &mut self,
+        ctx: &SelectionContext<'_>,
+        first: &WorkView,
+        candidate: &Candidate,
+        limit: usize,
+    ) -> Vec<WorkView> {
+        // A stack with enough ready work to fill a batch already shares its commits.
+        let is_narrow = ctx.machine.stack(first.stack).is_some_and(|stack| {
+            stack.row.options.parallelism.is_none() && stack.counts.ready < MAX_BATCH_ITEMS as u64
+        });
+        if !is_narrow || !self.can_chain(&first.type_name) {
+            return Vec::new();
+        }
+        let may_call = self.loads.free(&candidate.engine, LoadKind::Call) > 0;
+        let followers: Vec<WorkView> = (ctx.machine.updates_after(first.resource))
+            .take(limit.saturating_sub(1))
+            .take_while(|next| {
+                self.can_chain(&next.type_name)
+                    && (may_call || self.load_kind(&next.type_name) == LoadKind::Inline)
+                    && candidate.fits(next)
+                    && !self.pending.contains(&next.work)
+            })
+            .collect();
+        match followers.len() + 1 >= MIN_CHAIN_STEPS {
+            true => followers,
+            false => Vec::new(),
+        }
+    }
+
+    /// Returns whether the type suits a chunk right now. A type with a limit never qualifies,
+    /// because the waiting steps of a chunk would use up the limit.
+    fn can_chain(&mut self, type_name: &str) -> bool {
+        let profile = self.profiles.get(type_name);
+        profile.is_some_and(|profile| profile.forms_chains && !profile.is_slow)
+            && self.rates.allowance(type_name) == usize::MAX
+    }
+}

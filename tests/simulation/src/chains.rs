@@ -1,0 +1,98 @@
+//! The rules for updates that follow other updates in a chunk, stated in terms of rows alone.
+
+use anneal_statemachine::command::{ActionResult, Input};
+use anneal_statemachine::digest::fingerprint;
+use anneal_statemachine::id::InstanceId;
+use anneal_statemachine::level::Feature;
+use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
+
+use crate::invariants::{Violation, violated};
+use crate::reference::ReferenceModel;
+
+/// Returns whether the instance's assignment is an update that is not the first step of its chunk.
+pub fn is_follower(row: &InstanceRow) -> bool {
+    row.assignment.as_ref().is_some_and(|it| {
+        it.action == Action::Update && it.chunk.is_some_and(|(_, position)| position > 0)
+    })
+}
+
+/// Returns whether the steps that depend on a step with this result may start.
+pub fn is_success(action: Action, result: &ActionResult) -> bool {
+    match result {
+        ActionResult::Done(done) => {
+            !done.unhealthy && (action != Action::Update || done.signal_wait.is_none())
+        }
+        ActionResult::Gone => action == Action::Delete,
+        _ => false,
+    }
+}
+
+/// Returns why an engine must decline a follower that would use `inputs`, as a coverage label.
+pub fn decline_reason(
+    model: &ReferenceModel,
+    row: &InstanceRow,
+    inputs: &[Input],
+) -> Option<&'static str> {
+    let effect = row.effect.as_ref().filter(|_| is_follower(row))?;
+    let references = &model.definition(effect.definition)?.references;
+    let used = fingerprint(effect.definition, references, inputs);
+    match effect.target_fingerprint {
+        Some(target) => (target != used).then_some("a follower has unexpected inputs"),
+        None => (row.fingerprint == Some(used)).then_some("a follower needs no update"),
+    }
+}
+
+/// Checks a follower that the last entry has assigned.
+pub fn check_follower(
+    before: &ReferenceModel,
+    after: &ReferenceModel,
+    id: InstanceId,
+) -> Result<(), Violation> {
+    let (old, new) = (before.instances[&id], after.instances[&id]);
+    let assignment = new.assignment.as_ref().expect("a follower is assigned");
+    let has_hooks = |row: &InstanceRow| before.resources[&row.resource].hooks.is_some();
+    let is_covered = |required: &InstanceId| {
+        let row = after.instances[required];
+        let is_earlier = row.assignment.as_ref().is_some_and(|it| {
+            (it.token, it.engine) == (assignment.token, assignment.engine)
+                && it.chunk < assignment.chunk
+        });
+        before.settled[&row.resource] || (is_earlier && !has_hooks(row))
+    };
+    let has_target = (new.effect.as_ref()).is_some_and(|it| it.target_fingerprint.is_some());
+    let is_needed = has_target && old.definition != assignment.definition;
+    let laws = [
+        (
+            "followers need their feature level",
+            before.level >= Feature::UpdatesFormChains.since(),
+        ),
+        (
+            "a follower keeps its dependencies",
+            old.requires[..] == assignment.requires_after[..],
+        ),
+        (
+            "a follower runs after its dependencies",
+            new.requires.iter().all(is_covered),
+        ),
+        (
+            "a follower is healthy",
+            old.observed == ObservedState::Present { healthy: true },
+        ),
+        (
+            "a follower passes no hook or hold",
+            !has_hooks(old) && !before.is_held(id),
+        ),
+        (
+            "a follower keeps the planned order",
+            !before.apply_awaits_step(old.resource),
+        ),
+        (
+            "no object is updated needlessly",
+            is_needed || (old.traits.derived_id && !has_target),
+        ),
+    ];
+    match laws.into_iter().find(|(_, holds)| !holds) {
+        Some((law, _)) => violated(law, format!("i{id}: {old:?} became {new:?}")),
+        None => Ok(()),
+    }
+}
