@@ -138,12 +138,26 @@ impl<'a> Run<'a> {
             return Err(Retry {
                 needed: needed.iter().map(|(it, _)| it.prefix.clone()).collect(),
                 progress: Box::new(Progress {
-                    data_sources: reads.clone(),
+                    data_sources: match self.plans_omitted_block(plan) {
+                        true => Results::new(),
+                        false => reads.clone(),
+                    },
                     represented,
                 }),
             });
         }
         Ok(current.map_or_else(Vec::new, |it| summarize(plan, it, &session.programs)))
+    }
+
+    /// Returns whether the plan has evaluated a block without its stored objects. The resulting
+    /// values may have configured a provider wrongly, so the plan's reads must not be replayed.
+    fn plans_omitted_block(&self, plan: &Plan) -> bool {
+        let omitted = self.omitted_modules();
+        let omitted: BTreeMap<_, _> = omitted.map(|(_, it)| (&it.address, &it.contents)).collect();
+        plan.resources.iter().any(|change| {
+            let contents = omitted.get(&change.address.module);
+            contents.is_some_and(|it| it.blocks.contains(&change.address.config_resource()))
+        })
     }
 
     /// Digests the inputs that the compiler does not know about.
