@@ -1,8 +1,8 @@
 //! Loads an instance's stored state for a provider call.
 
 use anneal_provider::Values as Properties;
-use anneal_statemachine::id::InstanceId;
-use anneal_statemachine::row::Action;
+use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::row::{Action, AttributeRow};
 use anneal_store::replica::Rows;
 use bytes::Bytes;
 
@@ -31,13 +31,22 @@ impl PriorState {
                     ..Self::default()
                 })
             }
+            // A range scan costs several point reads, and seals the write buffer.
+            _ if !snapshot.has_attributes => Self::with_attributes(rows, instance, Vec::new()),
             Action::Delete | Action::Update | Action::Probe => Self::load(rows, instance),
         }
     }
 
     pub(super) fn load(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
+        Self::with_attributes(rows, instance, rows.attributes(instance)?)
+    }
+
+    fn with_attributes(
+        rows: &Rows<'_>,
+        instance: InstanceId,
+        attributes: Vec<(Text, AttributeRow)>,
+    ) -> std::io::Result<Self> {
         let properties = rows.properties(instance)?;
-        let attributes = rows.attributes(instance)?;
         Ok(Self {
             is_fresh_import: properties.as_deref() == Some(super::import::NO_PROPERTIES),
             // Treat unreadable properties as unknown. Providers must handle unknown properties
