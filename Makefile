@@ -42,7 +42,7 @@ COST_release = A release build takes about 12 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
+.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -194,7 +194,6 @@ bench: setup ## Run the main benchmarks (N=100000 resources)
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
 
-.PHONY: bench-compare
 bench-compare: build ## Compare wall time, CPU time and memory with a released commit (RELEASE=4b966fbe N=100000)
 	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
 
@@ -205,12 +204,14 @@ bench-curves: setup ## Measure and plot how each operation scales with graph sha
 
 bench-reaction: ## Measure the latency of updates and of small stacks while N=100000 resources converge
 bench-patch: ## Compare patching a single resource in a large stack (N=100000) and in a small stack
+bench-groups: ## Compare adding a member to a large group of nested templates (N=100000) and to a small group
+bench-modules: ## Compare changing a module's input in a large Terraform configuration (N=100000) and in a small one
 bench-restart: ## Measure recovery from a member restart, a leader crash and an engine crash (N=100000)
 bench-secure: ## Measure the overhead of TLS and encryption (N=100000)
 bench-idle: ## Measure the idle cost of N=100000 settled resources
 bench-profile: ## Profile CPU time by stage while N=100000 resources are created (needs perf)
 bench-browser: ## Measure web UI load time and responsiveness for a stack of N=100000 (needs chromium-driver)
-bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser: bench-%: setup
+bench-reaction bench-patch bench-groups bench-modules bench-restart bench-secure bench-idle bench-profile bench-browser: bench-%: setup
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- $* --resources $(N)
 
@@ -224,10 +225,12 @@ bench-flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with 
 		ANNEAL_BINARY="$(abspath $(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal))" \
 		"$$python" python/bench $(if $(FLOWS),--flows $(FLOWS)) $(if $(CONCURRENCY),--concurrency $(CONCURRENCY))
 
-bench-calls: setup ## Measure call concurrency against the simulated cloud, and check for duplicate calls
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+bench-calls: ## Compare slow provider calls with the limit that concurrency allows (PROVIDER=http, hosted or openstack)
+bench-drift: ## Measure the CPU time of background drift checks of 100,000 objects (PROVIDER=file or hosted)
+bench-calls bench-drift: bench-%: build
 	@$(CARGO) build --release --locked -p anneal-tests --bin cloud
-	@$(CARGO) run --release --locked -p anneal-bench -- calls
+	@$(CARGO) build --release --locked -p anneal-test-provider
+	@$(CARGO) run --release --locked -p anneal-bench -- $* $(if $(PROVIDER),--provider $(PROVIDER))
 
 bench-beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
 	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)

@@ -4,8 +4,8 @@
 use std::process::ExitCode;
 
 use anneal_bench::{
-    beside, browser, calls, compare, curves, heat, idle, interrupt, openstack, patch, profile,
-    reaction, restart, secure, table,
+    beside, browser, calls, compare, curves, groups, heat, idle, interrupt, modules, openstack,
+    patch, profile, reaction, restart, secure, table,
 };
 use anneal_tests::interrupted;
 use clap::{Parser, Subcommand};
@@ -34,6 +34,10 @@ enum Command {
     Reaction(reaction::Flags),
     /// Compare a single-resource patch in a large and a small stack
     Patch(patch::Flags),
+    /// Compare adding a member to a large and a small group of nested templates
+    Groups(groups::Flags),
+    /// Compare changing one module's input in a large and a small Terraform configuration
+    Modules(modules::Flags),
     /// Measure recovery time after members are killed or restarted
     Restart(restart::Flags),
     /// Measure the overhead of TLS and encryption
@@ -50,6 +54,8 @@ enum Command {
     Browser(browser::Flags),
     /// Measure how close engines get to their concurrency limit when calling an external API
     Calls(calls::Flags),
+    /// Measure the CPU time of background drift checks
+    Drift(calls::drift::Flags),
     /// Compare with Terraform or OpenTofu on identical graphs
     Beside(beside::Flags),
     /// Compare with direct API calls on an OpenStack cloud
@@ -63,6 +69,8 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Curves(flags) => curves::run(&flags),
         Command::Reaction(flags) => reaction::run(&flags),
         Command::Patch(flags) => patch::run(&flags),
+        Command::Groups(flags) => groups::run(&flags),
+        Command::Modules(flags) => modules::run(&flags),
         Command::Restart(flags) => restart::run(&flags),
         Command::Secure(flags) => secure::run(&flags),
         Command::Idle(flags) => idle::run(&flags),
@@ -70,6 +78,7 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Heat(flags) => heat::run(&flags),
         Command::Browser(flags) => browser::run(&flags),
         Command::Calls(flags) => calls::run(&flags),
+        Command::Drift(flags) => calls::drift::run(&flags),
         Command::Beside(flags) => beside::run(&flags),
         Command::Openstack(flags) => openstack::run(&flags),
     }

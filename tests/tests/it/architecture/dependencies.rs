@@ -15,7 +15,11 @@ const RULES: &[Rule] = &[
     ("anneal-statemachine", &[]),
     ("anneal-definition", &[]),
     ("anneal-yaql", &["anneal-definition"]),
-    ("anneal-template", &["anneal-definition", "anneal-yaql"]),
+    ("anneal-document", &["anneal-definition"]),
+    (
+        "anneal-template",
+        &["anneal-definition", "anneal-document", "anneal-yaql"],
+    ),
     ("anneal-hcl-value", &["anneal-definition"]),
     ("anneal-hcl-syntax", &["anneal-definition"]),
     (
