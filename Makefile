@@ -35,7 +35,7 @@ ALL = --locked --workspace --all-features
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "This is the first build. $(COST_$(1))"
 COST_debug = make verify and make test together take about half an hour on two cores.
 COST_demo = The demo takes about 7 minutes on two cores.
-COST_release = A release build takes about 12 minutes on two cores.
+COST_release = A release build takes about 20 minutes on two cores.
 
 # To start quickly, the demo uses an unoptimized build without the OpenStack provider, unless a
 # release binary already exists.
