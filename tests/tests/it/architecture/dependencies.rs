@@ -315,7 +315,7 @@ const RULES: &[Rule] = &[
             "anneal-test-support",
         ],
     ),
-    ("anneal-bench", &["anneal-tests"]),
+    ("anneal-bench", &["anneal-openstack-fake", "anneal-tests"]),
     ("anneal-openstack-fake", &[]),
     ("anneal-simulation", &["anneal-statemachine"]),
     (
