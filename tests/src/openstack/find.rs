@@ -59,7 +59,7 @@ pub struct FoundObject {
 }
 
 impl OpenStack {
-    /// Returns the objects of all [`KINDS`] whose names start with `prefix`.
+    /// Returns the objects of all known kinds whose names start with `prefix`.
     ///
     /// # Errors
     ///
