@@ -6,7 +6,7 @@
 //!
 //! - No update in a chain changes the dependencies of its instance, so no cycle can form.
 //! - A follower with an external object has a new definition, so its update is certainly needed.
-//!   Its target fingerprint assumes that the referenced values stay the same, and the engine
+//!   The target fingerprint assumes that the referenced values stay the same, and the engine
 //!   declines otherwise. A probe therefore knows exactly what a lost call was applying.
 //! - A follower without an external object may use new values, and has no target fingerprint. The
 //!   engine declines if nothing has changed. The result can be discarded at no cost.

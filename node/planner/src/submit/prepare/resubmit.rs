@@ -42,7 +42,7 @@ const MAX_EXCERPT_PERCENT: usize = 25;
 /// Estimated temporary memory for selecting and indexing a resource, in bytes.
 const SELECTION_BYTES_PER_RESOURCE: usize = 128;
 
-/// One compilation of a template that is being indexed.
+/// A compilation of a template that is being indexed.
 pub(super) struct Resubmission<'a> {
     selection: Selection<'a>,
     index: OnceCell<Option<SourceIndex>>,
