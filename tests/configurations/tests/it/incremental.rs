@@ -245,3 +245,59 @@ fn changing_an_input_reads_only_the_instances_of_its_module() {
     assert_eq!(counts(&project, "read"), [520, 10, 10]);
     project.ok(&["plan", "--refresh", "--detailed-exitcode"]);
 }
+
+/// A module that keeps returning its first input.
+const PIN: &str = r#"
+variable "value" {}
+resource "terraform_data" "pin" {
+  input = var.value
+  lifecycle { ignore_changes = [input] }
+}
+output "value" { value = terraform_data.pin.input }
+"#;
+
+const REGIONS: &str = r#"
+provider "rehearsal" {
+  alias    = "region"
+  for_each = { north = "@ENDPOINT@", south = "@SOUTH@" }
+  endpoint = each.value
+}
+module "region" {
+  source = "./pin"
+  value  = "north"
+}
+module "unchanged" {
+  source = "./pin"
+  value  = 0
+}
+data "rehearsal_thing" "outside" {
+  provider = rehearsal.region["north"]
+  name     = "outside"
+}
+# Keeps both provider configurations in the stack. Otherwise, the edit would force a full plan.
+data "rehearsal_thing" "each" {
+  for_each = toset(["north", "south"])
+  provider = rehearsal.region[each.key]
+  name     = terraform_data.name.input
+}
+resource "terraform_data" "name" { input = "outside" }
+resource "terraform_data" "item" { count = data.rehearsal_thing.outside.value }
+"#;
+
+#[test]
+fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
+    let (project, south) = (served("verify"), Project::new(""));
+    project.cloud.insert("outside", 2);
+    south.cloud.insert("outside", 0);
+    project.write("pin/main.tf", PIN);
+    project.write("main.tf", REGIONS);
+    project.edit("@SOUTH@", south.cloud.endpoint());
+    create(&project);
+
+    // The first attempt lacks the stored object of `module.region`, and therefore reads from the
+    // south. Replaying that result would destroy both items.
+    project.edit(r#"= "north""#, r#"= "south""#);
+    project.edit(r#"region["north"]"#, "region[module.region.value]");
+    project.assert_no_changes();
+    assert_eq!(counts(&project, "omitted"), [0, 1]);
+}
