@@ -30,12 +30,25 @@ fn changed_inputs(
     resource.row.requires.iter().filter_map(move |required| {
         let instance = state.instance(state.resource(*required).current?);
         let cause = instance.row.consent.outputs_changed?;
-        let is_referenced = |current| refers_to(state, current, *required);
-        (cause.origin() == origin
-            && cause.index() > since
-            && resource.current.is_none_or(is_referenced))
-        .then_some(*required)
+
+        (cause.origin() == origin && cause.index() > since && is_input(state, id, *required))
+            .then_some(*required)
     })
+}
+
+/// Returns whether the resource references `required`, as opposed to merely waiting for `required`.
+fn is_input(state: &State, id: ResourceId, required: ResourceId) -> bool {
+    let resource = state.resource(id);
+    if let Some(current) = resource.current {
+        return refers_to(state, current, required);
+    }
+    let name = &state.resource(required).row.name;
+    let desired = resource.definition().into_iter();
+    let mut references = desired.flat_map(|digest| &state.catalogue.definition(digest).references);
+    references.any(|reference| reference.resource == *name)
+        || resource
+            .deposed()
+            .any(|old| refers_to(state, old, required))
 }
 
 /// Returns whether a submission that is still in effect has changed the resource or its inputs

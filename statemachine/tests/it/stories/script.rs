@@ -5,6 +5,7 @@
 //!
 //! - `=content`. The content `in_PLACE` selects the provider's realm.
 //! - `<-` and a list of references: `dir.path` for an attribute, `dir` for the reference id.
+//! - `!after_NAME` for a dependency without a reference.
 //! - Policies: `!protect`, `!delete_first`, `!create_first`, `!retain`, `!was_NAME` (previous
 //!   name), `!at_HOOK`, `!no_replace`, `!renewed`, `!stateless`, `!read_only`, `!ignoring`,
 //!   `!opt_in` (allows destructive repairs), and `!off` (the condition is false).
@@ -113,7 +114,12 @@ fn resource(text: &str) -> SetResource {
         .expect("`split` should yield at least one part");
     let mut policy = Policy::default();
     let mut enabled = true;
+    let mut depends_on = Vec::new();
     for word in parts {
+        if let Some(name) = word.strip_prefix("after_") {
+            depends_on.push(name.into());
+            continue;
+        }
         match word {
             "off" => enabled = false,
             "protect" => policy.protect = true,
@@ -165,7 +171,7 @@ fn resource(text: &str) -> SetResource {
             type_name: type_name.into(),
             body: body.clone().into(),
             references: references.collect(),
-            depends_on: Vec::new(),
+            depends_on,
             policy,
             traits: TypeTraits {
                 realm: realm(spec),
