@@ -31,6 +31,10 @@ const UTILIZATION_SCALE: u64 = 1 << 20;
 /// limited because each waiting call still needs a task, a lease and a row.
 const MAX_WAITING_CALLS: u32 = 4_096;
 
+/// Number of inline actions that all engines together may have in flight in bulk mode. Enough for
+/// full log entries, and about a tenth of a second of work.
+const BULK_ACTIONS: u32 = 1_536;
+
 /// Capacity and current load of one engine.
 #[derive(Clone, Debug, Default)]
 struct EngineLoad {
@@ -46,6 +50,8 @@ struct EngineLoad {
     /// Number of assigned inline actions.
     inline: u32,
     window: Window,
+    /// The engine's share of [`BULK_ACTIONS`] in bulk mode, and otherwise zero.
+    bulk_window: u32,
 }
 
 impl EngineLoad {
@@ -53,7 +59,7 @@ impl EngineLoad {
     fn usage(&self, kind: LoadKind) -> (u32, u32) {
         match kind {
             LoadKind::Call => (self.busy(), self.capacity),
-            LoadKind::Inline => (self.inline, self.window.size()),
+            LoadKind::Inline => (self.inline, self.window.size().max(self.bulk_window)),
         }
     }
 
@@ -103,6 +109,7 @@ pub struct EngineLoads<E> {
     /// Engines with free capacity, least loaded first.
     calls: BTreeSet<(u64, E)>,
     inline: BTreeSet<(u64, E)>,
+    is_bulk: bool,
 }
 
 impl<E> Default for EngineLoads<E> {
@@ -112,6 +119,7 @@ impl<E> Default for EngineLoads<E> {
             unavailable: BTreeMap::new(),
             calls: BTreeSet::new(),
             inline: BTreeSet::new(),
+            is_bulk: false,
         }
     }
 }
@@ -130,9 +138,11 @@ impl<E: Ord + Copy> EngineLoads<E> {
         self.unavailable.append(&mut self.available);
         self.calls.clear();
         self.inline.clear();
+        self.is_bulk = false;
         for (engine, capacity) in engines {
             let load = EngineLoad {
                 capacity,
+                bulk_window: 0,
                 ..self.unavailable.remove(&engine).unwrap_or_default()
             };
             for kind in LoadKind::ALL {
@@ -143,6 +153,20 @@ impl<E: Ord + Copy> EngineLoads<E> {
             self.available.insert(engine, load);
         }
         self.unavailable.retain(|_, load| !load.is_idle());
+    }
+
+    /// Switches [bulk mode](super::bulk) on or off. A change of the engines also switches the mode off.
+    pub(super) fn set_bulk(&mut self, is_bulk: bool) {
+        if std::mem::replace(&mut self.is_bulk, is_bulk) == is_bulk {
+            return;
+        }
+        let engines: Vec<E> = self.available.keys().copied().collect();
+        let total = if is_bulk { BULK_ACTIONS } else { 0 };
+        for engine in &engines {
+            self.change(*engine, LoadKind::Inline, |load| {
+                load.bulk_window = total / engines.len() as u32
+            });
+        }
     }
 
     /// Returns the least loaded engine that has free capacity and satisfies `fits`.
@@ -201,7 +225,10 @@ impl<E: Ord + Copy> EngineLoads<E> {
     /// congestion window.
     pub fn record_round_trip(&mut self, engine: E, round_trip: Duration, now: Instant) {
         self.change(engine, LoadKind::Inline, |load| {
-            load.window.record_rtt(round_trip, now)
+            // The long queues of bulk mode would distort the estimate of the base round trip.
+            if load.bulk_window <= load.window.size() {
+                load.window.record_rtt(round_trip, now);
+            }
         });
     }
 
@@ -213,7 +240,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
         }
     }
 
-    /// Returns the total number of inline actions that the available engines may have in flight.
+    /// Returns the total number of inline actions that the available engines may have in flight
+    /// outside bulk mode.
     pub fn total_inline_window(&self) -> u64 {
         let engine_loads = self.available.values();
         engine_loads.map(|load| u64::from(load.window.size())).sum()

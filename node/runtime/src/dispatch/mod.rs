@@ -7,6 +7,7 @@
 
 mod advance;
 mod assign;
+mod bulk;
 mod candidate;
 mod cooldown;
 mod deleted_history;

@@ -20,6 +20,7 @@ use anneal_statemachine::id::{EngineRef, StackId, Text};
 use anneal_statemachine::view::{Work, WorkView};
 
 use self::policy::TurnPolicy;
+use super::bulk::BulkMode;
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
 use super::load::{EngineLoads, LoadKind};
@@ -31,6 +32,8 @@ use super::small_stacks::SmallStacks;
 /// Maximum number of assignments per log entry. A full batch is tens of KiB and takes a few
 /// milliseconds to apply.
 pub const MAX_BATCH_ITEMS: usize = 256;
+/// Maximum number of assignments per log entry in [bulk mode](super::bulk).
+const MAX_BULK_ITEMS: usize = 768;
 /// Maximum number of steps in a chunk, which is a sequence of dependent actions assigned to one
 /// engine. If the engine dies, every step has to be probed individually.
 pub const MAX_CHUNK_STEPS: usize = 64;
@@ -101,6 +104,7 @@ pub struct Selector {
     turns: RoundRobin<StackId>,
     overdue: OverdueQueue<StackId>,
     small_stacks: SmallStacks<StackId>,
+    bulk: BulkMode<StackId>,
     loads: EngineLoads<EngineRef>,
     rates: RateLimits,
     /// Work that has been proposed but whose outcome is not yet known.
@@ -132,6 +136,7 @@ impl Selector {
             turns: RoundRobin::default(),
             overdue: OverdueQueue::default(),
             small_stacks: SmallStacks::default(),
+            bulk: BulkMode::default(),
             loads: EngineLoads::default(),
             rates: RateLimits::new(registry),
             pending: HashSet::new(),
@@ -209,13 +214,19 @@ impl Selector {
         self.truncated = false;
         self.overdue.start_selection();
         let inline_capacity = self.loads.total_inline_window();
+        let is_bulk = self.bulk.is_active(ctx.now);
+        self.loads.set_bulk(is_bulk);
         let mut batch = Batch {
+            limit: match is_bulk {
+                true => MAX_BULK_ITEMS,
+                false => MAX_BATCH_ITEMS,
+            },
             share: (inline_capacity / CONTENDED_SHARE_DIVISOR).max(MAX_CHUNK_STEPS as u64),
             ..Batch::default()
         };
         let mut exhausted = BTreeSet::new();
         let mut open = self.assignable_types(ctx);
-        while batch.picked.len() < MAX_BATCH_ITEMS && self.has_capacity() {
+        while batch.picked.len() < batch.limit && self.has_capacity() {
             if batch.skipped >= MAX_SKIPPED_PER_SELECTION {
                 self.truncated = true;
                 break;
@@ -230,6 +241,7 @@ impl Selector {
             let more = self.serve_stack(ctx, stack, credit, &mut batch);
             let taken = &batch.picked[before..];
             self.next_stripe(ctx, stack, taken.len());
+            self.bulk.served(stack, taken.len(), ctx.now);
             let took = i64::try_from(taken.len()).unwrap_or(i64::MAX);
             self.turns.charge(stack, credit, took);
             if took > 0 && is_small(ctx, stack) {
@@ -351,7 +363,7 @@ impl Selector {
         let ended = loop {
             if allowance == 0
                 || skipped >= MAX_SKIPPED_PER_TURN
-                || batch.picked.len() >= MAX_BATCH_ITEMS
+                || batch.picked.len() >= batch.limit
             {
                 break false;
             }
@@ -451,7 +463,7 @@ impl Selector {
             return 0;
         };
         let engine = candidate.engine;
-        let room = MAX_BATCH_ITEMS - batch.picked.len();
+        let room = batch.limit - batch.picked.len();
         let followers = self.followers(ctx, &view, candidate, room.min(MAX_CHUNK_STEPS));
         let chunk = (!followers.is_empty()).then(|| batch.next_chunk());
         let steps = 1 + followers.len() as u64;
@@ -539,6 +551,8 @@ impl Selector {
 #[derive(Default)]
 struct Batch {
     picked: Vec<SelectedWork>,
+    /// Maximum length of `picked`.
+    limit: usize,
     chunks: u32,
     skipped: usize,
     /// Maximum number of inline actions per stack while a small stack is active.

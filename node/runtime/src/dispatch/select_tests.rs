@@ -444,3 +444,23 @@ fn unassignable_work_does_not_starve_other_stacks() {
     let found = (0..stacks).any(|_| count_in_stack(&fixture.decide(), small) == 3);
     assert!(found, "later selections reach every stack");
 }
+
+#[test]
+fn sole_stack_gets_large_batches_until_another_stack_arrives() {
+    let mut fixture = Fixture::with_engines(3);
+    fixture.stack("large", 5_000, INLINE, false, None);
+    let round = |fixture: &mut Fixture| {
+        let picked = fixture.decide();
+        for picked in &picked {
+            fixture.selector.on_outcome(picked, false);
+        }
+        picked
+    };
+    let sizes: Vec<usize> = (0..10).map(|_| round(&mut fixture).len()).collect();
+    assert!(sizes[0] <= MAX_BATCH_ITEMS);
+    assert_eq!(sizes[9], MAX_BULK_ITEMS);
+
+    let small = fixture.stack("small", 10, INLINE, false, None);
+    assert_eq!(count_in_stack(&round(&mut fixture), small), 10);
+    assert!(round(&mut fixture).len() <= MAX_BATCH_ITEMS);
+}

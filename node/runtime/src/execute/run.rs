@@ -17,7 +17,7 @@ use super::preflight::ChunkProgress;
 use crate::fair_queue::FairQueue;
 
 /// Number of inline actions to run before yielding to other tasks.
-const ACTIONS_PER_SLICE: usize = 64;
+const ACTIONS_PER_SLICE: usize = 256;
 
 /// Runs the executor until the future is dropped.
 pub(super) async fn run(shared: Arc<Executor>) {
