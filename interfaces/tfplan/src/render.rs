@@ -30,6 +30,8 @@ pub struct Options {
     pub color: bool,
     /// The plan was made with `-destroy`.
     pub destroy: bool,
+    /// The plan omits unchanged instances.
+    pub omits_instances: bool,
 }
 
 /// Writes the drift, the resource changes, their summary, the output changes, the checks, and
@@ -66,7 +68,7 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
         printer.heading("No changes can be planned yet.");
     } else if options.destroy {
         printer.heading("No changes. No objects need to be destroyed.");
-    } else if plan.resources.is_empty() {
+    } else if plan.resources.is_empty() && !options.omits_instances {
         printer.heading("No changes. The plan contains no resources.");
     } else {
         printer.heading("No changes. Your infrastructure matches the configuration.");

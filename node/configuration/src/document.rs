@@ -50,12 +50,14 @@ pub(crate) fn write(
     context: Context<'_>,
     inputs: &InputValues,
     plan: &Plan,
+    omits_instances: bool,
     notes: &[String],
 ) -> Result<Vec<u8>, Diagnostic> {
     let mut out = Vec::new();
     let style = render::Options {
         color: configuration.color,
         destroy: configuration.destroy,
+        omits_instances,
     };
     let written = match configuration.terraform_json {
         true => json::write_plan(&mut out, plan, context, inputs),

@@ -182,7 +182,8 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
-            document = document::write(self.configuration, context, inputs, &plan, &notes)?;
+            let omits = self.omitted_instances() > 0;
+            document = document::write(self.configuration, context, inputs, &plan, omits, &notes)?;
         }
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);

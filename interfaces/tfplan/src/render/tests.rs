@@ -293,7 +293,7 @@ fn escape_sequences_appear_only_as_requested_colors() {
         &plan,
         Options {
             color: true,
-            destroy: false,
+            ..Options::default()
         },
     );
     assert!(colored.contains("\x1b[32m+\x1b[0m zone") && !colored.contains("\x1b[2J"));

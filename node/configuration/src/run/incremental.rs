@@ -150,7 +150,7 @@ impl<'a> Run<'a> {
     }
 
     /// Returns whether the plan has evaluated a block without its stored objects. The resulting
-    /// values may have configured a provider wrongly, so the plan's reads must not be replayed.
+    /// values may have selected the wrong provider instance, so the reads must not be replayed.
     fn plans_omitted_block(&self, plan: &Plan) -> bool {
         let omitted = self.omitted_modules();
         let omitted: BTreeMap<_, _> = omitted.map(|(_, it)| (&it.address, &it.contents)).collect();

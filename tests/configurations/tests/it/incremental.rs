@@ -301,3 +301,13 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
     project.assert_no_changes();
     assert_eq!(counts(&project, "omitted"), [0, 1]);
 }
+
+#[test]
+fn plan_that_omits_every_instance_is_not_reported_as_empty() {
+    let project = served("verify");
+    project.write("only/main.tf", r#"resource "terraform_data" "item" {}"#);
+    project.write("main.tf", r#"module "only" { source = "./only" }"#);
+    create(&project);
+    project.assert_no_changes();
+    assert_eq!(counts(&project, "omitted").last(), Some(&1));
+}
