@@ -3,6 +3,7 @@
 
 use crate::id::Text;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// A 32-byte BLAKE3 digest.
@@ -67,7 +68,7 @@ impl FieldHasher {
         self.0.update(bytes);
     }
 
-    fn finish(self) -> Digest {
+    fn finish(&self) -> Digest {
         Digest(*self.0.finalize().as_bytes())
     }
 }
@@ -107,11 +108,15 @@ pub fn missing_value() -> Digest {
 /// A reference without a matching input is hashed as [`missing_value`]. Unreferenced inputs are
 /// ignored.
 pub fn fingerprint(definition: Digest, references: &[Reference], inputs: &[Input]) -> Digest {
+    // A group has an input per member, so a search for each reference would take quadratic time.
+    let mut digests = BTreeMap::new();
+    for input in inputs {
+        digests
+            .entry((&input.resource, input.attribute.as_ref()))
+            .or_insert(input.digest);
+    }
     fingerprint_with(definition, references, |resource, attribute| {
-        inputs
-            .iter()
-            .find(|input| input.resource == *resource && input.attribute.as_ref() == attribute)
-            .map(|input| input.digest)
+        digests.get(&(resource, attribute)).copied()
     })
 }
 

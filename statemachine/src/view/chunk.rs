@@ -50,9 +50,11 @@ impl Chunk {
 
     pub(crate) fn accepts_create(&self, state: &State, resource: ResourceId) -> bool {
         let mut required = state.resource(resource).row.requires.iter();
-        !has_pending_hooks(state, resource)
+        // This method runs for each dependency of `resource`. `check_chunk_follower` rejects most calls
+        // in constant time, and must come first to keep the total cost linear.
+        check_chunk_follower(state, resource, &self.creates).is_ok()
+            && !has_pending_hooks(state, resource)
             && !required.any(|id| self.creates.contains(id) && has_pending_hooks(state, *id))
-            && check_chunk_follower(state, resource, &self.creates).is_ok()
             && apply_readiness(state, resource, |required| self.creates.contains(&required))
                 == Readiness::Now(Action::Create)
     }

@@ -215,13 +215,8 @@ impl StateMachine {
         let row = &state.instances.get(&id)?.row;
         let stack = state.resource(row.resource).row.stack;
         let resource = state.stack(stack).names.get(name)?;
-        let mut requires = row.requires.iter().copied();
-        requires.find(|required| {
-            state
-                .instances
-                .get(required)
-                .is_some_and(|other| other.row.resource == *resource)
-        })
+        let is_required = |other: &InstanceId| row.requires.binary_search(other).is_ok();
+        state.instances_of(*resource).filter(is_required).min()
     }
 }
 

@@ -2,7 +2,6 @@
 
 use crate::StateMachine;
 use crate::command::{DriftPolicy, ExistingObject, Hook, Policy};
-use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::outcome::WaitReason;
 use crate::row::{Action, DesiredRow, InstanceRow};
@@ -15,7 +14,6 @@ use crate::rules::hook::waiting_hook;
 use crate::rules::phase::{failed_with_leftover, is_idle_in_fallback};
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
-use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
 use crate::view::{Phase, Work};
 
@@ -40,8 +38,6 @@ pub struct ResourceView<'s> {
     /// Number of failed attempts to reach the current desired state. The error message is in the
     /// `Retry` row.
     pub attempts: u32,
-    /// The desired fingerprint, available once all dependencies are settled.
-    pub desired_fingerprint: Option<Digest>,
     /// The error that made the resource fall back to its previous definition, if any.
     pub fallback_reason: Option<&'s Text>,
     /// An existing object to import instead of creating a new object.
@@ -87,7 +83,6 @@ impl StateMachine {
                 .retry_state
                 .as_ref()
                 .map_or(0, |retry_state| retry_state.attempts),
-            desired_fingerprint: desired_fingerprint(state, id).filter(|_| resource.unsettled == 0),
             fallback_reason: resource
                 .fallback()
                 .and_then(|previous| previous.failure.as_ref()),

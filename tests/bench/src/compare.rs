@@ -37,7 +37,7 @@ pub struct Flags {
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
     /// Graph shapes to measure
-    #[arg(long, value_delimiter = ',', default_value = "flat,dag")]
+    #[arg(long, value_delimiter = ',', default_value = "flat,dag,sink")]
     shapes: Vec<Shape>,
     /// Number of runs of each build
     #[arg(long, default_value_t = 3, value_parser = at_least_one())]

@@ -4,7 +4,7 @@
 //! This code runs under the replica's lock and reads only a small amount of in-memory state. It
 //! knows nothing about storage, providers or leases.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anneal_provider::IgnoredPaths;
@@ -105,7 +105,7 @@ pub(crate) struct ActionSnapshot {
     pub(crate) lost_predecessors: Option<LostPredecessors>,
     /// The instance that provides each referenced value, or `None` if the referenced resource has
     /// no instance.
-    pub(crate) sources: Vec<(Reference, Option<InstanceId>)>,
+    pub(crate) sources: BTreeMap<Reference, Option<InstanceId>>,
     /// Whether this is a probe for a call that was started on this engine's host. If so, the host
     /// can determine the call's outcome.
     pub(crate) probes_local_call: bool,

@@ -270,8 +270,8 @@ impl ProviderRequest {
             // The target is known if every reference resolves to an instance that the lost create
             // required.
             (None, Some(LostPredecessors::Present(required))) => {
-                let mut sources = self.snapshot.sources.iter();
-                sources.all(|(_, source)| source.is_some_and(|source| required.contains(&source)))
+                let mut sources = self.snapshot.sources.values();
+                sources.all(|source| source.is_some_and(|source| required.contains(&source)))
             }
             (aim, _) => aim == Some(found),
         };

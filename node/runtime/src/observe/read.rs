@@ -83,7 +83,7 @@ pub(super) struct SettledInstance {
     /// Digest of the stack's parameter values.
     parameters: Option<Digest>,
     definition: Arc<DefinitionRow>,
-    sources: Vec<(Reference, Option<InstanceId>)>,
+    sources: BTreeMap<Reference, Option<InstanceId>>,
 }
 
 /// The result of reading an instance.
@@ -412,10 +412,7 @@ impl DriftReader {
             &settled.definition.references,
             &ChunkValues::default(),
             |reference| {
-                let (_, source) = settled
-                    .sources
-                    .iter()
-                    .find(|(requested, _)| requested == reference)?;
+                let source = settled.sources.get(reference)?;
                 let row = rows
                     .attribute((*source)?, reference.attribute.as_ref())
                     .ok()?;

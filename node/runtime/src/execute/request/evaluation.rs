@@ -27,9 +27,7 @@ impl ProviderRequest {
             &self.definition.references,
             &progress.produced,
             |reference| {
-                let (_, source) = sources
-                    .iter()
-                    .find(|(candidate, _)| candidate == reference)?;
+                let source = sources.get(reference)?;
                 let stored = rows.attribute((*source)?, reference.attribute.as_ref());
                 Some(
                     stored
