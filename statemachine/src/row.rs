@@ -108,7 +108,7 @@ pub enum RowKey {
 /// name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowValue {
-    Cluster(ClusterRow),
+    Cluster(Box<ClusterRow>),
     Stack(Box<StackRow>),
     Resource(Box<ResourceRow>),
     Instance(Box<InstanceRow>),
@@ -119,7 +119,7 @@ pub enum RowValue {
     Definition(DefinitionRow),
     Blob(Bytes),
     Engine(Box<EngineRow>),
-    Request(Outcome),
+    Request(Box<Outcome>),
     Revision(Box<RevisionRow>),
     Undo(Option<Box<DesiredRow>>),
     Stage(StageRow),

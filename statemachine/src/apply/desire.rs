@@ -206,7 +206,7 @@ impl ApplyContext<'_> {
         let requires = std::mem::take(&mut resource.row.requires);
         resource.unsettled = 0;
         for required in &requires {
-            self.state.dependents.remove(&(*required, id));
+            self.state.dependents.remove(*required, id);
             // The dependency may be a placeholder that existed only for this edge.
             let other = self.state.resource(*required);
             if other.desired().is_none() && other.current.is_none() && !other.has_deposed() {
@@ -232,7 +232,7 @@ impl ApplyContext<'_> {
         requires.dedup();
         let mut unsettled = 0;
         for required in &requires {
-            self.state.dependents.insert((*required, id));
+            self.state.dependents.insert(*required, id);
             unsettled += u32::from(!self.state.sees_as_settled(*required, id));
         }
         let count = requires.len();

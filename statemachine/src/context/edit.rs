@@ -32,7 +32,7 @@ impl ApplyContext<'_> {
             self.hold_definition(definition);
         }
         for required in row.requires.iter() {
-            self.state.required_by.insert((*required, id));
+            self.state.required_by.insert(*required, id);
         }
         if let Some(host) = row.required_host() {
             let stack = self.state.resource(row.resource).row.stack;
@@ -54,6 +54,7 @@ impl ApplyContext<'_> {
             );
         }
         let (owner, current) = (row.resource, row.is_current());
+        self.state.unknown_instances += usize::from(row.is_unknown());
         let before = self.state.instances.insert(id, Instance::new(row));
         assert!(before.is_none(), "instance ids are never used again");
         self.touched.instances.insert(id);
@@ -106,6 +107,8 @@ impl ApplyContext<'_> {
         let pinned_after = instance.row.pinned_host().cloned();
         let owner = instance.row.resource;
         let current = instance.row.is_current();
+        self.state.unknown_instances += usize::from(after == LifecycleState::Unknown);
+        self.state.unknown_instances -= usize::from(before == LifecycleState::Unknown);
         if pinned_before != pinned_after {
             let stack = self.state.resource(owner).row.stack;
             if let Some(host) = pinned_before {
@@ -213,6 +216,11 @@ impl ApplyContext<'_> {
     /// Re-evaluates dependents in the `Unknown` state, since they may be waiting for this instance
     /// to be probed.
     pub(crate) fn wake_unknown_requirers(&mut self, id: InstanceId) {
+        if self.state.unknown_instances == 0 {
+            let is_unknown = |id| self.state.instance(id).row.is_unknown();
+            debug_assert!(!self.state.requirers_of(id).any(is_unknown));
+            return;
+        }
         let dependents: Vec<ResourceId> = self
             .state
             .requirers_of(id)
@@ -251,7 +259,7 @@ impl ApplyContext<'_> {
             .iter()
             .filter(|dependency| before.binary_search(dependency).is_err())
         {
-            self.state.required_by.insert((*added, id));
+            self.state.required_by.insert(*added, id);
             if busy {
                 self.count_busy(*added, true);
             }
@@ -261,7 +269,7 @@ impl ApplyContext<'_> {
             .iter()
             .filter(|dependency| requires.binary_search(dependency).is_err())
         {
-            self.state.required_by.remove(&(*removed, id));
+            self.state.required_by.remove(*removed, id);
             if busy {
                 self.count_busy(*removed, false);
             }
@@ -480,6 +488,7 @@ impl ApplyContext<'_> {
             .remove(&id)
             .expect("the instance exists");
         let row = &instance.row;
+        self.state.unknown_instances -= usize::from(row.is_unknown());
         self.state.targets.remove(id, &row.outputs);
         for definition in row.definitions().into_iter().flatten() {
             self.drop_definition(definition);

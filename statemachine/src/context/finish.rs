@@ -46,7 +46,7 @@ impl ApplyContext<'_> {
         if touched.cluster {
             rows.insert(
                 RowKey::Cluster,
-                Some(RowValue::Cluster(state.cluster.clone())),
+                Some(RowValue::Cluster(Box::new(state.cluster.clone()))),
             );
         }
         for id in touched.stacks {
@@ -70,7 +70,8 @@ impl ApplyContext<'_> {
             rows.insert(RowKey::Engine(member), value);
         }
         for id in touched.requests {
-            let value = state.requests.get(&id).cloned().map(RowValue::Request);
+            let outcome = state.requests.get(&id).cloned();
+            let value = outcome.map(|outcome| RowValue::Request(Box::new(outcome)));
             rows.insert(RowKey::Request(id), value);
         }
         for id in touched.stages {

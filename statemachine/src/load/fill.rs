@@ -73,7 +73,7 @@ fn insert_row(
     value: RowValue,
 ) -> Result<(), LoadError> {
     match (key, value) {
-        (RowKey::Cluster, RowValue::Cluster(row)) => state.cluster = row,
+        (RowKey::Cluster, RowValue::Cluster(row)) => state.cluster = *row,
         (RowKey::Stack(id), RowValue::Stack(row)) => {
             state.stacks.insert(id, Stack::new(*row));
         }
@@ -96,7 +96,7 @@ fn insert_row(
             state.engines.insert(member, Engine::new(*row));
         }
         (RowKey::Request(id), RowValue::Request(outcome)) => {
-            state.requests.insert(id, outcome);
+            state.requests.insert(id, *outcome);
         }
         (RowKey::Revision(stack, revision), RowValue::Revision(row)) => {
             deferred.revisions.push((stack, revision, row))
@@ -254,7 +254,7 @@ fn link_resources(state: &mut State) -> Result<(), LoadError> {
             let span = state.unsettling.get(required);
             let seen_as_settled = span.is_some_and(|span| span.contains(id));
             resource.unsettled += u32::from(!seen_as_settled);
-            state.dependents.insert((*required, id));
+            state.dependents.insert(*required, id);
         }
     }
     match state
@@ -262,7 +262,7 @@ fn link_resources(state: &mut State) -> Result<(), LoadError> {
         .iter()
         .find(|(required, _)| !state.resources.contains_key(required))
     {
-        Some((required, referrer)) => Err(dangling(RowKey::Resource(*referrer), required)),
+        Some((required, referrer)) => Err(dangling(RowKey::Resource(referrer), required)),
         None => Ok(()),
     }
 }
@@ -299,8 +299,9 @@ fn insert_instance(
         }
     }
     for required in &row.requires {
-        state.required_by.insert((*required, id));
+        state.required_by.insert(*required, id);
     }
+    state.unknown_instances += usize::from(row.is_unknown());
     state.targets.insert(id, &row.outputs);
     let sources = row
         .signal_wait

@@ -49,7 +49,7 @@ impl ApplyContext<'_> {
             || resource.current.is_some()
             || resource.has_deposed()
             || resource.queued
-            || self.state.dependents_of(id).next().is_some()
+            || self.state.dependents.has_dependents(id)
         {
             return;
         }

@@ -53,9 +53,13 @@ fn pending_move(state: &State, id: ResourceId) -> Option<(ResourceId, ResourceId
 /// Returns the resources whose `moved_from` names this resource.
 pub(crate) fn move_targets(state: &State, id: ResourceId) -> impl Iterator<Item = ResourceId> {
     let row = &state.resource(id).row;
-    let from = (row.name.clone(), ResourceId(0));
-    let through = (row.name.clone(), ResourceId(u64::MAX));
-    let targets = state.stack(row.stack).moved.range(from..=through);
+    let moved = &state.stack(row.stack).moved;
+    let bound = |target| (row.name.clone(), ResourceId(target));
+    // Cloning the name costs a cache miss, and most stacks declare no renames.
+    let targets = match moved.is_empty() {
+        true => Default::default(),
+        false => moved.range(bound(0)..=bound(u64::MAX)),
+    };
     targets.map(|(_, target)| *target)
 }
 

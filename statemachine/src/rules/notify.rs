@@ -21,7 +21,7 @@ impl ApplyContext<'_> {
             notified
                 .into_iter()
                 .for_each(|dependent| self.notify_one(dependent));
-        } else if self.state.dependents_of(id).next().is_some() {
+        } else if self.state.dependents.has_dependents(id) {
             self.state.notified.insert(id, ResourceId(0));
             self.settling.push(id);
         }
@@ -59,10 +59,11 @@ impl ApplyContext<'_> {
         if self.notifications_left == 0 {
             return false;
         }
-        let from = (id, ResourceId(through.0 + 1));
-        let mut rest = self.state.dependents.range(from..=(id, ALL));
-        let next = rest.next().map(|(_, dependent)| *dependent);
-        let last = rest.next().is_none();
+        let from = ResourceId(through.0 + 1);
+        let (next, last) = {
+            let mut rest = self.state.dependents.starting_at(id, from);
+            (rest.next(), rest.next().is_none())
+        };
         match next {
             Some(dependent) if !last => {
                 self.state.notified.insert(id, dependent);

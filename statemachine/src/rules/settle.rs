@@ -60,10 +60,8 @@ impl ApplyContext<'_> {
 /// Returns the current instances of all direct dependencies, sorted by id.
 pub(crate) fn dependency_instances(state: &State, id: ResourceId) -> Box<[InstanceId]> {
     let requires = &state.resource(id).row.requires;
-    let mut dependencies: Vec<InstanceId> = requires
-        .iter()
-        .filter_map(|required| state.resource(*required).current)
-        .collect();
+    let mut dependencies = Vec::with_capacity(requires.len());
+    dependencies.extend(requires.iter().filter_map(|id| state.resource(*id).current));
     dependencies.sort();
     dependencies.into()
 }

@@ -8,7 +8,7 @@ use crate::outcome::WaitReason;
 use crate::row::Action;
 use crate::rules::Readiness;
 use crate::rules::create_update::apply_readiness;
-use crate::rules::delete::delete_readiness;
+use crate::rules::delete::{delete_readiness, deletes_before_create};
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
 use crate::state::Slot;
@@ -31,7 +31,8 @@ impl ApplyContext<'_> {
             self.update_instance_slot(instance);
         }
         self.update_apply_step(id);
-        let readiness = apply_readiness(self.state, id, |_| false);
+        let is_blocked = self.state.resource(id).unsettled > 0;
+        let readiness = unless_blocked(is_blocked, || apply_readiness(self.state, id, |_| false));
         let slot = self.slot_of_apply(id, &readiness);
         let resource = self.state.resource_mut(id);
         let before = resource
@@ -44,7 +45,11 @@ impl ApplyContext<'_> {
     fn update_instance_slot(&mut self, id: InstanceId) {
         let probe = probe_readiness(self.state, id);
         let readiness = match probe {
-            Readiness::Idle => delete_readiness(self.state, id, |_| false),
+            Readiness::Idle => {
+                let is_blocked = self.state.required_by.has_dependents(id)
+                    && !deletes_before_create(self.state, id);
+                unless_blocked(is_blocked, || delete_readiness(self.state, id, |_| false))
+            }
             other => other,
         };
         let slot = self.slot_of_instance(id, &readiness);
@@ -144,6 +149,16 @@ impl ApplyContext<'_> {
             waiting.entry(type_name).or_default().insert(id);
         }
         self.schedule_stack_check(id);
+    }
+}
+
+/// Skips `readiness` for an action that is known to wait for another resource. The work lists do not
+/// need the name of that resource, and finding the name costs several cache misses.
+fn unless_blocked(is_blocked: bool, readiness: impl Fn() -> Readiness) -> Readiness {
+    debug_assert!(!(is_blocked && is_schedulable(&readiness())));
+    match is_blocked {
+        true => Readiness::Idle,
+        false => readiness(),
     }
 }
 

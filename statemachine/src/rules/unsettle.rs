@@ -71,10 +71,10 @@ impl ApplyContext<'_> {
         if span.after >= span.through {
             return (None, false);
         }
-        let from = (id, ResourceId(span.after.0 + 1));
-        let mut dependents = self.state.dependents.range(from..=(id, span.through));
-        let first = dependents.next().map(|(_, dependent)| *dependent);
-        (first, dependents.next().is_some())
+        let from = ResourceId(span.after.0 + 1);
+        let dependents = self.state.dependents.starting_at(id, from);
+        let mut dependents = dependents.take_while(|dependent| *dependent <= span.through);
+        (dependents.next(), dependents.next().is_some())
     }
 
     /// Delivers the next unsettle notification. Returns `false` if no notifications remain or the

@@ -16,7 +16,7 @@ pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
 /// Returns the first resource in the same stack that is waiting for `holder` to release its name.
 /// Resources in other stacks are ignored, because the dependents of `holder` never wait for them.
 pub(crate) fn name_claimant(state: &State, holder: InstanceId) -> Option<ResourceId> {
-    if !state.has(Feature::NeededNamesAreFreed) {
+    if state.blocked.is_empty() || !state.has(Feature::NeededNamesAreFreed) {
         return None;
     }
     let all = (holder, ResourceId(0))..=(holder, ResourceId(u64::MAX));

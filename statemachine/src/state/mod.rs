@@ -6,6 +6,7 @@ pub(crate) mod blobs;
 mod declared;
 mod dense_map;
 pub(crate) mod displacement;
+mod edges;
 pub(crate) mod engine;
 pub(crate) mod instance;
 #[cfg(test)]
@@ -56,10 +57,13 @@ pub(crate) struct State {
     pub(crate) stack_names: BTreeMap<Text, BTreeMap<Text, StackId>>,
     pub(crate) resources: Table<ResourceId, Resource>,
     pub(crate) instances: Table<InstanceId, Instance>,
-    /// Resource dependency edges from the desired definitions, as `(dependency, dependent)`.
-    pub(crate) dependents: BTreeSet<(ResourceId, ResourceId)>,
-    /// Instance dependency edges, as `(dependency, dependent)`.
-    pub(crate) required_by: BTreeSet<(InstanceId, InstanceId)>,
+    /// Resource dependency edges from the desired definitions.
+    pub(crate) dependents: edges::EdgeIndex<ResourceId>,
+    /// Instance dependency edges.
+    pub(crate) required_by: edges::EdgeIndex<InstanceId>,
+    /// Number of instances in the `Unknown` lifecycle state. Usually zero, which saves searching the
+    /// dependents of every instance that changes.
+    pub(crate) unknown_instances: usize,
     /// For each settled resource that is still notifying its dependents, the last dependent
     /// notified.
     pub(crate) notified: BTreeMap<ResourceId, ResourceId>,
@@ -181,16 +185,12 @@ impl State {
 
     /// Returns the direct dependents of a resource.
     pub(crate) fn dependents_of(&self, id: ResourceId) -> impl Iterator<Item = ResourceId> {
-        self.dependents
-            .range((id, ResourceId(0))..=(id, ResourceId(u64::MAX)))
-            .map(|(_, dependent)| *dependent)
+        self.dependents.starting_at(id, ResourceId(0))
     }
 
     /// Returns the direct dependents of an instance.
     pub(crate) fn requirers_of(&self, id: InstanceId) -> impl Iterator<Item = InstanceId> {
-        self.required_by
-            .range((id, InstanceId(0))..=(id, InstanceId(u64::MAX)))
-            .map(|(_, requirer)| *requirer)
+        self.required_by.starting_at(id, InstanceId(0))
     }
 
     /// Returns whether an instance should continue to exist. This is the case for the current

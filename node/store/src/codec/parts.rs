@@ -15,7 +15,8 @@ use bytes::Bytes;
 use super::{DecodeError, required, signal};
 
 pub(super) fn digest(digest: &Digest) -> Bytes {
-    Bytes::copy_from_slice(&digest.0)
+    // Encoding clones the field. After `copy_from_slice`, that clone would allocate again.
+    Bytes::from_owner(digest.0)
 }
 
 pub(super) fn read_digest(bytes: &[u8]) -> Result<Digest, DecodeError> {

@@ -60,7 +60,7 @@ pub fn encode_row(value: &RowValue) -> Bytes {
 /// Decodes the row value stored under `key`.
 pub fn decode_row(key: &RowKey, bytes: Bytes) -> Result<RowValue, DecodeError> {
     Ok(match key {
-        RowKey::Cluster => RowValue::Cluster(read_cluster(decode_strict(bytes)?)?),
+        RowKey::Cluster => RowValue::Cluster(read_cluster(decode_strict(bytes)?)?.into()),
         RowKey::Stack(_) => RowValue::Stack(read_stack(decode_strict(bytes)?)?.into()),
         RowKey::Resource(_) => RowValue::Resource(read_resource(decode_strict(bytes)?)?.into()),
         RowKey::Instance(_) => {
@@ -74,7 +74,7 @@ pub fn decode_row(key: &RowKey, bytes: Bytes) -> Result<RowValue, DecodeError> {
         RowKey::Blob(_) => RowValue::Blob(bytes),
         RowKey::Engine(_) => RowValue::Engine(read_engine(decode_strict(bytes)?)?.into()),
         RowKey::Request(_) => {
-            RowValue::Request(request_outcome::read_outcome(decode_strict(bytes)?)?)
+            RowValue::Request(request_outcome::read_outcome(decode_strict(bytes)?)?.into())
         }
         RowKey::Revision(..) => RowValue::Revision(read_revision(decode_strict(bytes)?)?.into()),
         RowKey::Undo(..) => {

@@ -65,7 +65,7 @@ pub(crate) fn rows() -> Vec<(&'static str, RowKey, RowValue)> {
         (
             "rejected_record_changed",
             RowKey::Request(request()),
-            RowValue::Request(rejected),
+            RowValue::Request(rejected.into()),
         ),
     ]
 }

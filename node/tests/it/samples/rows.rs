@@ -195,22 +195,30 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
     let past = |desired| RowValue::Undo(desired);
     let path = || Some("path".into());
     vec![
-        ("cluster", RowKey::Cluster, RowValue::Cluster(cluster)),
+        (
+            "cluster",
+            RowKey::Cluster,
+            RowValue::Cluster(cluster.into()),
+        ),
         (
             "cluster_in_full",
             RowKey::Cluster,
-            RowValue::Cluster(in_full),
+            RowValue::Cluster(in_full.into()),
         ),
-        ("cluster_paused", RowKey::Cluster, RowValue::Cluster(paused)),
+        (
+            "cluster_paused",
+            RowKey::Cluster,
+            RowValue::Cluster(paused.into()),
+        ),
         (
             "cluster_with_access",
             RowKey::Cluster,
-            RowValue::Cluster(with_access),
+            RowValue::Cluster(with_access.into()),
         ),
         (
             "cluster_forgetting",
             RowKey::Cluster,
-            RowValue::Cluster(forgetting),
+            RowValue::Cluster(forgetting.into()),
         ),
         (
             "resource",
@@ -881,7 +889,10 @@ fn outcomes() -> Vec<Sample<Row>> {
         .map(|(name, outcome)| {
             sample(
                 name,
-                (RowKey::Request(request()), RowValue::Request(outcome)),
+                (
+                    RowKey::Request(request()),
+                    RowValue::Request(outcome.into()),
+                ),
             )
         })
         .collect()
