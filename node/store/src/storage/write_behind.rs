@@ -1,4 +1,4 @@
-//! Write-behind buffer for rows. Changes are held in memory for tens of milliseconds, served to
+//! Write-behind buffer for rows. Changes are held in memory for up to half a second, served to
 //! readers from memory, and written in large batches by a background thread.
 //!
 //! `apply` is the only part of a member that cannot be parallelized, and memtable inserts would
@@ -29,11 +29,11 @@ use super::{
 
 /// Maximum time that a change is buffered. A row that changes repeatedly within this time is
 /// written only once.
-const MAX_DELAY: Duration = Duration::from_millis(100);
+const MAX_DELAY: Duration = Duration::from_millis(500);
 /// Buffer size that triggers a write before `MAX_DELAY` has elapsed.
-const WRITE_THRESHOLD_BYTES: usize = 2 << 20;
+const WRITE_THRESHOLD_BYTES: usize = 6 << 20;
 /// Buffer size above which callers block until the writer catches up.
-const MAX_BUFFERED_BYTES: usize = 8 << 20;
+const MAX_BUFFERED_BYTES: usize = 16 << 20;
 /// A write starts once this many generations are sealed, because each one adds a lookup to every
 /// read.
 const WRITE_THRESHOLD_GENERATIONS: usize = 8;

@@ -48,6 +48,10 @@ fn database_with_memtable(
     minimize_info_log(&mut options);
     tune(&mut options);
     let mut entries = Options::default();
+    // `EntryCache` holds the recent entries, and older entries are rarely read twice.
+    let mut blocks = rocksdb::BlockBasedOptions::default();
+    blocks.disable_cache();
+    entries.set_block_based_table_factory(&blocks);
     entries.set_write_buffer_size(memtable_bytes);
     entries.set_compression_type(DBCompressionType::None);
     let families = [
