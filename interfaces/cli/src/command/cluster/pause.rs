@@ -87,7 +87,7 @@ pub(super) async fn pause(ctx: &CliContext, client: &Client) -> Outcome {
     {
         0 => {}
         running => note(&format!(
-            "{} still running; to interrupt a stack's actions, run `anneal stack cancel NAME`",
+            "{} still running or queued on engines; to interrupt a stack's actions, run `anneal stack cancel NAME`",
             text::pluralize(running, "action")
         )),
     }
