@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, overload
 from ._values._codecs import is_named_tuple, is_pydantic_secret
 from ._values._decode import decode_stored
 from ._values._encode import Encoder, encode
-from ._values._format import RECORD, PlainIndex, is_equivalent, json_key, plain, select, tag_of, without_layout
+from ._values._format import RECORD, is_equivalent, json_key, plain, select, tag_of, without_layout
 from ._values._hints import alternatives, field_hints, is_typed_dict, item_hint, split, without_none
-from ._values._template import fingerprint, from_template, has_plain_index, to_template
+from ._values._template import fingerprint, from_template, plain_index_references, to_template, with_plain_indexes
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -94,9 +94,10 @@ class Call:
         previous = self.step.coerce(name, self.previous[name])
         new, old = from_template(expression), from_template(previous)
         if is_equivalent(new, old):
-            if has_plain_index(previous):
+            if any(plain_index_references(previous)):
+                # A local worker receives these paths, and so does not depend on the request of `plain_index_paths`, which can fail.
                 for result in results_in(data):
-                    result.path = tuple(PlainIndex(part) if isinstance(part, int) and part < 0 else part for part in result.path)
+                    result.path = with_plain_indexes(result.path)
             return previous
         # For example, the program now passes a `Path` to a `Path` parameter, and previously passed the same string.
         with contextlib.suppress(TypeError, ValueError):

@@ -6,13 +6,11 @@ import functools
 from typing import TYPE_CHECKING, Any
 
 from anneal._errors import ClusterError
-from anneal._values._format import PlainIndex
+from anneal._values._template import plain_index_references
 
 from ._stack import StackClient
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from anneal._cluster import Cluster
 
 # This release writes no new plain indexes, so a cached entry is never incomplete.
@@ -31,19 +29,6 @@ def plain_index_paths(cluster: Cluster, flow: str, step: str) -> list[tuple[Any,
 @functools.lru_cache(_MAX_CACHED_FLOWS)
 def _paths_by_step(cluster: Cluster, flow: str) -> dict[str, list[tuple[Any, ...]]]:
     paths: dict[str, list[tuple[Any, ...]]] = {}
-    for step, parts in _references(list(StackClient(cluster, flow).load().resources.values())):
-        path = tuple(PlainIndex(part) if isinstance(part, int) and part < 0 else part for part in parts)
-        if any(isinstance(part, PlainIndex) for part in path):
-            paths.setdefault(step, []).append(path)
+    for step, path in plain_index_references(list(StackClient(cluster, flow).load().resources.values())):
+        paths.setdefault(step, []).append(path)
     return paths
-
-
-def _references(expression: Any) -> Iterator[tuple[str, list[Any]]]:
-    match expression:
-        case {"get_attr": [str(step), "result", *path]} if len(expression) == 1:
-            yield step, path
-        case dict():
-            yield from _references(list(expression.values()))
-        case list():
-            for item in expression:
-                yield from _references(item)

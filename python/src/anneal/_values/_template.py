@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from ._format import MARKER, TUPLE, canonical, plain
+from ._format import MARKER, TUPLE, PlainIndex, canonical, plain
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
 
 
 def to_template(data: Any) -> Any:
@@ -53,13 +56,23 @@ def from_template(expression: Any) -> Any:
     return {key: from_template(item) for key, item in expression.items()}
 
 
-def has_plain_index(expression: Any) -> bool:
-    """Return whether an expression contains a negative index in the form that earlier releases wrote."""
-    if isinstance(expression, dict):
-        if expression.keys() == {"get_attr"}:
-            return any(isinstance(part, int) and part < 0 for part in expression["get_attr"])
-        return any(map(has_plain_index, expression.values()))
-    return isinstance(expression, list) and any(map(has_plain_index, expression))
+def with_plain_indexes(path: Iterable[Any]) -> tuple[Any, ...]:
+    """Mark the negative indexes of a path as written by an earlier release."""
+    return tuple(PlainIndex(part) if isinstance(part, int) and part < 0 else part for part in path)
+
+
+def plain_index_references(expression: Any) -> Iterator[tuple[str, tuple[Any, ...]]]:
+    """Yield the step and path of each reference that has a negative index in the form that earlier releases wrote."""
+    match expression:
+        case {"get_attr": [str(step), "result", *parts]} if len(expression) == 1:
+            path = with_plain_indexes(parts)
+            if any(isinstance(part, PlainIndex) for part in path):
+                yield step, path
+        case dict():
+            yield from plain_index_references(list(expression.values()))
+        case list():
+            for item in expression:
+                yield from plain_index_references(item)
 
 
 def fingerprint(expression: Any) -> str:
