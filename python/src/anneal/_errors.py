@@ -28,6 +28,10 @@ class StepFailed(AnnealError):
         super().__init__(f"{step}: {message}")
         self.step = step
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """Support pickling, with which process pools and task queues return exceptions."""
+        return type(self), (self.step, str(self).removeprefix(f"{self.step}: ")), vars(self)
+
 
 class Retry(AnnealError):
     """Raised by a step to report a transient failure and request a retry."""

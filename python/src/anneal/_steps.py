@@ -81,9 +81,18 @@ class Step(Generic[Function]):
         check_annotation(self.result_hint, f"return annotation of {self.type}")
         # Annotations are resolved again on first use, when their forward references are defined.
         self._signatures.clear()
-        existing = REGISTRY.get(self.type)
-        if existing and "<locals>" in function.__qualname__:
-            raise TypeError(f"step {self.type} is already defined: give this one a unique name with step(name='…::…')")
+        self._register()
+
+    def _register(self) -> None:
+        """Add the step to the registry, in place of an earlier definition."""
+        if existing := REGISTRY.get(self.type):
+            new = self.function.__qualname__
+            old = getattr(existing.function, "__qualname__", new)
+            if "<locals>" in new:
+                raise TypeError(f"step {self.type} is already defined: give this one a unique name with step(name='…::…')")
+            if old != new and not self._has_type_name:
+                # Not an error, because released programs may define both steps and call only the last.
+                _log.warning("calls of %s will run %s, because both are named %s: use step(name='…::…')", old, new, self.type)
         REGISTRY[self.type] = self
 
     @property

@@ -1,0 +1,28 @@
+"""Exceptions and warnings that need no cluster."""
+
+import pickle
+
+from support import Sandbox
+
+import anneal
+
+
+def test_exceptions_survive_pickling() -> None:
+    for error in (anneal.StepFailed("load(a: b)", "ValueError: c"), anneal.Retry("busy", after=3), anneal.Fail("declined")):
+        copy = pickle.loads(pickle.dumps(error))
+        assert (type(copy), copy.args, vars(copy)) == (type(error), error.args, vars(error))
+
+
+def test_step_that_hides_a_step_of_another_class_warns(sandbox: Sandbox) -> None:
+    program = """
+        import anneal
+        for _ in range(2):
+            class Billing:
+                @anneal.step
+                def process(order): ...
+        class Shipping:
+            @anneal.step
+            def process(order): ...
+        """
+    (warning,) = sandbox.run(sandbox.write("app.py", program)).stderr.splitlines()
+    assert "calls of Billing.process will run Shipping.process" in warning
