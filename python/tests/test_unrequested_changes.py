@@ -120,3 +120,55 @@ def test_caught_failure_does_not_repeat_rolled_back_run() -> None:
     with pytest.raises(anneal.StepFailed):
         flow.wait(TIMEOUT_SECONDS)
     assert JOURNAL == ["+ann", "-ann"]
+
+
+@anneal.step
+def roster(group: str, users: str) -> list[str]:
+    assert group
+    return users.split()
+
+
+def enrol_literal(users: str) -> None:
+    enrol.map(users.split(), group="club")
+
+
+def enrol_computed(users: str) -> None:
+    enrol.map(roster("club", users), group="club")
+
+
+both_lists = pytest.mark.parametrize("enrol_all", [enrol_literal, enrol_computed])
+
+
+@both_lists
+@pytest.mark.parametrize("pause", [lambda: anneal.sleep(0), lambda: anneal.wait_for_signal("go", timeout=0, default=None)])
+def test_item_that_becomes_a_call_before_the_next_wait_is_kept(enrol_all: Any, pause: Any) -> None:
+    run(lambda: (enrol_all("ann bob cy"), pause()))
+    for _ in range(2):
+        assert run(lambda: (enrol("club", "ann"), enrol_all("bob"), enrol("club", "cy"), pause())) == []
+
+
+@pytest.mark.parametrize(("enrol_all", "call"), [(enrol_literal, enrol), (enrol_computed, enrol.named("enrol(ann)"))])
+def test_item_that_becomes_a_call_after_a_sleep_is_kept(enrol_all: Any, call: Any) -> None:
+    run(lambda: (enrol_all("ann bob"), anneal.sleep(0)))
+    for _ in range(2):
+        assert run(lambda: (enrol_all("bob"), anneal.sleep(0), call("club", "ann"))) == []
+
+
+@both_lists
+def test_call_after_a_sleep_does_not_take_an_item_that_is_still_listed(enrol_all: Any) -> None:
+    run(lambda: (enrol_all("ann"), anneal.sleep(0)))
+    assert run(lambda: (enrol_all("ann"), anneal.sleep(0), enrol("club", "ann"))) == ["+ann"]
+    assert "enrol(club)" in anneal.attach("job").results()
+
+
+def test_named_calls_survive_a_growing_loop_that_waits() -> None:
+    run(lambda: (enrol.named("ann")("club", "ann"), wait()))
+    assert run(lambda: [(enrol.named(user)("club", user), wait()) for user in ("bob", "ann")]) == ["+bob"]
+
+
+def test_inner_wait_does_not_replace_another_step_with_the_same_function_name() -> None:
+    other = anneal.step(name="other::enrol")(enrol.function)
+    run(lambda: (prepare(), wait(), enrol("club", "ann")))
+    with pytest.raises(anneal.AnnealError, match="may still follow"):
+        run(lambda: (prepare(), other("club", "ann"), wait(), enrol("club", "ann")))
+    assert JOURNAL == []

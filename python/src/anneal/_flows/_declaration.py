@@ -98,7 +98,7 @@ class Declaration:
                     advice = "Run the flow once with all maps of this step after the last wait"
                 raise AnnealError(
                     f"flow {self._flow}: {call.label(None)} before a wait would replace the step {call.name}, "
-                    f"which has other arguments and may still follow in the block. {advice}"
+                    f"which is a different call and may still follow in the block. {advice}"
                 )
 
     def _check_explicit_names(self) -> None:

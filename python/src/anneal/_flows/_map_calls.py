@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import functools
 import types
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from anneal._calls import Call, Result, unwrap
+from anneal._calls import Call, Result, fingerprint, results_in, to_template, unwrap
 from anneal._stacks._map_template import MAX_ITEMS, ItemCall
 
 if TYPE_CHECKING:
@@ -42,6 +43,18 @@ class MapCall(Call):
         if self.item_parameter not in self.arguments:
             return f"{function}.map(…)"
         return f"{function}.map{super().label(max_arguments).removeprefix(function)}"
+
+    def may_contain(self, call: Call) -> bool:
+        """Return whether an ordinary call could also be an item of this map."""
+        if call.step.type != self.step.type:
+            return False
+        return self._literal_items is None or fingerprint(to_template(call.encoded.get(self.item_parameter))) in self._literal_items
+
+    @functools.cached_property
+    def _literal_items(self) -> set[str] | None:
+        """The fingerprints of the items, or None if the list depends on the result of a step."""
+        items = self.encoded[self.item_parameter]
+        return {fingerprint(to_template(item)) for item in items} if next(results_in(items), None) is None else None
 
     def item_call(self) -> ItemCall:
         """Return the call for each item. Names must have been assigned."""

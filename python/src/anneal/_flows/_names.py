@@ -28,9 +28,7 @@ class _StoredCalls:
     def __init__(self, calls: Sequence[Call], previous: Mapping[str, Any], *, submitted: int, is_open: bool) -> None:
         steps = {name: call.step for call in calls for name in (call.step.type, *call.step.previous_names)}
         mapped_types = {call.step.type for call in calls if isinstance(call, MapCall)}
-        # A call that follows a wait must not take an item from an earlier map, which would repeat the item before the wait.
-        last_wait = max([submitted, *(position for position, call in enumerate(calls) if call.step.type == WAIT_TYPE)])
-        awaited_types = {call.step.type for call in calls[:last_wait] if isinstance(call, MapCall)}
+        self._repeats = _possible_repeats(calls, submitted)
         maps = collectors(previous)
         self.items = {item for collector in maps.values() for item in items_of(collector)}
         self.by_key: dict[MatchKey, list[str]] = defaultdict(list)
@@ -43,7 +41,7 @@ class _StoredCalls:
                 item_call = ItemCall.of(maps[name])
                 type_name, item_parameter = item_call.type, item_call.parameter
                 self.properties[name] = {item_parameter: self.properties.get(EXPANDER_PREFIX + name, {}).get("items"), **item_call.shared}
-            if type_name not in steps or (name in self.items and type_name in awaited_types):
+            if type_name not in steps:
                 continue
             keys = _match_keys(steps[type_name], self.properties[name], item_parameter)
             # The map of an item may still be declared, so a different call must not replace the item.
@@ -54,9 +52,27 @@ class _StoredCalls:
     def candidates(self, call: Call, unique_depth: int) -> list[str]:
         """Return the names that a call may reclaim, best first. Keys before `unique_depth` also match other calls."""
         *prefix_matches, exact_matches = [self.by_key.get(key, []) for key in _keys_of(call)[unique_depth:]]
+        if call in self._repeats:
+            # Taking the item from its map would make the map repeat the item before the wait.
+            exact_matches = [name for name in exact_matches if name not in self.items]
         # Among identical calls, only the first can have been given the short label.
         first = [call.short_label] if call.short_label in exact_matches and call.short_label not in self.items else []
         return [*first, *exact_matches, *(names[0] for names in prefix_matches if len(names) == 1)]
+
+
+def _possible_repeats(calls: Sequence[Call], submitted: int) -> set[Call]:
+    """Return the calls that follow a wait, and that a map before the wait may also make."""
+    maps: list[MapCall] = []
+    awaited = 0
+    repeats: set[Call] = set()
+    for position, call in enumerate(calls):
+        if position == submitted or call.step.type == WAIT_TYPE:
+            awaited = len(maps)
+        if isinstance(call, MapCall):
+            maps.append(call)
+        elif position >= submitted and any(earlier.may_contain(call) for earlier in maps[:awaited]):
+            repeats.add(call)
+    return repeats
 
 
 def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitted: int = 0, is_open: bool = False) -> None:
@@ -99,11 +115,14 @@ def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitte
 
 
 def changes_stored_call(call: Call, stored: dict[str, Any]) -> bool:
-    """Return whether a call has other identifying arguments than the stored resource whose name the call has reclaimed."""
+    """Return whether a call has another step or other identifying arguments than the stored resource with the call's name."""
     if isinstance(call, MapCall):
         if stored.get("type") != COLLECT_TYPE:
             return True
         old, new = ItemCall.of(stored).shared, call.item_call().shared
+    elif stored.get("type") not in (call.step.type, *call.step.previous_names):
+        # Functions of different modules can have the same name, and therefore the same label.
+        return True
     else:
         old, new = stored.get("properties") or {}, call.properties()
     return _match_keys(call.step, old, None)[-1] != _match_keys(call.step, new, None)[-1]
