@@ -12,6 +12,7 @@ use crate::rules::order::is_deleted_first;
 use crate::rules::settle::has_desired_fingerprint;
 use crate::state::State;
 use crate::state::displacement::may_delete_before_create;
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 /// If this instance must be deleted because one of its dependencies is being replaced, returns that
@@ -33,7 +34,11 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
     let first = match is_obsolete {
         true => required.next(),
-        false => required.find(|required| refers_to(state, id, owner_of(*required))),
+        false => {
+            let definitions = owner.definition().into_iter().chain([row.definition]);
+            let names = LazyCell::new(|| state.referenced_names(definitions));
+            required.find(|required| names.contains(&state.resource(owner_of(*required)).row.name))
+        }
     }?;
     let may_delete =
         is_obsolete || !(is_exempt_from_cascade(state, row.resource) || is_up_to_date(state, id));
@@ -69,22 +74,6 @@ fn requires_replacement(state: &State, id: InstanceId) -> bool {
         Some(_) if row.is_current() => resource.traits().replace_only,
         _ => row.traits.replace_only,
     }
-}
-
-/// Returns whether the instance references a value of `required`. An ordering-only dependency does
-/// not cause a cascade.
-pub(crate) fn refers_to(state: &State, id: InstanceId, required: ResourceId) -> bool {
-    let row = &state.instance(id).row;
-    let name: &Text = &state.resource(required).row.name;
-    let definitions = [
-        Some(row.definition),
-        state.resource(row.resource).definition(),
-    ];
-    let mut references = definitions
-        .into_iter()
-        .flatten()
-        .flat_map(|digest| state.catalogue.definition(digest).references.iter());
-    references.any(|reference| reference.resource == *name)
 }
 
 /// Returns whether a cascade must skip the resource because it cannot be replaced or has a pending

@@ -11,8 +11,8 @@ use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, StackId};
 use crate::level::Feature;
 use crate::row::{Cause, Origin, StackConsent};
-use crate::rules::cascade::refers_to;
 use crate::state::State;
+use std::cell::LazyCell;
 
 pub(crate) fn stack_consent(state: &State, id: ResourceId) -> &StackConsent {
     &state.stack(state.resource(id).row.stack).row.consent
@@ -27,28 +27,21 @@ fn changed_inputs(
     since: u64,
 ) -> impl Iterator<Item = ResourceId> {
     let resource = state.resource(id);
+    // An ordering-only dependency is not an input, not even while the resource is being replaced.
+    let inputs = LazyCell::new(move || {
+        let replaced = resource.deposed().filter(|_| resource.current.is_none());
+        let instances = resource.current.into_iter().chain(replaced);
+        let applied = instances.map(|id| state.instance(id).row.definition);
+        state.referenced_names(applied.chain(resource.definition()))
+    });
     resource.row.requires.iter().filter_map(move |required| {
         let instance = state.instance(state.resource(*required).current?);
         let cause = instance.row.consent.outputs_changed?;
-
-        (cause.origin() == origin && cause.index() > since && is_input(state, id, *required))
-            .then_some(*required)
+        (cause.origin() == origin
+            && cause.index() > since
+            && inputs.contains(&state.resource(*required).row.name))
+        .then_some(*required)
     })
-}
-
-/// Returns whether the resource references `required`, as opposed to merely waiting for `required`.
-fn is_input(state: &State, id: ResourceId, required: ResourceId) -> bool {
-    let resource = state.resource(id);
-    if let Some(current) = resource.current {
-        return refers_to(state, current, required);
-    }
-    let name = &state.resource(required).row.name;
-    let desired = resource.definition().into_iter();
-    let mut references = desired.flat_map(|digest| &state.catalogue.definition(digest).references);
-    references.any(|reference| reference.resource == *name)
-        || resource
-            .deposed()
-            .any(|old| refers_to(state, old, required))
 }
 
 /// Returns whether a submission that is still in effect has changed the resource or its inputs

@@ -197,12 +197,9 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
 /// Returns whether the resource still depends on everything that its previous definition
 /// references. Otherwise, a fallback could run in the wrong order.
 fn references_are_dependencies(state: &State, id: ResourceId, previous: &Predecessor) -> bool {
-    let required = &state.resource(id).row.requires;
-    let references = &state.catalogue.definition(previous.definition).references;
-    references.iter().all(|reference| {
-        let mut names = required
-            .iter()
-            .map(|required| &state.resource(*required).row.name);
-        names.any(|name| *name == reference.resource)
-    })
+    let mut missing = state.referenced_names(std::iter::once(previous.definition));
+    for required in &state.resource(id).row.requires {
+        missing.remove(&state.resource(*required).row.name);
+    }
+    missing.is_empty()
 }

@@ -103,11 +103,14 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
     if ready(resource.slot) {
         return Some(Phase::Ready);
     }
-    let failed = matches!(
-        apply_readiness(state, id, |_| false),
-        Readiness::Blocked(WaitReason::Failed { .. } | WaitReason::HostsDiffer(..))
-            | Readiness::Later(_, _, WaitReason::Failed { .. })
-    );
+    // A resource that waits for a dependency can have failed only in a probe.
+    let may_have_failed = resource.unsettled == 0 || current.is_some_and(|it| it.row.is_unknown());
+    let failed = may_have_failed
+        && matches!(
+            apply_readiness(state, id, |_| false),
+            Readiness::Blocked(WaitReason::Failed { .. } | WaitReason::HostsDiffer(..))
+                | Readiness::Later(_, _, WaitReason::Failed { .. })
+        );
     Some(if failed {
         Phase::Failed
     } else {

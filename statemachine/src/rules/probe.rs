@@ -118,18 +118,13 @@ pub(crate) fn compute_target_fingerprint(
     id: InstanceId,
     definition: Digest,
 ) -> Option<Digest> {
-    let row = &state.instance(id).row;
-    let stack = state.stack(state.resource(row.resource).row.stack);
     let mut all_known = true;
     let references = &state.catalogue.definition(definition).references;
     let target = fingerprint_with(definition, references, |name, attribute| {
-        let dependency = stack.names.get(name).and_then(|resource| {
-            row.requires
-                .iter()
-                .filter_map(|required| state.instances.get(required))
-                .find(|instance| instance.row.resource == *resource)
-        });
-        match dependency {
+        match state
+            .dependency_instance(id, name)
+            .map(|id| state.instance(id))
+        {
             Some(instance) if instance.row.is_present() => instance.row.output(attribute),
             _ => {
                 all_known = false;

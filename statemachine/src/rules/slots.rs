@@ -152,8 +152,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Skips `readiness` for an action that is known to wait for another resource. The work lists do not
-/// need the name of that resource, and finding the name costs several cache misses.
+/// Returns `Idle` without calling `readiness` if the action is known to be blocked. The work lists
+/// treat `Idle` and `Blocked` alike, and finding the blocker costs several cache misses.
 fn unless_blocked(is_blocked: bool, readiness: impl Fn() -> Readiness) -> Readiness {
     debug_assert!(!(is_blocked && is_schedulable(&readiness())));
     match is_blocked {

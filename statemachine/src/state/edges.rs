@@ -7,9 +7,9 @@ use super::table::{Key, Table};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Number of dependents above which a sorted list becomes a tree. Limits the ids that an insertion
-/// or removal moves.
-const MAX_LISTED: usize = 64;
+/// Number of dependents above which a sorted list becomes a tree. Bounds the number of elements
+/// shifted by an insertion or removal.
+const MAX_LIST_LEN: usize = 64;
 
 #[derive(Clone)]
 pub(crate) struct EdgeIndex<K>(Table<K, Dependents<K>>);
@@ -44,7 +44,7 @@ impl<K: Key + Ord> EdgeIndex<K> {
                 if let Err(position) = list.binary_search(&dependent) {
                     list.insert(position, dependent);
                 }
-                if list.len() > MAX_LISTED {
+                if list.len() > MAX_LIST_LEN {
                     *dependents = Dependents::Tree(Box::new(list.drain(..).collect()));
                 }
             }

@@ -61,8 +61,8 @@ pub(crate) struct State {
     pub(crate) dependents: edges::EdgeIndex<ResourceId>,
     /// Instance dependency edges.
     pub(crate) required_by: edges::EdgeIndex<InstanceId>,
-    /// Number of instances in the `Unknown` lifecycle state. Usually zero, which saves searching the
-    /// dependents of every instance that changes.
+    /// Number of instances in the `Unknown` lifecycle state. When zero, `wake_unknown_requirers`
+    /// skips its scan.
     pub(crate) unknown_instances: usize,
     /// For each settled resource that is still notifying its dependents, the last dependent
     /// notified.
@@ -213,6 +213,25 @@ impl State {
     pub(crate) fn instances_of(&self, id: ResourceId) -> impl Iterator<Item = InstanceId> {
         let resource = self.resource(id);
         resource.current.into_iter().chain(resource.deposed())
+    }
+
+    /// Returns the dependency of instance `id` that belongs to the resource called `name`.
+    pub(crate) fn dependency_instance(&self, id: InstanceId, name: &str) -> Option<InstanceId> {
+        let row = &self.instances.get(&id)?.row;
+        let stack = self.resource(row.resource).row.stack;
+        let resource = self.stack(stack).names.get(name)?;
+        let is_required = |other: &InstanceId| row.requires.binary_search(other).is_ok();
+        self.instances_of(*resource).filter(is_required).min()
+    }
+
+    /// Returns the names of the resources whose values any of `definitions` references.
+    pub(crate) fn referenced_names(
+        &self,
+        definitions: impl Iterator<Item = Digest>,
+    ) -> BTreeSet<&Text> {
+        let references =
+            definitions.flat_map(|digest| &self.catalogue.definition(digest).references);
+        references.map(|reference| &reference.resource).collect()
     }
 
     /// Adds an instance to the host index and to its stack's per-host counts.

@@ -50,8 +50,8 @@ impl Chunk {
 
     pub(crate) fn accepts_create(&self, state: &State, resource: ResourceId) -> bool {
         let mut required = state.resource(resource).row.requires.iter();
-        // This method runs for each dependency of `resource`. `check_chunk_follower` rejects most calls
-        // in constant time, and must come first to keep the total cost linear.
+        // This method runs for each dependency of `resource`. `check_chunk_follower` rejects most
+        // calls in constant time, and must come first to keep the total cost linear.
         check_chunk_follower(state, resource, &self.creates).is_ok()
             && !has_pending_hooks(state, resource)
             && !required.any(|id| self.creates.contains(id) && has_pending_hooks(state, *id))

@@ -211,12 +211,7 @@ impl StateMachine {
 
     /// Returns the dependency of instance `id` that belongs to the resource called `name`.
     pub fn dependency_instance(&self, id: InstanceId, name: &str) -> Option<InstanceId> {
-        let state = &self.state;
-        let row = &state.instances.get(&id)?.row;
-        let stack = state.resource(row.resource).row.stack;
-        let resource = state.stack(stack).names.get(name)?;
-        let is_required = |other: &InstanceId| row.requires.binary_search(other).is_ok();
-        state.instances_of(*resource).filter(is_required).min()
+        self.state.dependency_instance(id, name)
     }
 }
 

@@ -271,7 +271,9 @@ impl ProviderRequest {
             // required.
             (None, Some(LostPredecessors::Present(required))) => {
                 let mut sources = self.snapshot.sources.values();
-                sources.all(|source| source.is_some_and(|source| required.contains(&source)))
+                sources.all(|source| {
+                    source.is_some_and(|source| required.binary_search(&source).is_ok())
+                })
             }
             (aim, _) => aim == Some(found),
         };
