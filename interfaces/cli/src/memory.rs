@@ -17,8 +17,8 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 ///
 /// - `narenas:2`: the default is four arenas per CPU, which prevents a thread from reusing memory
 ///   that another thread has freed, such as a compiled template.
-/// - `dirty_decay_ms:1000`: memory that has been free for a second is returned to the kernel. With
-///   a shorter time, every batch of rows pays for new pages.
+/// - `dirty_decay_ms:1000`: memory that has been free for a second is returned to the kernel. A
+///   shorter delay causes page faults for every batch of rows.
 /// - `cache_oblivious:false`: by default a large allocation gets an extra page to randomize its
 ///   offset, so a page of the state's tables would take five pages instead of four.
 #[allow(

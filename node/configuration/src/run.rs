@@ -182,8 +182,15 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
-            let omits = self.omitted_instances() > 0;
-            document = document::write(self.configuration, context, inputs, &plan, omits, &notes)?;
+            let omits_instances = self.omitted_instances() > 0;
+            document = document::write(
+                self.configuration,
+                context,
+                inputs,
+                &plan,
+                omits_instances,
+                &notes,
+            )?;
         }
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);

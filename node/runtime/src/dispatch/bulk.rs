@@ -1,18 +1,19 @@
 //! Decides when inline actions are assigned in bulk, which favours throughput over latency.
 //!
-//! A log entry has a fixed cost on every member, for its messages and its disk flush. Short queues
-//! produce small entries, in which that cost is about a third of the total. Short queues only benefit
-//! other stacks, so a large stack that has the cluster to itself gets long queues. The next stack to
-//! arrive waits for those queues once. Time is passed in as an argument.
+//! Each log entry costs every member a network round trip and a disk flush. With short engine
+//! queues, entries are small and this overhead is about a third of the total. Short queues only
+//! reduce latency for other stacks, so a large stack running alone gets long queues. A newly active
+//! stack waits once for the queues to drain. Time is passed in as an argument.
 
 use std::time::{Duration, Instant};
 
-/// Number of actions that a stack must be assigned in a row. Smaller changes gain too little.
+/// Consecutive inline actions assigned to one stack before bulk mode starts.
 const MIN_CONSECUTIVE_ACTIONS: usize = 1_024;
-/// Time for which no other stack must have been served, so that a busy cluster keeps short queues.
+/// Minimum time since another stack was served, which keeps queues short in a busy cluster. A pause
+/// of this length also ends bulk mode.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
-/// The current run of turns that all went to the same stack, keyed by `K`.
+/// Tracks consecutive turns given to one stack. `K` is the stack id.
 #[derive(Debug)]
 pub(super) struct BulkMode<K> {
     last_turn: Option<(K, Instant)>,
@@ -31,25 +32,28 @@ impl<K> Default for BulkMode<K> {
 }
 
 impl<K: Copy + PartialEq> BulkMode<K> {
-    /// Records a turn in which `stack` was assigned `actions`.
-    pub(super) fn served(&mut self, stack: K, actions: usize, now: Instant) {
-        if actions == 0 {
-            return;
+    /// Records a turn in which `stack` was assigned work, including `inline_actions`.
+    pub(super) fn record_turn(&mut self, stack: K, inline_actions: usize, now: Instant) {
+        if let Some((previous, at)) = self.last_turn.replace((stack, now)) {
+            if previous != stack {
+                self.other_served_at = Some(at);
+            }
+            if previous != stack || !is_recent(at, now) {
+                self.consecutive_actions = 0;
+            }
         }
-        if let Some((previous, at)) = self.last_turn.replace((stack, now))
-            && previous != stack
-        {
-            self.other_served_at = Some(at);
-            self.consecutive_actions = 0;
-        }
-        self.consecutive_actions = self.consecutive_actions.saturating_add(actions);
+        self.consecutive_actions = self.consecutive_actions.saturating_add(inline_actions);
     }
 
     pub(super) fn is_active(&self, now: Instant) -> bool {
-        let is_quiet = |at| now.saturating_duration_since(at) >= QUIET_PERIOD;
         self.consecutive_actions >= MIN_CONSECUTIVE_ACTIONS
-            && self.other_served_at.is_none_or(is_quiet)
+            && self.last_turn.is_some_and(|(_, at)| is_recent(at, now))
+            && !self.other_served_at.is_some_and(|at| is_recent(at, now))
     }
+}
+
+fn is_recent(at: Instant, now: Instant) -> bool {
+    now.saturating_duration_since(at) < QUIET_PERIOD
 }
 
 #[cfg(test)]
@@ -59,16 +63,23 @@ mod tests {
     #[test]
     fn other_stack_ends_bulk_mode_for_quiet_period() {
         let (mut mode, now) = (BulkMode::default(), Instant::now());
-        mode.served("large", MIN_CONSECUTIVE_ACTIONS - 1, now);
+        mode.record_turn("large", MIN_CONSECUTIVE_ACTIONS - 1, now);
         assert!(!mode.is_active(now));
-        mode.served("blocked", 0, now);
-        mode.served("large", 1, now);
+        mode.record_turn("large", 1, now);
         assert!(mode.is_active(now));
 
-        mode.served("small", 1, now);
-        assert!(!mode.is_active(now + QUIET_PERIOD));
-        mode.served("large", MIN_CONSECUTIVE_ACTIONS, now);
+        mode.record_turn("small", 0, now);
+        mode.record_turn("large", MIN_CONSECUTIVE_ACTIONS, now + QUIET_PERIOD / 2);
         assert!(!mode.is_active(now + QUIET_PERIOD / 2));
         assert!(mode.is_active(now + QUIET_PERIOD));
+    }
+
+    #[test]
+    fn pause_ends_bulk_mode() {
+        let (mut mode, now) = (BulkMode::default(), Instant::now());
+        mode.record_turn("large", MIN_CONSECUTIVE_ACTIONS, now);
+        assert!(!mode.is_active(now + QUIET_PERIOD));
+        mode.record_turn("large", 1, now + QUIET_PERIOD);
+        assert!(!mode.is_active(now + QUIET_PERIOD));
     }
 }

@@ -155,7 +155,7 @@ impl<E: Ord + Copy> EngineLoads<E> {
         self.unavailable.retain(|_, load| !load.is_idle());
     }
 
-    /// Switches [bulk mode](super::bulk) on or off. A change of the engines also switches the mode off.
+    /// Enables or disables [bulk mode](super::bulk). `set_engines` may also disable the mode.
     pub(super) fn set_bulk(&mut self, is_bulk: bool) {
         if std::mem::replace(&mut self.is_bulk, is_bulk) == is_bulk {
             return;

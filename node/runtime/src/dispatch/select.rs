@@ -7,6 +7,7 @@
 mod chain;
 mod followers;
 mod policy;
+mod profile;
 mod stripes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -20,6 +21,7 @@ use anneal_statemachine::id::{EngineRef, StackId, Text};
 use anneal_statemachine::view::{Work, WorkView};
 
 use self::policy::TurnPolicy;
+use self::profile::{TypeProfile, type_profile};
 use super::bulk::BulkMode;
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
@@ -66,37 +68,6 @@ pub struct SelectedWork {
     /// so only the first call counts.
     pub counts_as_load: bool,
     pub selected_at: Instant,
-}
-
-/// Scheduling properties of a resource type.
-#[derive(Clone, Copy, Debug)]
-struct TypeProfile {
-    load_kind: LoadKind,
-    timeout_ms: u64,
-    /// Whether updates of the type may be part of a chunk. See [`chain`].
-    forms_chains: bool,
-    /// Whether the type's last provider call was too slow for a chunk of updates.
-    is_slow: bool,
-}
-
-fn type_profile(schema: &TypeSchema) -> (Text, TypeProfile) {
-    let time = schema.default_timeout;
-    let time_ms = time.map_or(DEFAULT_CALL_TIMEOUT_MS, |time| {
-        u64::try_from(time.as_millis()).unwrap_or(DEFAULT_CALL_TIMEOUT_MS)
-    });
-    let load_kind = match schema.capabilities.derived_id {
-        true => LoadKind::Inline,
-        false => LoadKind::Call,
-    };
-    (
-        schema.name.as_str().into(),
-        TypeProfile {
-            load_kind,
-            timeout_ms: time_ms,
-            forms_chains: !schema.is_stateful() && !schema.takes_signals,
-            is_slow: false,
-        },
-    )
 }
 
 /// State that is carried from one selection to the next.
@@ -214,13 +185,8 @@ impl Selector {
         self.truncated = false;
         self.overdue.start_selection();
         let inline_capacity = self.loads.total_inline_window();
-        let is_bulk = self.bulk.is_active(ctx.now);
-        self.loads.set_bulk(is_bulk);
         let mut batch = Batch {
-            limit: match is_bulk {
-                true => MAX_BULK_ITEMS,
-                false => MAX_BATCH_ITEMS,
-            },
+            limit: self.update_bulk_mode(ctx.now),
             share: (inline_capacity / CONTENDED_SHARE_DIVISOR).max(MAX_CHUNK_STEPS as u64),
             ..Batch::default()
         };
@@ -241,7 +207,11 @@ impl Selector {
             let more = self.serve_stack(ctx, stack, credit, &mut batch);
             let taken = &batch.picked[before..];
             self.next_stripe(ctx, stack, taken.len());
-            self.bulk.served(stack, taken.len(), ctx.now);
+            if !taken.is_empty() {
+                let inline = taken.iter().filter(|it| it.load_kind == LoadKind::Inline);
+                self.bulk.record_turn(stack, inline.count(), ctx.now);
+                batch.limit = self.update_bulk_mode(ctx.now);
+            }
             let took = i64::try_from(taken.len()).unwrap_or(i64::MAX);
             self.turns.charge(stack, credit, took);
             if took > 0 && is_small(ctx, stack) {
@@ -261,6 +231,16 @@ impl Selector {
             });
         }
         batch.picked
+    }
+
+    /// Sizes the engines' queues for the current mode, and returns the maximum size of a batch.
+    fn update_bulk_mode(&mut self, now: Instant) -> usize {
+        let is_bulk = self.bulk.is_active(now);
+        self.loads.set_bulk(is_bulk);
+        match is_bulk {
+            true => MAX_BULK_ITEMS,
+            false => MAX_BATCH_ITEMS,
+        }
     }
 
     /// Returns the types that have pending work and an engine with free capacity. Stacks whose work

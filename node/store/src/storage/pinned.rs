@@ -74,7 +74,7 @@ impl RowSnapshot<'_> {
             buffered.extend(rows.map(|(key, value)| (&*key.bytes, value.as_deref())));
         }
         let mut options = rocksdb::ReadOptions::default();
-        // Retention scans all events of a growing stack, which would evict the rows that engines read.
+        // Event scans bypass the block cache, so that retention does not evict other rows.
         options.fill_cache(family != crate::codec::key::EVENTS);
         options.set_iterate_lower_bound(from);
         if let Some(end) = end {

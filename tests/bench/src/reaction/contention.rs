@@ -1,5 +1,10 @@
 //! Measures the latency of a small stack while a large stack converges.
 
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
 use crate::{
     idle::time_small_stacks,
     markdown::{figure, head, row},
@@ -10,12 +15,20 @@ use crate::{
 
 /// Number of small stacks to time on the idle cluster.
 const SAMPLES: usize = 11;
+/// Time without small stacks after which the leader assigns a large stack in bulk. The first small
+/// stack then waits for the longest queues.
+const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Prints the create time of a small stack on an idle cluster and while a large stack converges.
 pub(super) fn print(testbed: &Testbed, size: usize) -> Result<(), String> {
     let idle = time_small_stacks(testbed, SAMPLES)?;
+    thread::sleep(QUIET_PERIOD);
     testbed.write_file("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
     testbed.timed(&["stack", "create", "large", "-f", "bench.json"])?;
+    testbed.poll_until("the large stack is converging", Instant::now(), || {
+        let settled = testbed.json(&["stack", "show", "large"])?["counts"]["settled"].as_u64();
+        Ok(settled.filter(|settled| *settled >= size as u64 / 10))
+    })?;
     let mut under_load = Vec::new();
     loop {
         let sample = time_small_stacks(testbed, 1)?;
@@ -36,13 +49,15 @@ pub(super) fn print(testbed: &Testbed, size: usize) -> Result<(), String> {
             "stack of 10, idle ms (median)",
             "under load ms (median)",
             "samples under load",
-            "ratio"
+            "ratio",
+            "first under load ms"
         ]),
         row(&[
             figure(median(&idle), 1),
             figure(median(&under_load), 1),
             under_load.len().to_string(),
             figure(ratio, 2),
+            figure(under_load.first().copied(), 1),
         ])
     );
     Ok(())

@@ -294,8 +294,8 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
     project.edit("@SOUTH@", south.cloud.endpoint());
     create(&project);
 
-    // The first attempt lacks the stored object of `module.region`, and therefore reads from the
-    // south. Replaying that result would destroy both items.
+    // The first attempt lacks the stored object of `module.region`, and therefore reads through the
+    // `south` provider instance. Replaying that result would destroy both items.
     project.edit(r#"= "north""#, r#"= "south""#);
     project.edit(r#"region["north"]"#, "region[module.region.value]");
     project.assert_no_changes();

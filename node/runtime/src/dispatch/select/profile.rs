@@ -1,0 +1,37 @@
+//! The scheduling properties of a resource type.
+
+use anneal_provider::TypeSchema;
+use anneal_statemachine::id::Text;
+
+use super::DEFAULT_CALL_TIMEOUT_MS;
+use crate::dispatch::load::LoadKind;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TypeProfile {
+    pub(super) load_kind: LoadKind,
+    pub(super) timeout_ms: u64,
+    /// Whether updates of the type may be part of a chunk. See [`chain`].
+    pub(super) forms_chains: bool,
+    /// Whether the type's last provider call was too slow for a chunk of updates.
+    pub(super) is_slow: bool,
+}
+
+pub(super) fn type_profile(schema: &TypeSchema) -> (Text, TypeProfile) {
+    let time = schema.default_timeout;
+    let time_ms = time.map_or(DEFAULT_CALL_TIMEOUT_MS, |time| {
+        u64::try_from(time.as_millis()).unwrap_or(DEFAULT_CALL_TIMEOUT_MS)
+    });
+    let load_kind = match schema.capabilities.derived_id {
+        true => LoadKind::Inline,
+        false => LoadKind::Call,
+    };
+    (
+        schema.name.as_str().into(),
+        TypeProfile {
+            load_kind,
+            timeout_ms: time_ms,
+            forms_chains: !schema.is_stateful() && !schema.takes_signals,
+            is_slow: false,
+        },
+    )
+}
