@@ -10,7 +10,7 @@ use crate::dispatch::load::LoadKind;
 pub(super) struct TypeProfile {
     pub(super) load_kind: LoadKind,
     pub(super) timeout_ms: u64,
-    /// Whether updates of the type may be part of a chunk. See [`chain`].
+    /// Whether updates of the type may be part of a chunk. See [`super::chain`].
     pub(super) forms_chains: bool,
     /// Whether the type's last provider call was too slow for a chunk of updates.
     pub(super) is_slow: bool,
