@@ -496,7 +496,7 @@ impl Submitter {
             stack: current.id,
             revision: current.revision,
             changed: false,
-            index: *self.replica.applied().borrow(),
+            index: self.replica.read_at(|_, index| index),
             warnings: Vec::new(),
         }
     }
@@ -521,11 +521,11 @@ impl Submitter {
 
     /// Returns the stored response if `request` was already committed.
     fn replayed_result(&self, request: RequestId) -> Option<Result<SubmitOutcome, SubmitError>> {
-        let outcome = self
-            .replica
-            .read(|state| state.request_outcome(request).cloned())?;
-        let index = *self.replica.applied().borrow();
-        Some(to_submit_outcome(Committed { index, outcome }))
+        // `Replica::applied` can lag behind the state, and a read at that index may miss the change.
+        self.replica.read_at(|state, index| {
+            let outcome = state.request_outcome(request)?.clone();
+            Some(to_submit_outcome(Committed { index, outcome }))
+        })
     }
 
     /// Waits until the stack's pending change is fully applied. Required before reading the
