@@ -3,6 +3,7 @@
 //! This module is independent of the individual RPCs.
 
 use std::{
+    any::Any,
     collections::{HashMap, VecDeque},
     future::Future,
     sync::{Mutex, PoisonError},
@@ -10,6 +11,7 @@ use std::{
 };
 
 use anneal_proto::v1::{self, cluster_client::ClusterClient};
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Status, transport::ClientTlsConfig};
 
@@ -36,6 +38,10 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Maximum number of leader redirects followed in one round.
 const MAX_REDIRECTS_PER_ROUND: u32 = 3;
+
+/// A response with its type erased, so that the retry loop is compiled once instead of once per RPC.
+type AnyResponse = Box<dyn Any + Send>;
+type SendRequest<'a> = dyn Fn(Connection) -> BoxFuture<'a, Result<AnyResponse, Status>> + Sync + 'a;
 
 /// Determines whether a timeout applies to the response.
 #[derive(Debug, Clone, Copy)]
@@ -98,16 +104,30 @@ impl Caller {
     /// An unbounded request is never interrupted: the deadline limits only the search for a member
     /// that accepts it. Time spent waiting for that member does not count towards the deadline, so
     /// the client can still fail over if the member dies during a large change.
-    pub(crate) async fn call<T, Ask, Answer>(
+    pub(crate) async fn call<T, F>(
         &self,
         response_timeout: ResponseTimeout<'_>,
         effect: SideEffect<'_>,
-        send: Ask,
+        send: impl Fn(Connection) -> F + Sync,
     ) -> Result<T, Error>
     where
-        Ask: Fn(Connection) -> Answer,
-        Answer: Future<Output = Result<T, Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<T, Status>> + Send,
     {
+        let send = |connection| -> BoxFuture<'_, Result<AnyResponse, Status>> {
+            let response = send(connection);
+            Box::pin(async move { Ok(Box::new(response.await?) as AnyResponse) })
+        };
+        let response = self.retry(response_timeout, effect, &send).await?;
+        Ok(*response.downcast().expect("`send` returns a `T`"))
+    }
+
+    async fn retry(
+        &self,
+        response_timeout: ResponseTimeout<'_>,
+        effect: SideEffect<'_>,
+        send: &SendRequest<'_>,
+    ) -> Result<AnyResponse, Error> {
         let mut deadline = Instant::now() + self.call_deadline;
         let mut attempts = Attempts::default();
         let mut maybe_applied = false;
@@ -119,7 +139,7 @@ impl Caller {
                 let time_limit = self.attempt_timeout(round, deadline);
                 let started = Instant::now();
                 match self
-                    .attempt(&address, response_timeout, time_limit, &send)
+                    .attempt(&address, response_timeout, time_limit, send)
                     .await
                 {
                     Ok(value) => {
@@ -171,17 +191,13 @@ impl Caller {
         }
     }
 
-    async fn attempt<T, Ask, Answer>(
+    async fn attempt(
         &self,
         address: &str,
         response_timeout: ResponseTimeout<'_>,
         time_limit: Duration,
-        send: &Ask,
-    ) -> Result<T, AttemptError>
-    where
-        Ask: Fn(Connection) -> Answer,
-        Answer: Future<Output = Result<T, Status>>,
-    {
+        send: &SendRequest<'_>,
+    ) -> Result<AnyResponse, AttemptError> {
         let channel = self
             .channel(address)
             .map_err(|error| invalid_endpoint(error.to_string()))?;

@@ -64,12 +64,10 @@ impl Client {
     }
 
     /// Sends a read-only request whose response is expected immediately.
-    pub(crate) async fn read<T, Answer>(
-        &self,
-        send: impl Fn(Connection) -> Answer,
-    ) -> Result<T, Error>
+    pub(crate) async fn read<T, F>(&self, send: impl Fn(Connection) -> F + Sync) -> Result<T, Error>
     where
-        Answer: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>> + Send,
     {
         let response = self
             .caller
@@ -79,12 +77,13 @@ impl Client {
     }
 
     /// Sends a read-only or idempotent request without a timeout on the response.
-    pub(crate) async fn read_unbounded<T, Answer>(
+    pub(crate) async fn read_unbounded<T, F>(
         &self,
-        send: impl Fn(Connection) -> Answer,
+        send: impl Fn(Connection) -> F + Sync,
     ) -> Result<T, Error>
     where
-        Answer: Future<Output = Result<T, tonic::Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<T, tonic::Status>> + Send,
     {
         self.caller
             .call(ResponseTimeout::Unbounded, SideEffect::None, send)
@@ -92,13 +91,14 @@ impl Client {
     }
 
     /// Sends a mutating request. Retries reuse `request_id`, so the change is applied at most once.
-    pub(crate) async fn change<T, Answer>(
+    pub(crate) async fn change<T, F>(
         &self,
         request_id: &crate::RequestId,
-        send: impl Fn(Connection) -> Answer,
+        send: impl Fn(Connection) -> F + Sync,
     ) -> Result<T, Error>
     where
-        Answer: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>> + Send,
     {
         let effect = SideEffect::Mutation(request_id);
         let response = self

@@ -1,6 +1,9 @@
 //! Caches the engine's session for each provider configuration.
 //!
 //! This module knows nothing about resource types.
+//!
+//! The most widely used methods of [`Cloud`] return boxed futures. With `async fn`, the compiler
+//! would analyze their whole call trees again for every caller, which adds minutes to the build.
 
 pub(crate) mod absence;
 pub(crate) mod auth;
@@ -20,9 +23,11 @@ pub(crate) mod transport;
 pub(crate) mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 
 use anneal_provider::{Failure, Sandbox};
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
@@ -40,7 +45,9 @@ pub(crate) use crate::cloud::service::Service;
 /// A session with a cloud, scoped to a region, project and user, together with its caches and rate
 /// limits.
 pub(crate) struct Cloud {
-    pub(crate) session: Session,
+    /// A trait object, to save build time. Otherwise the compiler would check every type within the
+    /// HTTP client for `Send` and `Sync` again in each of this crate's hundreds of async methods.
+    pub(crate) session: Box<dyn Deref<Target = Session> + Send + Sync>,
     /// Describes the project and the configured region. Used in messages and stored as
     /// `ObjectRecord::place`.
     pub(crate) place: String,
@@ -59,7 +66,7 @@ impl Cloud {
         let project = session.catalog.project.as_deref();
         Ok(Self {
             place: description(project, session.configured_region.as_deref()),
-            session,
+            session: Box::new(Box::new(session)),
             former_endpoints: FormerEndpoints::default(),
             backoff: ReadBackoff::default(),
             write_limiter: WriteLimiter::default(),
@@ -111,32 +118,37 @@ const MAX_SESSIONS: usize = 4096;
 
 impl Clouds {
     /// Returns the cloud that `config` selects, reusing a cached session if possible.
-    pub(crate) async fn cloud(&self, config: &Value) -> Result<Arc<Cloud>, Failure> {
-        let sandbox = Sandbox::current();
-        let key = session_key(config, &sandbox);
-        let cell = {
-            let mut sessions = self.sessions.lock().expect("lock poisoned");
-            if sessions.len() >= MAX_SESSIONS && !sessions.contains_key(&key) {
-                sessions.clear();
-            }
-            let is_retired = |cell: &Arc<OnceCell<Arc<Cloud>>>| {
-                cell.get().is_some_and(|cloud| cloud.session.is_retired())
+    pub(crate) fn cloud<'a>(
+        &'a self,
+        config: &'a Value,
+    ) -> BoxFuture<'a, Result<Arc<Cloud>, Failure>> {
+        Box::pin(async move {
+            let sandbox = Sandbox::current();
+            let key = session_key(config, &sandbox);
+            let cell = {
+                let mut sessions = self.sessions.lock().expect("lock poisoned");
+                if sessions.len() >= MAX_SESSIONS && !sessions.contains_key(&key) {
+                    sessions.clear();
+                }
+                let is_retired = |cell: &Arc<OnceCell<Arc<Cloud>>>| {
+                    cell.get().is_some_and(|cloud| cloud.session.is_retired())
+                };
+                if sessions.get(&key).is_some_and(is_retired) {
+                    sessions.remove(&key);
+                }
+                Arc::clone(sessions.entry(key).or_default())
             };
-            if sessions.get(&key).is_some_and(is_retired) {
-                sessions.remove(&key);
-            }
-            Arc::clone(sessions.entry(key).or_default())
-        };
-        let connect = async || {
-            let credentials = Credentials {
-                config: config.clone(),
-                sandbox: sandbox.clone(),
-                trustee: self.trustee.clone(),
-                logins: Arc::clone(&self.logins),
+            let connect = async || {
+                let credentials = Credentials {
+                    config: config.clone(),
+                    sandbox: sandbox.clone(),
+                    trustee: self.trustee.clone(),
+                    logins: Arc::clone(&self.logins),
+                };
+                Ok(Arc::new(Cloud::connect(credentials).await?))
             };
-            Ok(Arc::new(Cloud::connect(credentials).await?))
-        };
-        cell.get_or_try_init(connect).await.map(Arc::clone)
+            cell.get_or_try_init(connect).await.map(Arc::clone)
+        })
     }
 }
 

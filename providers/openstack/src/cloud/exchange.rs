@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use anneal_provider::{BootTime, CallContext, Failure, FailureClass};
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use http::{Method, StatusCode};
 use serde_json::Value;
@@ -280,21 +281,23 @@ impl ReadBackoff {
 impl Cloud {
     /// Sends a request on behalf of a provider call, honoring the call's cancellation and deadline.
     /// Retries while a load balancer is busy.
-    pub(crate) async fn execute(
-        &self,
-        ctx: &CallContext,
-        request: ServiceRequest<'_>,
-    ) -> Result<ServiceResponse, Failure> {
-        let mut poller = Poller::begin(ctx);
-        loop {
-            let response = self.execute_once(ctx, request.clone()).await?;
-            if !response.is_load_balancer_busy(request.service)
-                || poller.has_lasted(LOAD_BALANCER_BUSY_TIMEOUT)
-            {
-                return Ok(response);
+    pub(crate) fn execute<'a>(
+        &'a self,
+        ctx: &'a CallContext,
+        request: ServiceRequest<'a>,
+    ) -> BoxFuture<'a, Result<ServiceResponse, Failure>> {
+        Box::pin(async move {
+            let mut poller = Poller::begin(ctx);
+            loop {
+                let response = self.execute_once(ctx, request.clone()).await?;
+                if !response.is_load_balancer_busy(request.service)
+                    || poller.has_lasted(LOAD_BALANCER_BUSY_TIMEOUT)
+                {
+                    return Ok(response);
+                }
+                poller.pause().await;
             }
-            poller.pause().await;
-        }
+        })
     }
 
     async fn execute_once(
@@ -328,31 +331,33 @@ impl Cloud {
 
     /// Sends a request and returns the response, whatever its status. Renews the token and retries
     /// once after a 401.
-    pub(crate) async fn exchange(
-        &self,
-        request: ServiceRequest<'_>,
-    ) -> Result<ServiceResponse, Failure> {
-        let connection = self.session.fresh_connection().await;
-        let mut response = self.send(&connection, &request).await?;
-        if response.status == StatusCode::UNAUTHORIZED {
-            self.session.renew(&connection).await?;
-            response = self.send(&self.session.connection(), &request).await?;
-        }
-        self.backoff.observe(&response);
-        if response.is_unproven_absence() || response.status.is_redirection() {
-            self.session.suspect();
-        }
-        if response.is_foreign_page(&request) {
-            let message = format!(
-                "{}: the response is not the service's JSON; check any proxy in front of it",
-                response.request_line
-            );
-            return Err(match request.is_read() {
-                true => Failure::nothing_done(FailureClass::Transient, message),
-                false => Failure::unknown_outcome(FailureClass::Transient, message),
-            });
-        }
-        Ok(response)
+    pub(crate) fn exchange<'a>(
+        &'a self,
+        request: ServiceRequest<'a>,
+    ) -> BoxFuture<'a, Result<ServiceResponse, Failure>> {
+        Box::pin(async move {
+            let connection = self.session.fresh_connection().await;
+            let mut response = self.send(&connection, &request).await?;
+            if response.status == StatusCode::UNAUTHORIZED {
+                self.session.renew(&connection).await?;
+                response = self.send(&self.session.connection(), &request).await?;
+            }
+            self.backoff.observe(&response);
+            if response.is_unproven_absence() || response.status.is_redirection() {
+                self.session.suspect();
+            }
+            if response.is_foreign_page(&request) {
+                let message = format!(
+                    "{}: the response is not the service's JSON; check any proxy in front of it",
+                    response.request_line
+                );
+                return Err(match request.is_read() {
+                    true => Failure::nothing_done(FailureClass::Transient, message),
+                    false => Failure::unknown_outcome(FailureClass::Transient, message),
+                });
+            }
+            Ok(response)
+        })
     }
 
     async fn send(

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anneal_provider::{ConstraintCheck, Failure};
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
@@ -177,20 +178,22 @@ impl NameCache {
 
 impl Cloud {
     /// Resolves a name or an ID to an ID.
-    pub(crate) async fn resolve_name(
-        &self,
+    pub(crate) fn resolve_name<'a>(
+        &'a self,
         named: Named,
-        reference: &str,
-    ) -> Result<String, Failure> {
-        if is_uuid(reference) || named == Named::KeyPair {
-            return Ok(reference.to_owned());
-        }
-        let search = async || match self.search(kind(named), reference).await? {
-            NameLookup::Unique(id) => Ok(id),
-            NameLookup::Unresolved(message) => Err(Failure::refused(message)),
-        };
-        let entry = self.name_cache.entry(named, reference);
-        entry.get_or_try_init(search).await.cloned()
+        reference: &'a str,
+    ) -> BoxFuture<'a, Result<String, Failure>> {
+        Box::pin(async move {
+            if is_uuid(reference) || named == Named::KeyPair {
+                return Ok(reference.to_owned());
+            }
+            let search = async || match self.search(kind(named), reference).await? {
+                NameLookup::Unique(id) => Ok(id),
+                NameLookup::Unresolved(message) => Err(Failure::refused(message)),
+            };
+            let entry = self.name_cache.entry(named, reference);
+            entry.get_or_try_init(search).await.cloned()
+        })
     }
 
     async fn search(&self, kind: &Kind, reference: &str) -> Result<NameLookup, Failure> {

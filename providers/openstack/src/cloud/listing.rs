@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anneal_provider::{Failure, FailureClass};
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream;
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -206,14 +207,20 @@ fn marker_of(link: &str) -> Option<String> {
 impl Cloud {
     /// Reads the current state of an object, or returns `None` if it does not exist. The read may
     /// be batched with concurrent reads.
-    pub(crate) async fn read(self: &Arc<Self>, collection: &Collection, id: &str) -> ReadResult {
-        let (cloud, collection) = (Arc::clone(self), *collection);
-        let send = move |batch| async move { cloud.read_batch(&collection, batch).await };
-        let batches = &self.pending_reads;
-        let result = batches.join(collection.path, id, self.after_backoff(), send);
-        result.await.unwrap_or_else(|| {
-            let message = "the batched read ended without a result";
-            Err(Failure::nothing_done(FailureClass::Transient, message))
+    pub(crate) fn read<'a>(
+        self: &'a Arc<Self>,
+        collection: &'a Collection,
+        id: &'a str,
+    ) -> BoxFuture<'a, ReadResult> {
+        Box::pin(async move {
+            let (cloud, collection) = (Arc::clone(self), *collection);
+            let send = move |batch| async move { cloud.read_batch(&collection, batch).await };
+            let batches = &self.pending_reads;
+            let result = batches.join(collection.path, id, self.after_backoff(), send);
+            result.await.unwrap_or_else(|| {
+                let message = "the batched read ended without a result";
+                Err(Failure::nothing_done(FailureClass::Transient, message))
+            })
         })
     }
 
@@ -433,36 +440,38 @@ impl Cloud {
     }
 
     /// Joins the pages of a listing, and applies the query's filters.
-    async fn matching(
-        &self,
-        collection: &Collection,
-        query: &str,
+    fn matching<'a>(
+        &'a self,
+        collection: &'a Collection,
+        query: &'a str,
         until_empty: bool,
-    ) -> Result<Page, Failure> {
-        let mut listing = Page::default();
-        let (mut ids, mut markers) = (BTreeSet::new(), BTreeSet::new());
-        let mut after = String::new();
-        loop {
-            let mut page = self.fetch(collection, &format!("{query}{after}")).await?;
-            // A service that ignores `marker` returns the same page again.
-            page.objects.retain(|object| {
-                let id = object["id"].as_str();
-                id.is_none_or(|id| ids.insert(id.to_owned()))
-            });
-            let last = page.objects.last().and_then(|object| object["id"].as_str());
-            let last = last.filter(|_| until_empty || page.next.is_some());
-            let marker = page.next.as_deref().and_then(marker_of);
-            let marker = marker.or_else(|| last.map(str::to_owned));
-            listing.objects.append(&mut page.objects);
-            listing.is_truncated |= page.is_truncated;
-            match marker.filter(|marker| markers.insert(marker.clone())) {
-                Some(marker) => after = format!("&marker={}", url_encode(&marker)),
-                None if page.next.is_none() => break,
-                None => return Err(malformed(collection, "the next page cannot be fetched")),
+    ) -> BoxFuture<'a, Result<Page, Failure>> {
+        Box::pin(async move {
+            let mut listing = Page::default();
+            let (mut ids, mut markers) = (BTreeSet::new(), BTreeSet::new());
+            let mut after = String::new();
+            loop {
+                let mut page = self.fetch(collection, &format!("{query}{after}")).await?;
+                // A service that ignores `marker` returns the same page again.
+                page.objects.retain(|object| {
+                    let id = object["id"].as_str();
+                    id.is_none_or(|id| ids.insert(id.to_owned()))
+                });
+                let last = page.objects.last().and_then(|object| object["id"].as_str());
+                let last = last.filter(|_| until_empty || page.next.is_some());
+                let marker = page.next.as_deref().and_then(marker_of);
+                let marker = marker.or_else(|| last.map(str::to_owned));
+                listing.objects.append(&mut page.objects);
+                listing.is_truncated |= page.is_truncated;
+                match marker.filter(|marker| markers.insert(marker.clone())) {
+                    Some(marker) => after = format!("&marker={}", url_encode(&marker)),
+                    None if page.next.is_none() => break,
+                    None => return Err(malformed(collection, "the next page cannot be fetched")),
+                }
             }
-        }
-        filter::retain_matching(collection.service, query, &mut listing.objects);
-        Ok(listing)
+            filter::retain_matching(collection.service, query, &mut listing.objects);
+            Ok(listing)
+        })
     }
 
     async fn fetch(&self, collection: &Collection, query: &str) -> Result<Page, Failure> {
