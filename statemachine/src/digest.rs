@@ -3,7 +3,6 @@
 
 use crate::id::Text;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// A 32-byte BLAKE3 digest.
@@ -109,18 +108,22 @@ pub fn missing_value() -> Digest {
 /// ignored.
 pub fn fingerprint(definition: Digest, references: &[Reference], inputs: &[Input]) -> Digest {
     // A group has an input per member, so a search for each reference would take quadratic time.
-    let mut digests = BTreeMap::new();
-    for input in inputs {
-        digests
-            .entry((&input.resource, input.attribute.as_ref()))
-            .or_insert(input.digest);
+    fn key(input: &Input) -> (&Text, Option<&Text>) {
+        (&input.resource, input.attribute.as_ref())
     }
+    let mut inputs: Vec<&Input> = inputs.iter().collect();
+    // The sort is stable, so the first of several inputs for the same reference counts.
+    inputs.sort_by_key(|input| key(input));
+    let mut inputs = inputs.into_iter().peekable();
     fingerprint_with(definition, references, |resource, attribute| {
-        digests.get(&(resource, attribute)).copied()
+        let wanted = (resource, attribute);
+        while inputs.next_if(|input| key(input) < wanted).is_some() {}
+        Some(inputs.next_if(|input| key(input) == wanted)?.digest)
     })
 }
 
-/// Computes a [`fingerprint`], calling `value` to get the digest of each referenced value.
+/// Computes a [`fingerprint`], calling `value` to get the digest of each referenced value. The
+/// calls are in ascending order of the references, without duplicates.
 pub fn fingerprint_with(
     definition: Digest,
     references: &[Reference],
@@ -170,6 +173,21 @@ pub struct Input {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fingerprint_uses_the_first_matching_input_in_an_unsorted_list() {
+        let references = ["d", "b", "c", "b"].map(|name| reference(name, None));
+        let inputs = [("d", 1), ("b", 2), ("a", 3), ("b", 4)].map(|(name, byte)| Input {
+            resource: name.into(),
+            attribute: None,
+            digest: Digest([byte; 32]),
+        });
+        let definition = Digest::default();
+        let expected = fingerprint_with(definition, &references, |name, _| {
+            Some(inputs.iter().find(|it| it.resource == *name)?.digest)
+        });
+        assert_eq!(fingerprint(definition, &references, &inputs), expected);
+    }
 
     fn reference(resource: &str, attribute: Option<&str>) -> Reference {
         Reference {

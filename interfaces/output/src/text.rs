@@ -38,10 +38,7 @@ pub fn value(json: &str, masked: bool) -> String {
     if masked {
         return MASK.into();
     }
-    match serde_json::from_str::<serde_json::Value>(json) {
-        Ok(serde_json::Value::String(text)) => text,
-        _ => json.to_string(),
-    }
+    serde_json::from_str(json).unwrap_or_else(|_| json.to_string())
 }
 
 /// Returns the display name of an action. The API's `observe` action is shown as `probe`.
@@ -76,7 +73,9 @@ pub fn cell(text: &str) -> String {
 /// Sanitizes `text`, joins its lines and truncates the result to `limit` characters. The cut is
 /// made between words unless that would lose most of the text.
 pub fn truncated(text: &str, limit: usize) -> String {
-    let line = one_line(text);
+    // An output can have megabytes, so sanitize only enough characters to detect an overflow.
+    let start = text.trim_end().chars().take(limit.saturating_add(1));
+    let line = printable(&String::from_iter(start)).replace(char::is_control, " ");
     if line.chars().count() <= limit {
         return line;
     }
@@ -223,6 +222,8 @@ mod tests {
         let cut = cell(&"ü".repeat(500));
         assert_eq!(cut.chars().count(), CELL_CHARACTERS);
         assert!(cut.ends_with('…'));
+        assert_eq!(truncated("abcd  \n", 4), "abcd");
+        assert_eq!(truncated("abcd  e", 4), "abc…");
         assert_eq!(
             truncated("the directory is not empty", 24),
             "the directory is not …"

@@ -121,5 +121,8 @@ impl From<Exhausted> for EvaluateError {
 /// Appends an escaped component to a JSON pointer.
 pub fn push_pointer(pointer: &mut String, component: &str) {
     pointer.push('/');
-    pointer.push_str(&component.replace('~', "~0").replace('/', "~1"));
+    match component.contains(['~', '/']) {
+        true => pointer.push_str(&component.replace('~', "~0").replace('/', "~1")),
+        false => pointer.push_str(component),
+    }
 }

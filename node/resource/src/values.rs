@@ -68,7 +68,8 @@ impl ChunkValues {
 #[derive(Debug, Default)]
 pub struct ResolvedValues {
     stack_id: String,
-    known: BTreeMap<(Text, Option<Text>), KnownValue>,
+    /// Sorted by reference.
+    known: Vec<(Reference, KnownValue)>,
     inputs: Vec<Input>,
 }
 
@@ -94,6 +95,8 @@ impl ResolvedValues {
                 values.add(reference, found)?;
             }
         }
+        values.known.sort_by(|a, b| a.0.cmp(&b.0));
+        values.known.dedup_by(|a, b| a.0 == b.0);
         Ok(values)
     }
 
@@ -104,8 +107,8 @@ impl ResolvedValues {
 
     /// Returns the values that are marked as sensitive.
     pub fn sensitive(&self) -> impl Iterator<Item = &Json> {
-        let sensitive = self.known.values().filter(|known| known.sensitive);
-        sensitive.map(|known| &known.value)
+        let sensitive = self.known.iter().filter(|(_, known)| known.sensitive);
+        sensitive.map(|(_, known)| &known.value)
     }
 
     fn add(
@@ -134,14 +137,15 @@ impl ResolvedValues {
             attribute: reference.attribute.clone(),
             digest,
         });
-        let key = (reference.resource.clone(), reference.attribute.clone());
-        self.known.insert(key, known);
+        self.known.push((reference.clone(), known));
         Ok(())
     }
 
     fn find(&self, resource: &str, attribute: Option<&str>) -> Option<KnownValue> {
-        let key = (Text::from(resource), attribute.map(Text::from));
-        self.known.get(&key).cloned()
+        let at = self.known.binary_search_by(|(it, _)| {
+            (&*it.resource, it.attribute.as_deref()).cmp(&(resource, attribute))
+        });
+        Some(self.known[at.ok()?].1.clone())
     }
 }
 

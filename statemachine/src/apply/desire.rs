@@ -77,7 +77,8 @@ impl ApplyContext<'_> {
         if resource.row.desired.is_none() && desired.is_none() {
             return 0;
         }
-        let had_trigger = automatic_trigger(self.state, id).is_some();
+        let is_submission = consent == ConsentScope::Submission;
+        let had_trigger = is_submission && automatic_trigger(self.state, id).is_some();
         self.unsettle(id);
         let is_wanted = |desired: &DesiredRow| desired.definition.is_some();
         self.end_fallback(id, desired.as_ref().is_some_and(is_wanted));
@@ -111,7 +112,7 @@ impl ApplyContext<'_> {
             true => 0,
             false => self.add_edges(id),
         };
-        if is_changed && consent == ConsentScope::Submission {
+        if is_changed && is_submission {
             self.start_submitted_change(id, had_trigger);
         }
         if is_changed || reveals_changes {
@@ -223,11 +224,18 @@ impl ApplyContext<'_> {
         let Some(desired) = resource.desired() else {
             return 0;
         };
-        let names: Vec<Text> = self.required_names(desired).cloned().collect();
-        let mut requires: Vec<ResourceId> = names
-            .iter()
-            .map(|name| self.resource_or_placeholder(stack, name))
-            .collect();
+        let mut names = self.state.stack(stack).names.cursor();
+        let mut requires = Vec::with_capacity(self.required_names(desired).count());
+        let mut missing = Vec::new();
+        for name in self.required_names(desired) {
+            match names.get(name) {
+                Some(required) => requires.push(*required),
+                None => missing.push(name.clone()),
+            }
+        }
+        for name in missing {
+            requires.push(self.resource_or_placeholder(stack, &name));
+        }
         requires.sort();
         requires.dedup();
         let mut unsettled = 0;

@@ -10,6 +10,19 @@ use crate::row::{InstanceRow, ObservedState, Role, RowKey, TombstoneRow};
 use crate::state::displacement::may_delete_before_create;
 use crate::state::instance::{Instance, LifecycleState};
 
+/// Iterates over the `ids` that are not in `others`. Both lists must be sorted.
+fn difference<'a>(
+    ids: &'a [InstanceId],
+    others: &[InstanceId],
+) -> impl Iterator<Item = &'a InstanceId> {
+    debug_assert!(ids.is_sorted() && others.is_sorted());
+    let mut others = others.iter().peekable();
+    ids.iter().filter(move |id| {
+        while others.next_if(|other| other < id).is_some() {}
+        others.peek() != Some(id)
+    })
+}
+
 impl ApplyContext<'_> {
     /// Inserts a new instance and adds it to its resource and to all indexes.
     pub(crate) fn add_instance(&mut self, id: InstanceId, row: InstanceRow) {
@@ -255,20 +268,14 @@ impl ApplyContext<'_> {
         let busy = instance.row.in_flight().is_some();
         let before = std::mem::replace(&mut instance.row.requires, requires.clone());
         self.touched.instances.insert(id);
-        for added in requires
-            .iter()
-            .filter(|dependency| before.binary_search(dependency).is_err())
-        {
+        for added in difference(&requires, &before) {
             self.state.required_by.insert(*added, id);
             if busy {
                 self.count_busy(*added, true);
             }
             self.wake_deposed(*added);
         }
-        for removed in before
-            .iter()
-            .filter(|dependency| requires.binary_search(dependency).is_err())
-        {
+        for removed in difference(&before, &requires) {
             self.state.required_by.remove(*removed, id);
             if busy {
                 self.count_busy(*removed, false);

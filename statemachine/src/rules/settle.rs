@@ -71,13 +71,13 @@ pub(crate) fn dependency_instances(state: &State, id: ResourceId) -> Box<[Instan
 pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Digest> {
     let resource = state.resource(id);
     let definition = resource.definition()?;
-    let stack = state.stack(resource.row.stack);
+    let mut names = state.stack(resource.row.stack).names.cursor();
     let references = &state.catalogue.definition(definition).references;
     Some(fingerprint_with(
         definition,
         references,
         |name, attribute| {
-            let required = state.resource(*stack.names.get(name)?);
+            let required = state.resource(*names.get(name)?);
             state.instance(required.current?).row.output(attribute)
         },
     ))

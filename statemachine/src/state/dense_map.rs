@@ -53,9 +53,24 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        Some(&self.run_from(key)?[0].1)
+    }
+
+    /// Returns the entry for `key`, followed by the remaining entries of its run.
+    fn run_from<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&[(K, V)]>
+    where
+        K: Borrow<Q>,
+    {
         let found = self.runs.range((Included(key), Unbounded)).next();
         let run = found.map_or(&self.tail, |(_, run)| run);
-        Some(&run[search(run, key).ok()?].1)
+        Some(&run[search(run, key).ok()?..])
+    }
+
+    pub(crate) fn cursor(&self) -> Cursor<'_, K, V> {
+        Cursor {
+            map: self,
+            following: &[],
+        }
     }
 
     pub(crate) fn contains_key(&self, key: &K) -> bool {
@@ -135,6 +150,30 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
     }
 }
 
+/// Looks up keys in any order, but avoids the tree search for a key that closely follows the
+/// previous key, as the members of a group do.
+pub(crate) struct Cursor<'m, K, V> {
+    map: &'m DenseMap<K, V>,
+    /// The entries after the previous match, up to the end of their run.
+    following: &'m [(K, V)],
+}
+
+impl<'m, K: Ord + Clone, V> Cursor<'m, K, V> {
+    pub(crate) fn get(&mut self, key: &K) -> Option<&'m V> {
+        let found = self.nearby(key).or_else(|| self.map.run_from(key))?;
+        self.following = &found[1..];
+        Some(&found[0].1)
+    }
+
+    fn nearby(&self, key: &K) -> Option<&'m [(K, V)]> {
+        if self.following.last()?.0 < *key {
+            return None;
+        }
+        let at = self.following.iter().position(|(other, _)| other >= key)?;
+        (self.following[at].0 == *key).then(|| &self.following[at..])
+    }
+}
+
 // Omits the division into runs, which depends on the order of insertion.
 impl<K: Ord + Clone + fmt::Debug, V: fmt::Debug> fmt::Debug for DenseMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -167,6 +206,10 @@ mod tests {
                         1 => prop_assert_eq!(dense.pop_first(), tree.pop_first()),
                         _ => prop_assert_eq!(dense.insert(key, value), tree.insert(key, value)),
                     }
+                }
+                let mut cursor = dense.cursor();
+                for key in (0..550).step_by(stride).chain([first, first, span]) {
+                    prop_assert_eq!(cursor.get(&key), tree.get(&key));
                 }
                 prop_assert_eq!(dense.len(), tree.len());
                 prop_assert!(dense.iter_from(Unbounded).eq(&tree));

@@ -88,6 +88,18 @@ impl StateMachine {
         newest.is_some_and(|undo| matches!(undo.items.get(name), Some(None)))
     }
 
+    /// Iterates over the names of the resources that `revision` has changed so far, in name order.
+    /// Returns `None` if the revision has no undo record.
+    pub fn changed_names(
+        &self,
+        id: StackId,
+        revision: Revision,
+    ) -> Option<impl Iterator<Item = &Text>> {
+        let undo = self.state.stacks.get(&id)?.history.get(&revision)?;
+        let items = undo.items.iter_from::<Text>(Bound::Unbounded);
+        Some(items.map(|(name, _)| name))
+    }
+
     /// Returns the number of protected resources in a stack. Use [`Self::declared`] to check an
     /// individual resource.
     pub fn protected(&self, id: StackId) -> u64 {

@@ -235,6 +235,9 @@ pub(crate) fn add(
         let message = "not enough memory to add the implicit dependencies".to_owned();
         return Err(LimitExceeded { resource, message });
     }
+    if pairs.is_empty() {
+        return Ok(0);
+    }
     let open = build_graph(resources, &by_name).add_acyclic(&pairs);
     let omitted = open.iter().filter(|open| !**open).count();
     let found = pairs.iter().zip(open).filter(|(_, open)| *open);

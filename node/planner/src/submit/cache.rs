@@ -26,6 +26,8 @@ const MAX_BYTES: usize = 256 << 20;
 const MAX_ENTRIES: usize = 1024;
 /// Maximum number of values per stack: for the current revision, a submission and a preview.
 const MAX_ENTRIES_PER_STACK: usize = 3;
+/// Number of bytes to hash at once. BLAKE3 needs 16 KiB to use its widest SIMD instructions.
+const HASH_BUFFER_BYTES: usize = 16 << 10;
 
 /// A cache with a value for the newest revision of each stack. Clones share the entries.
 pub(crate) struct StackCache<T>(Arc<Mutex<VecDeque<Arc<Entry<T>>>>>);
@@ -151,10 +153,13 @@ fn applied(
         }),
         Some(base) if base == (current.id, current.revision) => {}
         Some((id, base)) if id == current.id && base.0 + 1 == current.revision.0 => {
-            let history = stored.resource_history(id, current.revision).ok()?;
+            let names = stored.changed_names(id, current.revision).or_else(|| {
+                let history = stored.resource_history(id, current.revision).ok()?;
+                Some(history.into_iter().map(|(name, _)| name).collect())
+            })?;
             // A discarded history would look like a revision without changes.
             stored.revision(id, current.revision).ok()??;
-            for (name, _) in history {
+            for name in names {
                 hasher.add(&name, stored.desired(id, &name).as_ref().map(Into::into));
             }
         }
@@ -204,6 +209,8 @@ impl<'a> From<&'a DesiredRow> for Declaration<'a> {
 #[derive(Default)]
 struct ChangeHasher {
     hasher: blake3::Hasher,
+    /// The bytes that `hasher` has not received yet.
+    buffer: Vec<u8>,
     /// The settings of the previous resource. Settings are slow to encode and mostly repeat.
     settings: (Policy, TypeTraits),
 }
@@ -239,11 +246,16 @@ impl ChangeHasher {
 
     fn field(&mut self, tag: u8, bytes: &[u8]) {
         let prefix = (bytes.len() as u64) << 8 | u64::from(tag);
-        self.hasher.update(&prefix.to_le_bytes()).update(bytes);
+        self.buffer.extend_from_slice(&prefix.to_le_bytes());
+        self.buffer.extend_from_slice(bytes);
+        while self.buffer.len() >= HASH_BUFFER_BYTES {
+            self.hasher.update(&self.buffer[..HASH_BUFFER_BYTES]);
+            self.buffer.drain(..HASH_BUFFER_BYTES);
+        }
     }
 
-    fn finish(self) -> blake3::Hash {
-        self.hasher.finalize()
+    fn finish(mut self) -> blake3::Hash {
+        self.hasher.update(&self.buffer).finalize()
     }
 }
 

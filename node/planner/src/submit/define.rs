@@ -428,8 +428,8 @@ const NON_REALM_KEY_PREFIXES: [&str; 5] = ["default_", "ignore_", "max_", "retry
 /// Hashes the non-secret provider configuration into a realm: a number that identifies where
 /// objects are located, such as a region. Returns 0 if no realm applies.
 fn realm(type_name: &str, body: &[u8]) -> u32 {
-    let config = template::provider::ProviderConfig::of(body).ok().flatten();
-    let Some(config) = config.filter(|_| is_hosted(type_name)) else {
+    let config = is_hosted(type_name).then(|| template::provider::ProviderConfig::of(body));
+    let Some(Ok(Some(config))) = config else {
         return 0;
     };
     let computed = config
@@ -454,7 +454,10 @@ pub(crate) fn property_path(properties: &Values, pointer: &str) -> PropertyPath 
     let mut path = PropertyPath::default();
     let mut within: Option<&Value> = None;
     for step in pointer.split('/').skip(1) {
-        let key = step.replace("~1", "/").replace("~0", "~");
+        let key = match step.contains('~') {
+            true => step.replace("~1", "/").replace("~0", "~"),
+            false => step.to_owned(),
+        };
         if let (Some(Value::Array(items)), Ok(index)) = (within, key.parse()) {
             path = path.index(index);
             within = items.get(index);

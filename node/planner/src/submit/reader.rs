@@ -142,6 +142,12 @@ pub trait StackReader: Send + Sync {
         stack: StackId,
         revision: Revision,
     ) -> Result<Vec<(Text, Option<DesiredRow>)>, SubmitError>;
+
+    /// Returns only the names in [`Self::resource_history`], or `None` if they are not available
+    /// without reading storage.
+    fn changed_names(&self, _stack: StackId, _revision: Revision) -> Option<Vec<Text>> {
+        None
+    }
 }
 
 /// Calls `visit` for each desired resource of `stack`, in name order.

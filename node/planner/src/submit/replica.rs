@@ -179,6 +179,14 @@ impl StackReader for Replica {
         })
     }
 
+    fn changed_names(&self, stack: StackId, revision: Revision) -> Option<Vec<Text>> {
+        self.read(|state| {
+            let mut names = state.changed_names(stack, revision)?;
+            let page = names.by_ref().take(PAGE).cloned().collect();
+            names.next().is_none().then_some(page)
+        })
+    }
+
     fn resource_history(
         &self,
         stack: StackId,

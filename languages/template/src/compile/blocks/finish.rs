@@ -6,8 +6,12 @@ use anneal_definition::lookup::LookupTable;
 use anneal_definition::order::dependency_names;
 use anneal_definition::{CompileIndex, Compiled, CompiledResource, Incremental, Input, Problem};
 
-use super::index::BlockIndex;
+use super::index::{BlockIndex, ResourceSummary};
 use super::{Block, BlockId, Blocks};
+
+/// Number of resources after a skipped dependency that are compared with the next dependency. A
+/// longer scan would cost more than a lookup.
+const LOOKAHEAD_RESOURCES: usize = 8;
 
 /// The depth of each compiled resource in the graph of the whole stack.
 struct Depths<'r> {
@@ -26,10 +30,29 @@ impl<'r> Depths<'r> {
         };
         for (at, resource) in resources.iter().enumerate() {
             let needed = resource.definition.iter().flat_map(dependency_names);
-            let deepest = needed.filter_map(|name| found.of(name, blocks)).max();
+            let deepest = found.deepest(needed, blocks);
             found.depths[at] = deepest.map_or(0, |depth| depth + 1);
         }
         found
+    }
+
+    /// Returns the greatest depth among `names`. A group lists its members in name order, so most
+    /// members are found right after the previous member.
+    fn deepest<'n>(&self, names: impl Iterator<Item = &'n str>, blocks: &Blocks) -> Option<u32> {
+        let mut following: &[ResourceSummary] = &[];
+        let depths = names.filter_map(|name| {
+            let mut nearby = following.iter().take(LOOKAHEAD_RESOURCES);
+            let found = if let Some(at) = nearby.position(|it| &*it.name == name) {
+                &following[at..]
+            } else if let Some(at) = self.indices.get(name) {
+                return Some(self.depths[*at]);
+            } else {
+                blocks.skipped_from(name)?
+            };
+            following = &found[1..];
+            Some(found[0].depth)
+        });
+        depths.max()
     }
 
     fn of(&self, name: &str, blocks: &Blocks) -> Option<u32> {

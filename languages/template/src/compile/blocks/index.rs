@@ -130,9 +130,10 @@ pub(super) struct ResourceSummary {
 }
 
 impl Summary {
-    pub(super) fn resource(&self, name: &str) -> Option<&ResourceSummary> {
+    /// Returns the resource `name`, followed by the block's remaining resources.
+    pub(super) fn resources_from(&self, name: &str) -> Option<&[ResourceSummary]> {
         let at = self.resources.binary_search_by(|it| (*it.name).cmp(name));
-        at.ok().map(|at| &self.resources[at])
+        at.ok().map(|at| &self.resources[at..])
     }
 
     pub(super) fn estimate_bytes(&self) -> usize {

@@ -99,8 +99,13 @@ impl Blocks {
     }
 
     pub(super) fn skipped_resource(&self, name: &str) -> Option<&ResourceSummary> {
+        self.skipped_from(name)?.first()
+    }
+
+    /// Returns the skipped resource `name`, followed by the remaining resources of its block.
+    pub(super) fn skipped_from(&self, name: &str) -> Option<&[ResourceSummary]> {
         let block = &self.list[*self.by_id.owner(name)?];
-        skipped([block]).next()?.resource(name)
+        skipped([block]).next()?.resources_from(name)
     }
 
     /// Returns whether a skipped block declares the resource `name`.

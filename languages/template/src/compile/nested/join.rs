@@ -244,7 +244,7 @@ fn attribute_of(path: &str, member: &str, attribute: &MemberAttribute<'_>) -> Va
 }
 
 /// Adds all resource references in `value` to `found`.
-pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
+pub(crate) fn references_in(value: &Value, found: &mut impl Extend<Reference>) {
     match value {
         Value::List(items) => items.iter().for_each(|item| references_in(item, found)),
         Value::Map(entries) => entries
@@ -256,18 +256,18 @@ pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
             &call.arguments,
         ) {
             (Some(Function::GetResource), Value::Text(resource)) => {
-                found.insert(Reference {
+                found.extend([Reference {
                     resource: resource.clone(),
                     attribute: None,
-                });
+                }]);
             }
             (Some(Function::GetAttr), Value::List(parts)) => {
                 if let [Value::Text(resource), Value::Text(attribute), path @ ..] = parts.as_slice()
                 {
-                    found.insert(Reference {
+                    found.extend([Reference {
                         resource: resource.clone(),
                         attribute: Some(attribute.clone()),
-                    });
+                    }]);
                     path.iter().for_each(|part| references_in(part, found));
                 }
             }
@@ -275,6 +275,19 @@ pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
         },
         _ => {}
     }
+}
+
+/// Returns the distinct references in `values`, in ascending order. The members of a group are
+/// almost in order already, so sorting is much faster than inserting into a set.
+fn sorted_references<'v>(values: impl IntoIterator<Item = &'v Value>) -> Vec<Reference> {
+    let mut found = Vec::new();
+    for value in values {
+        references_in(value, &mut found);
+    }
+    found.sort();
+    found.dedup();
+    found.shrink_to_fit();
+    found
 }
 
 /// The referenced attributes of each composite. `None` is the reference id.
@@ -398,15 +411,11 @@ fn referenced_attributes<'x>(
     // A composite can reference or depend on other composites, so iterate to a fixed point.
     while let Some((path, attribute)) = open.pop() {
         let composite = &composites[path];
-        let mut found = BTreeSet::new();
         let value = match attribute {
             Some(attribute) => Some(composite.attribute(path, &attribute, exists)),
             None => composite.id().cloned(),
         };
-        value
-            .iter()
-            .for_each(|value| references_in(value, &mut found));
-        for it in found {
+        for it in sorted_references(&value) {
             request(path, &it.resource, it.attribute.as_ref(), &mut open);
         }
         composite
@@ -478,7 +487,7 @@ fn definition(
     if let Some(reason) = &composite.rejection {
         extra.insert("refused".to_owned(), Value::Text(reason.clone()));
     }
-    let mut depends_on: BTreeSet<String> = last.into_iter().collect();
+    let mut depends_on = last;
     if depends_on
         .iter()
         .all(|name| name.ends_with(RESOLVER_SUFFIX))
@@ -487,7 +496,9 @@ fn definition(
         // definition.
         depends_on.extend(composite.depends_on.iter().cloned());
     }
-    let depends_on = depends_on.into_iter().collect();
+    depends_on.sort();
+    depends_on.dedup();
+    depends_on.shrink_to_fit();
     let mut definition = helper_definition(attributes.collect(), extra, depends_on);
     if let Some(hooks) = &composite.hooks {
         definition.meta = Arc::clone(hooks);
@@ -520,14 +531,10 @@ pub(super) fn helper_definition(
 ) -> Definition {
     let mut properties = extra;
     properties.insert("attributes".to_owned(), Value::Map(attributes));
-    let mut references = BTreeSet::new();
-    properties
-        .values()
-        .for_each(|value| references_in(value, &mut references));
     Definition {
         type_name: Arc::from(TYPE),
         body: body::encode_resource(TYPE, &properties, BodyExtras::default()),
-        references: references.into_iter().collect(),
+        references: sorted_references(properties.values()),
         depends_on,
         meta: Arc::new(Meta::default()),
     }

@@ -65,6 +65,16 @@ fn any_other_change_invalidates_the_values() {
 }
 
 #[test]
+fn digest_covers_a_change_that_exceeds_the_hash_buffer() {
+    let digest = |first: &str, last: &str| {
+        let names = [first, &"m".repeat(2 * HASH_BUFFER_BYTES), last];
+        digest_of(&change(&names.map(|name| (name, "1"))))
+    };
+    assert_ne!(digest("a", "z"), digest("b", "z"));
+    assert_ne!(digest("a", "z"), digest("a", "y"));
+}
+
+#[test]
 fn other_namespace_can_evict_a_value_but_not_supply_one() {
     let (cache, store) = created();
     let (base, unchanged) = (store.stack("default", "web"), Difference::default());
