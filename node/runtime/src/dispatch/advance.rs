@@ -2,13 +2,12 @@
 //!
 //! These tasks contain no policy. They only propose an entry when there is pending work.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::outcome::Outcome;
-use anneal_store::replica::{AppliedChanges, Leadership, ProposeError, Replica};
-use tokio::sync::broadcast;
+use anneal_store::replica::{Leadership, ProposeError, Replica};
+use tokio::sync::watch;
 
 /// Interval between `ExpireRequests` proposals. Much shorter than the retention period of requests,
 /// but long enough that the cost is negligible.
@@ -23,7 +22,7 @@ pub(super) async fn advance_queues(
     replica: Replica,
     leadership: Leadership,
 ) -> Result<(), ProposeError> {
-    let mut changes = replica.changes();
+    let mut applied = replica.applied();
     let advance = async || {
         let advanced = replica
             .propose_until_applied(&leadership, CommandKind::Advance)
@@ -38,7 +37,7 @@ pub(super) async fn advance_queues(
                 more = first && second;
             }
         }
-        wait_for_change(&mut changes).await;
+        wait_for_change(&mut applied).await;
     }
 }
 
@@ -47,7 +46,7 @@ pub(super) async fn fire_deadlines(
     replica: Replica,
     leadership: Leadership,
 ) -> Result<(), ProposeError> {
-    let mut changes = replica.changes();
+    let mut applied = replica.applied();
     loop {
         let next_ms = replica.read(|machine| machine.deadline_due_ms());
         let wait_ms = next_ms.map(|next_ms| next_ms.saturating_sub(leadership.state_ms()));
@@ -59,7 +58,7 @@ pub(super) async fn fire_deadlines(
         let wait = wait_ms.map_or(Duration::MAX, Duration::from_millis);
         tokio::select! {
             () = tokio::time::sleep(wait) => {}
-            () = wait_for_change(&mut changes) => {}
+            () = wait_for_change(&mut applied) => {}
         }
     }
 }
@@ -78,9 +77,11 @@ pub(super) async fn expire_requests(
 }
 
 /// Waits until the replica has applied more entries.
-pub(super) async fn wait_for_change(changes: &mut broadcast::Receiver<Arc<AppliedChanges>>) {
-    match changes.recv().await {
-        Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => {}
-        Err(broadcast::error::RecvError::Closed) => std::future::pending().await,
+///
+/// The callers are often busy or asleep. A subscription to `Replica::changes` would keep the events
+/// of all unread entries in memory during that time.
+async fn wait_for_change(applied: &mut watch::Receiver<u64>) {
+    if applied.changed().await.is_err() {
+        std::future::pending().await
     }
 }
