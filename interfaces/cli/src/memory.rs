@@ -17,7 +17,7 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 ///
 /// - `narenas:2`: the default is four arenas per CPU, which prevents a thread from reusing memory
 ///   that another thread has freed, such as a compiled template.
-/// - `dirty_decay_ms:1000`: memory that has been free for a second is returned to the kernel. A
+/// - `dirty_decay_ms:500`: memory that has been free for half a second is returned to the kernel. A
 ///   shorter delay causes page faults for every batch of rows.
 /// - `cache_oblivious:false`: by default a large allocation gets an extra page to randomize its
 ///   offset, so a page of the state's tables would take five pages instead of four.
@@ -26,8 +26,8 @@ static ALLOCATOR: Jemalloc = Jemalloc;
     reason = "jemalloc reads its options from this symbol, and no other item exports the name"
 )]
 #[unsafe(export_name = "malloc_conf")]
-static SETTINGS: &[u8; 94] =
-    b"narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0,max_background_threads:1,cache_oblivious:false\0";
+static SETTINGS: &[u8; 93] =
+    b"narenas:2,dirty_decay_ms:500,muzzy_decay_ms:0,max_background_threads:1,cache_oblivious:false\0";
 
 /// Enables jemalloc's background thread for releasing memory.
 ///

@@ -12,7 +12,7 @@ use std::{
 use anneal_seal::Seals;
 use anneal_statemachine::{StateMachine, command::Settings, level::NEWEST};
 use anneal_telemetry::{activity::Activity, alarms::Alarms};
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, future::BoxFuture};
 use openraft::{
     RaftLogReader, SnapshotPolicy, async_runtime::WatchReceiver, storage::RaftStateMachine,
     type_config::TypeConfigExt,
@@ -66,7 +66,7 @@ impl Default for ReplicaConfig {
             heartbeat: Duration::from_millis(300),
             election_min: Duration::from_millis(1500),
             election_max: Duration::from_millis(3000),
-            log_cache_bytes: 8 << 20,
+            log_cache_bytes: 4 << 20,
             limits: LogLimits::default(),
         }
     }
@@ -194,6 +194,23 @@ impl ReplicaStorage {
     }
 }
 
+/// Starts openraft's tasks.
+///
+/// The body of an `async fn` is compiled in each crate that awaits the function. Returning a boxed
+/// future compiles openraft's generic core only once, with this crate's optimization level.
+fn start_raft(
+    member_id: u64,
+    config: Arc<openraft::Config>,
+    network: RoutedNetwork,
+    log: LogStore,
+    machine: RaftMachine,
+) -> BoxFuture<'static, Result<RaftHandle, StartError>> {
+    Box::pin(async move {
+        let raft = RaftHandle::new(member_id, config, network, log, machine).await;
+        raft.map_err(|fatal| StartError::Raft(fatal.to_string()))
+    })
+}
+
 impl Replica {
     /// Starts Raft and the replica's background tasks on the given storage.
     pub async fn start(
@@ -214,9 +231,7 @@ impl Replica {
             shared: shared.clone(),
         };
         let id = addressee.member_id;
-        let raft = RaftHandle::new(id, raft_config, network, log.clone(), machine)
-            .await
-            .map_err(|fatal| StartError::Raft(fatal.to_string()))?;
+        let raft = start_raft(id, raft_config, network, log.clone(), machine).await?;
         // Wait for Raft's first response, since its metrics have no term or membership before then.
         raft.with_raft_state(|_| ())
             .await

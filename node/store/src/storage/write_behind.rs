@@ -31,9 +31,9 @@ use super::{
 /// written only once.
 const MAX_DELAY: Duration = Duration::from_millis(500);
 /// Buffer size that triggers a write before `MAX_DELAY` has elapsed.
-const WRITE_THRESHOLD_BYTES: usize = 6 << 20;
+const WRITE_THRESHOLD_BYTES: usize = 4 << 20;
 /// Buffer size above which callers block until the writer catches up.
-const MAX_BUFFERED_BYTES: usize = 16 << 20;
+const MAX_BUFFERED_BYTES: usize = 8 << 20;
 /// A write starts once this many generations are sealed, because each one adds a lookup to every
 /// read.
 const WRITE_THRESHOLD_GENERATIONS: usize = 8;

@@ -21,14 +21,19 @@ use crate::{
     types::{Entry, LogId},
 };
 
-/// Memtable size at which log entries are flushed to a table file.
-const MEMTABLE_BYTES: usize = 16 << 20;
+/// Memtable size at which log entries are flushed to a table file. Entries are never overwritten in
+/// normal operation, so a larger memtable would cost memory without saving writes.
+const MEMTABLE_BYTES: usize = 4 << 20;
+/// Number of unflushed memtables at which RocksDB stops writes. Absorbs a burst on a slow disk.
+const MAX_MEMTABLES: i32 = 8;
+/// Maximum number of open files. Old entries are read sequentially, so a few files suffice.
+const MAX_OPEN_FILES: i32 = 32;
 /// Maximum size of RocksDB's write-ahead log (WAL), as a multiple of the memtable size. This also
 /// limits the replay at startup.
 ///
 /// The metadata memtable never fills up, so without a limit it would keep every WAL file since its
 /// first write from being deleted.
-const WAL_MEMTABLES: u64 = 2;
+const WAL_MEMTABLES: u64 = 4;
 
 /// Opens the log database. `tune` can override any database-wide option.
 pub(super) fn database(directory: &Path, tune: impl FnOnce(&mut Options)) -> io::Result<DB> {
@@ -45,6 +50,7 @@ fn database_with_memtable(
     options.create_missing_column_families(true);
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(WAL_MEMTABLES * memtable_bytes as u64);
+    options.set_max_open_files(MAX_OPEN_FILES);
     minimize_info_log(&mut options);
     tune(&mut options);
     let mut entries = Options::default();
@@ -53,6 +59,7 @@ fn database_with_memtable(
     blocks.disable_cache();
     entries.set_block_based_table_factory(&blocks);
     entries.set_write_buffer_size(memtable_bytes);
+    entries.set_max_write_buffer_number(MAX_MEMTABLES);
     entries.set_compression_type(DBCompressionType::None);
     let families = [
         ColumnFamilyDescriptor::new(ENTRIES, entries),
