@@ -9,6 +9,7 @@ type Rule = (&'static str, &'static [&'static str]);
 /// The allowed dependencies of each crate. Every crate must be listed. Dev and build dependencies
 /// are not restricted.
 const RULES: &[Rule] = &[
+    ("base2histogram", &[]),
     ("anneal-proto", &[]),
     ("anneal-oidc", &[]),
     ("anneal-seal", &[]),
