@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs missing build dependencies and configures the library locations for Cargo. Arguments name
+# Installs missing build dependencies and configures the RocksDB location for Cargo. Arguments name
 # extra packages for tests or checks. Assumes Debian 12 with Rust, make and a C compiler. Root
 # privileges are needed only if a package is missing.
 set -euo pipefail
@@ -10,7 +10,7 @@ if ! command -v dpkg-query >/dev/null; then
   exit 1
 fi
 
-packages=(librocksdb-dev libjemalloc-dev libclang1-14 libclang-common-14-dev xz-utils "$@")
+packages=(librocksdb-dev libclang1-14 libclang-common-14-dev xz-utils "$@")
 missing=()
 for package in "${packages[@]}"; do
   dpkg-query -W -f='${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
@@ -34,32 +34,18 @@ fi
 # binary then starts faster, needs no RocksDB package at runtime, and accesses thread-local storage
 # without a function call (docs/contributing/decisions/system-rocksdb.md). `librocksdb.so` is a
 # linker script, because the bindings' build script offers no other way to link these libraries.
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/anneal
-settings=()
 library=$(dpkg -L librocksdb-dev | grep -m1 '/librocksdb\.so$' || true)
 if [ -n "$library" ]; then
   from=$(dirname "$library")
   static=("$from"/lib{rocksdb,gflags,snappy,lz4,zstd,bz2,z}.a)
   if ls "${static[@]}" >/dev/null 2>&1; then
-    from=$cache/rocksdb
+    from=${XDG_CACHE_HOME:-$HOME/.cache}/anneal/rocksdb
     mkdir -p "$from"
     echo "INPUT(${static[*]} AS_NEEDED(-lstdc++ -lm))" >"$from/librocksdb.so.new"
     cmp -s "$from/librocksdb.so.new" "$from/librocksdb.so" && rm "$from/librocksdb.so.new" || mv "$from/librocksdb.so.new" "$from/librocksdb.so"
   fi
-  settings+=("ROCKSDB_LIB_DIR = \"$from\"" 'ROCKSDB_INCLUDE_DIR = "/usr/include"')
+  # A local, untracked cargo configuration, so that a plain `cargo build` links the same library.
+  mkdir -p .cargo
+  printf '[env]\nROCKSDB_LIB_DIR = "%s"\nROCKSDB_INCLUDE_DIR = "/usr/include"\n' "$from" >.cargo/config.toml.new
+  cmp -s .cargo/config.toml.new .cargo/config.toml 2>/dev/null && rm .cargo/config.toml.new || mv .cargo/config.toml.new .cargo/config.toml
 fi
-
-# Link Debian's jemalloc instead of compiling the bundled source. The library gets a directory of
-# its own, because the system directory would hide the linker script above. Versions before 5.3
-# reject some of Anneal's options.
-library=$(dpkg -L libjemalloc-dev | grep -m1 '/libjemalloc_pic\.a$' || true)
-if [ -n "$library" ] && dpkg --compare-versions "$(dpkg-query -W -f='${Version}' libjemalloc-dev)" ge 5.3; then
-  mkdir -p "$cache/jemalloc"
-  ln -sf "$library" "$cache/jemalloc/"
-  settings+=("JEMALLOC_OVERRIDE = \"$cache/jemalloc/libjemalloc_pic.a\"")
-fi
-
-# A local, untracked cargo configuration, so that a plain `cargo build` links the same libraries.
-mkdir -p .cargo
-printf '%s\n' '[env]' "${settings[@]}" >.cargo/config.toml.new
-cmp -s .cargo/config.toml.new .cargo/config.toml 2>/dev/null && rm .cargo/config.toml.new || mv .cargo/config.toml.new .cargo/config.toml
