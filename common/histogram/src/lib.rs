@@ -4,8 +4,8 @@
 //! that no caller can read them. The first histogram of the published crate builds lookup tables
 //! for every supported precision, which occupy 28 MiB until the process exits.
 //!
-//! This crate has only the items that openraft needs to compile. Remove the crate before enabling
-//! `runtime-stats`, or once the published crate builds its tables on demand.
+//! This crate has only the items that openraft needs to compile. Remove the crate when upgrading
+//! to openraft 0.10.2, which keeps no histograms without the feature.
 
 use std::{fmt, marker::PhantomData};
 

@@ -26,8 +26,6 @@ use crate::{
 const MEMTABLE_BYTES: usize = 4 << 20;
 /// Number of unflushed memtables at which RocksDB stops writes. Absorbs a burst on a slow disk.
 const MAX_MEMTABLES: i32 = 8;
-/// Maximum number of open files. Old entries are read sequentially, so a few files suffice.
-const MAX_OPEN_FILES: i32 = 32;
 /// Maximum size of RocksDB's write-ahead log (WAL), as a multiple of the memtable size. This also
 /// limits the replay at startup.
 ///
@@ -50,7 +48,6 @@ fn database_with_memtable(
     options.create_missing_column_families(true);
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(WAL_MEMTABLES * memtable_bytes as u64);
-    options.set_max_open_files(MAX_OPEN_FILES);
     minimize_info_log(&mut options);
     tune(&mut options);
     let mut entries = Options::default();
