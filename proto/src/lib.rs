@@ -6,7 +6,8 @@
 
 pub mod codes;
 
-/// The id of a signal to a scaling policy that has no effect because the stack is suspended.
+/// The signal id that is reported when a scaling policy ignores a signal because the stack is
+/// suspended.
 pub const SUSPENDED_SIGNAL_ID: &str = "ignored-while-suspended";
 
 /// The client API, `anneal.v1`.

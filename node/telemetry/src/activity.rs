@@ -38,7 +38,8 @@ impl Activity {
                 EventKind::Failed | EventKind::Retrying | EventKind::Unknown => (0, 1),
                 _ => continue,
             };
-            // The leader's clock may be ahead of this member's clock.
+            // Count a future timestamp as now. The timestamp comes from the leader, whose clock may
+            // be ahead of this member's clock.
             let from_ms = bucket_start(wall_ms.min(now_ms));
             let bucket = buckets.entry(from_ms).or_default();
             bucket.from_ms = from_ms;

@@ -13,7 +13,8 @@ use crate::clock::now_ms;
 /// Log target of this module, which operators use in `ANNEAL_LOG` filters.
 const LOG_TARGET: &str = "anneal_node::seen::alarms";
 
-/// Name of the alarm for held actions. Its text names stacks, so the API restricts who can read it.
+/// Name of the alarm for actions that wait for an operator's approval. The alarm's text contains
+/// stack names, so the API restricts who can read the text.
 pub const APPROVAL_REQUIRED: &str = "approval_required";
 
 /// A condition that needs an operator's attention.

@@ -25,7 +25,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::types::coerce_properties;
 
-/// Interval between the calls of a pending step that specifies no interval.
+/// Delay before a call is repeated if the worker reports that the step is still pending, and does
+/// not specify a delay.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The outgoing messages and pending calls of one worker.
@@ -136,7 +137,8 @@ impl CancelOnDrop<'_> {
             call: self.id,
             why: reason.to_owned(),
         };
-        // If the queue is full, the worker has stopped reading and will lose its lease.
+        // Ignore a full queue, which means that the worker has stopped reading and will lose its
+        // lease.
         let _ = self.calls.outbound.try_send(Message::Cancel(cancel));
     }
 }
@@ -448,8 +450,8 @@ fn decode_failure(ctx: &CallContext, failure: proto::Failure) -> Failure {
     let verdict = match (failure.effect(), failure.left) {
         (failure::Effect::None, _) => FailureEffect::NothingDone,
         (failure::Effect::Left, left) => {
-            // If the partial object cannot be parsed, report an unknown outcome so that the
-            // instance is probed.
+            // The failed call left a partial object behind. If the worker's description of that
+            // object cannot be parsed, report an unknown outcome so that the instance is probed.
             let left = decode_object(ctx, left.unwrap_or_default());
             left.map_or(FailureEffect::Unknown, |left| {
                 FailureEffect::LeftBehind(Box::new(left))

@@ -147,8 +147,9 @@ pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     };
     schema.capabilities.cancellable = true;
     if !declared.reads {
-        // If the type cannot be read, the only way to probe it is to repeat the call. The probe
-        // must then be ordered like the original action, and must not overlap with related actions.
+        // The worker cannot read objects of this type, so the only way to learn the outcome of an
+        // interrupted call is to repeat the call. Such a probe has side effects: it must be ordered
+        // like the original action, and must not overlap with related actions.
         schema.capabilities.finds = When::Never;
     }
     Ok(schema)

@@ -53,8 +53,8 @@ impl LocalHost {
         self
     }
 
-    /// Makes `abspath` resolve paths from the absolute path `directory`. Files below that path are
-    /// still read from the real directory.
+    /// Makes the root module appear to be at the absolute path `directory`. `abspath` returns paths
+    /// below `directory`, and reads of such paths are redirected to the real root module.
     #[must_use]
     pub fn with_reported_directory(mut self, directory: impl Into<String>) -> Self {
         self.reported_directory = Some(directory.into());
@@ -115,7 +115,8 @@ impl Host for LocalHost {
             return utf8(self.directory.clone());
         }
         let physical = fs::canonicalize(&self.directory).map_err(reason)?;
-        // Terraform keeps the symbolic links of the shell's path, and paths end up in attributes.
+        // Prefer `$PWD` if it names the same directory, so that symbolic links stay unresolved as
+        // in Terraform. The spelling matters because the path can end up in resource attributes.
         let logical = std::env::var_os("PWD").map(PathBuf::from).filter(|path| {
             path.is_absolute() && fs::canonicalize(path).is_ok_and(|path| path == physical)
         });

@@ -45,19 +45,21 @@ use session::Session;
 /// The providers that a configuration uses, with the versions that it accepts.
 pub type Requirements = BTreeMap<ProviderAddress, VersionConstraints>;
 
-/// The providers of a stack's stored objects, each with its earlier [`Plugins::program`] if known.
+/// The providers that the objects in a stack's state use. Each value identifies the plugin that was
+/// selected earlier (see [`Plugins::program`]), if known.
 pub type StoredPrograms = BTreeMap<ProviderAddress, Option<serde_json::Value>>;
 
 /// The provider plugins of a configuration. Dropping this value stops their processes, or returns
 /// them to their [`PluginPool`].
 ///
-/// All methods and the drop block, and must not be called from an asynchronous task.
+/// Every method is blocking, including `drop`, and must not be called from an asynchronous task.
 pub struct Plugins {
     plugins: BTreeMap<ProviderAddress, Arc<Plugin>>,
     instances: Mutex<BTreeMap<ProviderInstance, Arc<Session>>>,
     warnings: Diagnostics,
     parallelism: usize,
-    /// Whether a call has failed. The cause may be expired credentials, so no process is reused.
+    /// Whether any plugin call has failed. If so, no process is returned to the pool, because the
+    /// cause may be expired credentials.
     has_failed: AtomicBool,
     starting: Mutex<JoinSet<()>>,
     processes: Arc<Processes>,
@@ -111,8 +113,8 @@ impl Plugins {
         }
     }
 
-    /// Returns the selected plugin in the form that engines read from `$program`, and makes the
-    /// package available to the engines of this host.
+    /// Returns the JSON value for `$program`, which tells engines which plugin build to run for
+    /// `provider`. Also makes the plugin's package available to the engines of this host.
     ///
     /// # Errors
     ///
@@ -347,7 +349,8 @@ impl Providers for Plugins {
 
 impl Drop for Plugins {
     fn drop(&mut self) {
-        // An unfinished start would otherwise continue in the pool's runtime.
+        // Abort the tasks that are still starting plugins. They would otherwise keep running on the
+        // pool's runtime, which outlives this value.
         lock(&self.starting).abort_all();
         let sessions = self.plugins.values().flat_map(|it| it.sessions());
         let may_reuse = !*self.has_failed.get_mut();
@@ -355,7 +358,8 @@ impl Drop for Plugins {
     }
 }
 
-/// Creates the runtime for plugins. Its worker thread spawns them, and they die with that thread.
+/// Creates the Tokio runtime that runs plugins. Plugin processes are spawned from the runtime's
+/// worker thread, and are killed when that thread exits.
 fn new_runtime() -> Result<Runtime, Diagnostics> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

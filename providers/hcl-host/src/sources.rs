@@ -67,7 +67,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads a file that was found in a directory, where opening a named pipe would block forever.
+    /// Reads a file that was found by listing a directory. Accepts only a regular file, because
+    /// opening a named pipe would block forever.
     pub fn regular_file(&mut self, path: &str) -> Result<Source, Diagnostic> {
         let path = Path::new(path);
         match self.files.metadata(&self.root.join(path)) {
@@ -99,7 +100,8 @@ impl<'a> Reader<'a> {
         let text = decode(bytes).map_err(|reason| {
             unreadable(path, reason).with_detail("Save the file with the encoding UTF-8.")
         })?;
-        // A leading `#` comment would otherwise extend over the whole file, and hide its content.
+        // A bare carriage return does not end a line. In a file with such line endings, a leading
+        // comment would silently hide all the content, so reject the file.
         if text.starts_with(['#', '/']) && text.trim_end().contains('\r') && !text.contains('\n') {
             let error = unreadable(path, "the lines end in carriage returns");
             return Err(error.with_detail("Save the file with LF or CRLF line endings."));
@@ -113,7 +115,8 @@ fn unreadable(path: &Path, reason: impl std::fmt::Display) -> Diagnostic {
 }
 
 fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    // Without a byte order mark, ASCII text in UTF-16 has a zero in its first character.
+    // Detect UTF-16 by its byte order mark, or by a zero in the first two bytes, which is how
+    // UTF-16 encodes an ASCII character.
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..] = bytes[..] {
         return Err("the file is encoded as UTF-16".to_owned());
     }

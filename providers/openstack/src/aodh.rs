@@ -184,7 +184,8 @@ impl ResourceType for Alarm {
         let name = url_encode(&physical_name(call.ctx));
         let mut alarms = list(call, &format!("q.field=name&q.op=eq&q.value={name}")).await?;
         if alarms.is_empty() {
-            // The resource may have been renamed since the create was lost.
+            // Search all alarms for the ownership tag. The resource may have been renamed since the
+            // interrupted create, in which case the alarm has another name.
             alarms = list(call, "").await?;
         }
         crate::object::tag::find_owned(self, call, None, &alarms).await
@@ -229,7 +230,8 @@ impl ResourceType for Alarm {
     }
 
     async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
-        // Types without a `name` property are matched by a generated name in their description.
+        // For a type without a `name` property, adoption looks for the generated name in the
+        // description. Copy each candidate's name into that field, and keep the ownership tag.
         let labelled = |mut alarm: Value| {
             let name = alarm["name"].as_str()?;
             let description = alarm["description"].as_str()?;

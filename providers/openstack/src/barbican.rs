@@ -88,7 +88,7 @@ fn name(call: &Call<'_>, properties: &Values) -> String {
     declared(properties, "name").map_or_else(|| physical_name(call.ctx), str::to_owned)
 }
 
-/// Creates an object, and returns an object that has only the new ID.
+/// Creates a secret or container, and returns JSON that contains only the new ID.
 async fn create(call: &Call<'_>, collection: Collection, body: Values) -> Result<Value, Failure> {
     let body = Value::Object(body);
     let request = ServiceRequest::post(collection.service, collection.path, &body);
@@ -96,7 +96,8 @@ async fn create(call: &Call<'_>, collection: Collection, body: Values) -> Result
     Ok(serde_json::json!({ "id": created[collection.key] }))
 }
 
-/// Reads an object. A URL remains the object's ID even if Barbican now reports another host.
+/// Reads an object. If `id` is a URL, the result keeps that URL as its ID, even if Barbican now
+/// reports a URL with another host.
 async fn read(call: &Call<'_>, collection: Collection, id: &str) -> Result<Option<Value>, Failure> {
     let request = ServiceRequest::get(collection.service, object_path(collection, id)?);
     let response = call.cloud.execute(call.ctx, request).await?;
@@ -153,7 +154,8 @@ fn is_created_by_caller(call: &Call<'_>, object: &Value) -> bool {
     object["creator_id"].is_null() || object["creator_id"].as_str() == user
 }
 
-/// Returns the error for an untagged object that a lost create may or may not have created.
+/// Returns the error for an object that matches the resource but has no ownership tag. An
+/// interrupted create may have produced the object, so the operator must decide.
 fn unproven(object: &Value) -> Failure {
     Failure::cannot_tell(format!(
         "{} matches this resource but has no ownership tag; check whether it belongs to this \

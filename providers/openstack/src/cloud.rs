@@ -151,7 +151,8 @@ fn session_key(config: &Value, sandbox: &Sandbox) -> String {
         sandbox.has_user(),
         sandbox.allows_host_access(),
     );
-    // The prefix is not JSON, so no configuration can produce the same key.
+    // A key without a namespace is plain JSON. The `#` prefix keeps this key from colliding with
+    // such a key.
     format!("#{}", json!([namespace, rules, sandbox.secrets(), config]))
 }
 

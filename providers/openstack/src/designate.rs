@@ -174,7 +174,8 @@ impl ResourceType for Zone {
         wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
         let mut body = common_fields(call, &ZONE, properties, wanted).await?;
-        // Heat ignores the properties of the other zone type, which Designate would reject.
+        // Drop the fields that do not apply to this zone's type (primary or secondary), as Heat
+        // does. Designate would reject them.
         let ignored: &[&str] = match is_secondary(properties) {
             true => &["email", "ttl"],
             false => &["masters"],
@@ -282,7 +283,8 @@ impl ResourceType for RecordSet {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         schema.stateful = false;
-        // A CNAME cannot coexist with another record set of the same name.
+        // Delete the old record set before creating its replacement, because a CNAME cannot coexist
+        // with another record set of the same name.
         schema.may_share_name = true;
     }
 
@@ -375,7 +377,8 @@ impl ResourceType for RecordSet {
 
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
         let mut sets = record_sets(call, properties).await?;
-        // Candidates are matched by their name in the template, which may be relative.
+        // Adoption compares each candidate's name with the name in the template. Unless that name
+        // is fully qualified, strip the zone from the names that Designate reports.
         if !declared_name(properties).is_some_and(|name| name.ends_with('.')) {
             for set in &mut sets {
                 let zone = format!(".{}", set["zone_name"].as_str().unwrap_or_default());

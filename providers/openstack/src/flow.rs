@@ -148,8 +148,9 @@ impl Flow<'_> {
         }
     }
 
-    /// Fills in the type-specific data of an object whose create was lost, assuming that all
-    /// follow-up requests took effect.
+    /// Fills in the type-specific data (`record.own`) of an object whose create was interrupted.
+    /// The data is derived from `wanted`, on the assumption that all requests after the initial
+    /// create request took effect.
     async fn with_type_data(
         &self,
         mut record: ObjectRecord,
@@ -294,7 +295,8 @@ impl Flow<'_> {
         if let Some(record) = known.as_ref().filter(|record| record.imported)
             && declared.is_empty()
         {
-            // The update that follows an import only clears the `imported` flag.
+            // This is the first update after an import, and no declared property has changed. Clear
+            // the `imported` flag without modifying the object.
             let record = ObjectRecord {
                 imported: false,
                 ..record.clone()
@@ -506,7 +508,8 @@ impl Flow<'_> {
                 self.build_result(&object, properties, Some(&record))
                     .await?
             }
-            // Keep the existing record, so that the next update resumes from it.
+            // The interrupted action did not complete. Keep the existing record, so that the next
+            // update resumes from that record.
             None => {
                 let record = self.with_type_data(record, aim.properties).await?;
                 self.build_result_with(&object, record).await?

@@ -19,7 +19,8 @@ const NAMED_TYPES: [&str; 3] = [
 pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let (type_name, instance) = (request.type_name, request.instance);
     let id = instance.physical_id.unwrap_or_default();
-    // A quota uses its project's ID, so quotas in different regions have the same ID.
+    // Some IDs can repeat across regions: names, small integers and quota IDs. A quota uses the ID
+    // of its project, which is the same in every region.
     let is_container = type_name == "OS::Swift::Container";
     let is_local = is_container
         || type_name == KeyPair::TYPE_NAME
@@ -33,7 +34,8 @@ pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     };
     let account = match is_container {
         true => stored.project.clone(),
-        // The id of a key pair with a `user` property already names the owner.
+        // A key pair's name is unique per user. If the template sets `user`, the ID contains a `/`
+        // and already includes the user, so the scope can omit the user.
         false => stored.user.clone().filter(|_| !id.contains('/')),
     };
     IdScope::Exclusive {

@@ -25,7 +25,8 @@ pub(crate) fn is_label_of(ctx: &CallContext, name: &str) -> bool {
     name.len() == own.len() && prefix(name) == prefix(&own)
 }
 
-/// Renames a candidate for adoption from its label to the generated name that adoption matches.
+/// If the `name` in `candidate` is a label of this resource, replaces the label with the full
+/// generated name, which adoption searches for. Only the JSON changes, not the cloud object.
 pub(crate) fn restore_name(ctx: &CallContext, candidate: &mut Value) {
     if candidate["name"]
         .as_str()

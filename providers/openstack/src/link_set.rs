@@ -80,8 +80,8 @@ fn target(id: &str) -> &str {
     id.split_once(':').map_or(id, |(target, _)| target)
 }
 
-/// Builds the object JSON for a set of links. The links form a map, because drift detection ignores
-/// keys that were added to a map.
+/// Builds the object JSON for a set of links. The links are stored as the keys of a map, because
+/// drift detection ignores added keys. Links that others add therefore do not count as drift.
 fn links_object(id: &str, joined: &BTreeSet<String>) -> Value {
     let joined: Values = joined
         .iter()

@@ -155,8 +155,9 @@ impl DeclaredChange {
 /// A stored object whose location differs from the session's location.
 #[derive(Debug)]
 pub(crate) struct Mismatch {
-    /// Whether the stack's configuration requests the new location. Otherwise the engine's
-    /// credentials are wrong, and replacing the object would lose its data.
+    /// Whether the location differs because the stack's configuration was changed. If `false`, the
+    /// engine's credentials select the wrong location, and replacing the object would lose its
+    /// data.
     pub(crate) is_declared: bool,
     /// The error to return, unless the operation is a replacement that the configuration requests.
     pub(crate) failure: Failure,
@@ -223,8 +224,9 @@ pub(crate) async fn locate(
     if id.is_empty() || kind.read(call, id).await?.is_none() {
         return mismatch(&stored, change.region);
     }
-    // Remember the old endpoints only if the ID contains a UUID. A name or project ID could also
-    // exist in a different cloud.
+    // The object was found at the current endpoint, so remember the stored endpoints as former URLs
+    // of this service. Only a UUID proves that the service is the same: a name or project ID could
+    // also exist in a different cloud.
     if uuids(id).next().is_some() {
         former.add(service, &stored.endpoints);
     }

@@ -8,7 +8,7 @@ use anneal_statemachine::{
     row::RowKey,
 };
 
-/// Maximum number of remembered writes, which take 3 MiB.
+/// Maximum number of writes in the journal. A full journal takes 3 MiB.
 const MAX_WRITES: usize = 1 << 17;
 
 /// The owner of a row that was written or deleted.

@@ -26,7 +26,7 @@ pub struct Leadership {
     /// Local time at which the leadership began.
     pub since: Instant,
     /// The state machine's clock (state time) at the last command before this member became leader,
-    /// plus any skipped time, in milliseconds.
+    /// in milliseconds. Tests advance this value with `skip_ms`.
     base_ms: Arc<AtomicU64>,
 }
 
@@ -47,8 +47,8 @@ impl Leadership {
             + u64::try_from(elapsed_ms).expect("elapsed milliseconds fit in a u64")
     }
 
-    /// Moves the state time forward. For tests only: a jump also shortens the grace periods that
-    /// protect against late effects of lost calls.
+    /// Moves the state time forward. For tests only: a jump also shortens the grace periods in
+    /// which Anneal waits because an interrupted provider call may still take effect.
     pub fn skip_ms(&self, ms: u64) {
         self.base_ms.fetch_add(ms, Ordering::Relaxed);
     }

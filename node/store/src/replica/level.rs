@@ -244,9 +244,10 @@ impl Replica {
         let is_embedded = nodes
             .next()
             .is_some_and(|(_, node)| node.address.is_empty());
-        // The delay leaves time to downgrade. Skip it if the directory's format already locks out
-        // older releases, or if this is a lone embedded member. A format raised by encryption does
-        // not count, because it affects only this member's directory.
+        // The delay gives the operator time to return to an older release. Skip the delay if the
+        // data directory's format already locks out older releases, or if the only member is
+        // embedded (has no listen address). Encryption also raises the format, but only on this
+        // member, so the format of an encrypted directory is ignored.
         let is_encrypted = self.checkpoints().seals().is_on();
         let format_raised =
             !is_encrypted && self.inner.shared.format_marker().level() > self.level().get();

@@ -36,8 +36,9 @@ impl Replica {
         }
     }
 
-    /// Derives a request ID from the action, member, current membership and requester, so that a
-    /// request retried after a leader change is recorded only once.
+    /// Derives the audit record's request ID from the action, the member, the current membership
+    /// and the requester. A request that is retried after a leader change gets the same ID, and is
+    /// therefore recorded only once.
     fn audit_request_id(&self, action: &str, member_id: u64, by: &str) -> RequestId {
         let metrics = self.metrics();
         let membership = metrics.membership_config.log_id();

@@ -139,8 +139,8 @@ impl Replica {
         loop {
             let reader = self.rows();
             let consistent = self.inner.shared.read(|state| {
-                // The stores differ if a checkpoint was installed in the meantime. Retry in that
-                // case.
+                // If a checkpoint was installed after `reader` was created, `reader` still points
+                // to the old store. Retry with a new reader in that case.
                 let same = Arc::ptr_eq(&state.store, reader.store());
                 same.then_some(()).and_then(|()| {
                     let memory = memory.take()?;

@@ -195,8 +195,9 @@ impl Roster {
     fn message_of(&self, known: &BTreeMap<u64, Sighting>) -> proto::Roster {
         let last = self.0.log.last();
         let mut known = known.clone();
-        // The vote history also gives a lower bound for other members. Any member that this one
-        // voted for or followed in a term must have voted for itself in that term.
+        // Add the terms from this member's vote history. If this member voted for a peer or
+        // followed the peer in some term, the peer must have voted for itself in that term. The
+        // peer's `Promise` is therefore at least that vote.
         for (leader_id, term) in self.0.log.vote_history() {
             let promise = Promise {
                 term,

@@ -303,7 +303,8 @@ impl Replica {
         if initialized.map_err(|fatal| failed(fatal.to_string()))? {
             return Ok(());
         }
-        // A new cluster has no older release to roll back to.
+        // Use the newest directory format immediately. This locks out older releases, but a new
+        // cluster has no older release to roll back to.
         self.inner.shared.format_marker().raise(NEWEST)?;
         let members = std::collections::BTreeMap::from([(self.member_id(), node)]);
         let initialized = self.raft().initialize(members).await;

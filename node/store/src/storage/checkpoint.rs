@@ -190,7 +190,8 @@ impl Checkpoints {
         if state.position()?.last >= current.position.last {
             state.checkpoint_to(staging.path())?;
         } else {
-            // The checkpoint was received but not installed yet, so it is ahead of the state.
+            // The checkpoint is ahead of `state`, because it was received but not installed yet.
+            // Re-encrypt the checkpoint's own rows.
             reseal::copy(current.path(), self.seals(), staging.path(), self.seals())?;
         }
         self.finish(staging).map(drop)

@@ -324,7 +324,7 @@ mod tests {
             (directory.format_marker().level(), format().as_str()),
             (0, "1\n")
         );
-        // The first release reads format 1.
+        // The first release can only read format 1, so raising the level locks that release out.
         directory.format_marker().raise(1).unwrap();
         assert_eq!(format(), "2\n");
         directory.format_marker().raise(0).unwrap();

@@ -74,7 +74,8 @@ impl RowSnapshot<'_> {
             buffered.extend(rows.map(|(key, value)| (&*key.bytes, value.as_deref())));
         }
         let mut options = rocksdb::ReadOptions::default();
-        // Event scans bypass the block cache, so that retention does not evict other rows.
+        // Keep event rows out of the block cache. Otherwise, the scans that look for old events to
+        // delete would evict other rows.
         options.fill_cache(family != crate::codec::key::EVENTS);
         options.set_iterate_lower_bound(from);
         if let Some(end) = end {

@@ -130,7 +130,8 @@ impl Call {
             .await?;
         reporter.check(&response.diagnostics)?;
         let value = state(response.upgraded_state.as_ref(), &typed, reporter)?;
-        // Refreshing a null would wrongly report the object as deleted.
+        // Reject a null upgraded state. The next refresh would take null to mean that the object
+        // was deleted.
         present(value, reporter)
     }
 
@@ -209,7 +210,8 @@ impl Call {
         reporter.check(&response.diagnostics)?;
         reject_deferral(response.deferred, reporter)?;
         let value = decode(response.planned_state.as_ref(), &typed.ty, reporter)?;
-        // The legacy SDK may deviate from the configuration, but not on whether the object exists.
+        // Providers built on Terraform's legacy SDK may plan values that differ from the
+        // configuration. Check their plan only if it disagrees on whether the object exists.
         if !response.legacy_type_system || value.is_null() != config.is_null() {
             check_plan(&typed, request, &value, reporter)?;
         }
@@ -345,7 +347,8 @@ impl Call {
         Ok(ProviderObject {
             value: present(value, reporter)?,
             private: response.target_private.into(),
-            // The refresh that follows supplies the identity of the new type.
+            // Leave the identity unset. The object is refreshed next, which returns the identity
+            // for its new resource type.
             identity: None,
         })
     }
@@ -402,7 +405,8 @@ impl Call {
         Ok((resource.type_name.to_string(), schema))
     }
 
-    /// Encodes a `provider_meta` block. A provider with such a schema expects at least a null.
+    /// Encodes a `provider_meta` block. If the provider defines a schema for the block but the
+    /// module omits the block, the provider expects an encoded null.
     fn meta(&self, meta: Option<&Value>) -> Result<Option<DynamicValue>, String> {
         let Some(typed) = self.schemas.get(SchemaKind::Meta, "")? else {
             return Ok(None);
@@ -478,7 +482,8 @@ fn check_plan(
     planned: &Value,
     reporter: &mut Reporter,
 ) -> Result<(), String> {
-    // Values arrive here without their marks, so any value may be sensitive.
+    // Omit values from the messages. The `sensitive` marks have already been stripped, so any value
+    // may be a secret.
     let faults = redacted_plan_faults(
         &typed.schema.block,
         &request.prior.value,

@@ -24,7 +24,8 @@ impl Session {
         else {
             return Ok(None);
         };
-        // An older provider cannot use the identity, and locates the object by its state.
+        // Send no identity if the provider's identity schema is missing or older than the stored
+        // identity. The provider then locates the object by its state.
         let schema = self.identity_schema(type_name).await?;
         let Some(schema) = schema.filter(|schema| schema.version >= *schema_version) else {
             return Ok(None);

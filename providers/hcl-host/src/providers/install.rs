@@ -36,9 +36,11 @@ pub struct PluginOptions {
     pub parallelism: usize,
     /// Whether [`init`] must leave the lock file unchanged. Every provider then needs an entry.
     pub read_only_lock_file: bool,
-    /// Whether `directory` is only a substitute for a root module on another host.
+    /// Whether to skip reading the lock file. Set if the root module is on another host, and
+    /// `directory` is only a substitute.
     pub ignores_lock_file: bool,
-    /// The access to the lock file, and the sandbox of the plugins.
+    /// The file access rules that apply to reading the lock file. Also supplies the sandbox in
+    /// which plugins run.
     pub files: FileAccess,
 }
 
@@ -110,7 +112,8 @@ pub fn init(
     if !errors.is_empty() {
         return Err(errors);
     }
-    // Entries are never removed: OpenTofu also locks the providers of its state and test files.
+    // Keep the existing entries, even for providers that are not required here. OpenTofu also adds
+    // entries for providers that only its state or test files use.
     let mut lock_file = installer.lock_file.clone();
     let mut providers = Vec::new();
     for ((address, requirement), package) in wanted.into_iter().zip(packages.into_iter().flatten())
@@ -163,7 +166,7 @@ fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagn
 /// The places in which providers are searched.
 #[derive(Clone)]
 pub(super) struct Sources {
-    /// The sources that engines search too.
+    /// The sources that are configured on this host. Engines search these sources too.
     pub(super) host: ProviderSources,
     /// The host's sources and the plugin directories of the configuration.
     pub(super) all: ProviderSources,
@@ -182,8 +185,9 @@ impl Installer {
             vec![Diagnostic::error("invalid CLI configuration").with_detail(explain(&error))]
         })?;
         let mut all = sources.clone();
-        // An uploaded program could pose as an allowed provider, and would be installed for all
-        // namespaces.
+        // If the namespace has a policy, do not search the configuration's own plugin directories.
+        // An executable that was uploaded with the configuration could pose as an allowed provider,
+        // and would be installed for all namespaces.
         if !options.files.sandbox().has_policy() {
             all = all
                 .with_folder(options.directory.join("terraform.d/plugins"))
@@ -205,8 +209,11 @@ impl Installer {
         warning.into_iter().collect()
     }
 
-    /// Adds the providers that only stored objects need. Without an entry in the lock file, a
-    /// provider keeps its earlier version for as long as the configuration accepts that version.
+    /// Returns the provider requirements of the configuration, plus the providers that only the
+    /// stack's stored objects still use.
+    ///
+    /// A provider without an entry in the lock file is pinned to its version in `stored`, as long
+    /// as the configuration accepts that version.
     pub(super) fn stack_requirements(
         &self,
         requirements: &Requirements,
@@ -221,7 +228,8 @@ impl Installer {
             if requirement.locked.is_none()
                 && let Some(Some(program)) = stored.get(address)
                 && let Ok(SelectedProvider { version, .. }) = SelectedProvider::deserialize(program)
-                // A build from `dev_overrides` has a pre-release version that no source offers.
+                // Do not pin a pre-release version. A build from `dev_overrides` has such a
+                // version, which cannot be installed from any source.
                 && version.pre.is_empty()
                 && requirement.constraint.allows(&version)
             {
@@ -243,7 +251,9 @@ impl Installer {
         let requirement = |address: &ProviderAddress, constraints: String| {
             let own: Address = address.to_string().parse()?;
             let is_required = |name: String| requirements.keys().any(|it| it.to_string() == name);
-            // A lock file from Terraform names its own registry, whose builds have other hashes.
+            // A lock file written by Terraform lists the provider under Terraform's registry. Use
+            // the address from the lock file in that case, because each registry's builds have
+            // different hashes.
             let counterpart = own.counterpart().filter(|other| {
                 let entries = &self.lock_file.entries;
                 !entries.contains_key(&own)

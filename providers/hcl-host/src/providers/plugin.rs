@@ -26,7 +26,8 @@ pub(super) struct Plugin {
     processes: Arc<Processes>,
     package: Lazy<ProviderPackage>,
     schemas: Lazy<Schemas>,
-    /// The process for calls that need no configuration. A configuration may share it.
+    /// The first process, which serves the calls that need no provider configuration. The same
+    /// process may later be configured and serve other calls too.
     first: Lazy<Session>,
     /// Held while a process is chosen for a provider configuration.
     choosing: tokio::sync::Mutex<()>,
@@ -133,7 +134,8 @@ impl Plugin {
     ) -> Result<ChildPlugin, String> {
         let (options, sandbox) = (self.options.clone(), origin.sandbox.clone());
         let name = self.requirement.source.to_string();
-        // A separate task runs on the runtime's worker thread, which outlives the calling thread.
+        // A plugin is killed when the thread that spawned it exits. Spawn from a separate task,
+        // which runs on the runtime's worker thread. That thread outlives the calling thread.
         let process = tokio::spawn(async move {
             let PluginOptions {
                 companion,
@@ -154,7 +156,9 @@ impl Plugin {
     }
 }
 
-/// Requests the schemas from a process whose provider initializes itself during that call.
+/// Sends a schema request to the process even though the schemas are known, because some providers
+/// initialize themselves during that request. Skipped if the provider declares the request
+/// optional.
 async fn initialize(schemas: &Schemas, session: &Session) -> Result<(), String> {
     if schemas.cache.capabilities().get_provider_schema_optional {
         return Ok(());

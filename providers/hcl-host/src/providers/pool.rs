@@ -22,7 +22,8 @@ use super::{Plugins, Requirements, StoredPrograms, lock, new_runtime};
 pub struct PoolLimits {
     /// How long an unused process keeps running.
     pub idle_timeout: Duration,
-    /// The age at which a process is no longer reused. Providers read credentials only once.
+    /// The age at which a process is no longer reused. A provider reads its credentials only once,
+    /// so an old process may hold expired credentials.
     pub max_age: Duration,
     /// The maximum number of unused processes. Each may occupy hundreds of megabytes.
     pub max_idle: usize,
@@ -78,7 +79,8 @@ impl PluginPool {
     }
 }
 
-/// The properties of a process that are fixed at its start. Only an equal origin permits reuse.
+/// The executable and environment with which a process was started. A plan reuses a pooled process
+/// only if the plan would start its own process with an equal `Origin`.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Origin {
     sha256: String,
@@ -164,7 +166,8 @@ impl Processes {
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        // Kills the remaining plugins, without waiting for a download or a digest.
+        // Shutting down the runtime kills the remaining plugins. Do not wait for tasks that are
+        // still downloading or hashing a package.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -12,8 +12,8 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    /// Records a provider's diagnostics, and fails if any is an error. The error is empty,
-    /// because the diagnostics explain the failure.
+    /// Records a provider's diagnostics, and fails if any of them is an error. The `Err` holds an
+    /// empty string, because the recorded diagnostics explain the failure.
     pub(super) fn check(&mut self, diagnostics: &[wire::Diagnostic]) -> Result<(), String> {
         self.diagnostics
             .extend(diagnostics.iter().map(|diagnostic| ProviderDiagnostic {
@@ -39,7 +39,7 @@ impl Reporter {
         self.error(summary, detail)
     }
 
-    /// Records an error, and returns the error to propagate.
+    /// Records an error diagnostic. Returns an empty string for the caller to wrap in `Err`.
     pub(super) fn error(&mut self, summary: &str, detail: String) -> String {
         self.diagnostics
             .extend(Response::<()>::error(summary, detail).diagnostics);

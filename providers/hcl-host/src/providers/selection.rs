@@ -45,7 +45,8 @@ async fn select_at(
     if local_executable(&sources.host, &selected).await?.is_some() {
         return Ok(Some(selected));
     }
-    // Other stacks may be pinned to an installed build, which `install` would replace.
+    // Do not copy the package if the host has another build of the same version. `install` would
+    // replace that build, and other stacks may be pinned to it.
     let is_occupied = installed(&sources.host)
         .await?
         .iter()

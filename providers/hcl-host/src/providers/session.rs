@@ -18,8 +18,8 @@ use super::pool::Origin;
 /// How long a provider may take to renew or close an ephemeral resource.
 const EPHEMERAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum number of remembered provider configurations. A plan validates up to two for each
-/// provider block: with unknown variables, and with their values.
+/// Maximum number of entries in `Session::accepted_configs`. A plan validates each provider block
+/// up to twice: first with unknown variables, then with their values.
 const MAX_ACCEPTED_CONFIGS: usize = 64;
 
 /// An ephemeral resource that must be closed.
@@ -37,12 +37,14 @@ pub(super) struct Session {
     pub(super) has_sent_schemas: OnceCell<()>,
     /// The identity schemas by resource type, requested when an object first has an identity.
     pub(super) identities: OnceCell<BTreeMap<String, IdentitySchema>>,
-    /// The diagnostics of the only request to configure the process.
+    /// The diagnostics that the provider returned when it was configured. A process is configured
+    /// only once.
     pub(super) configuration: OnceCell<Vec<Diagnostic>>,
     /// The open ephemeral resources, in the order of their opening.
     pub(super) ephemerals: Mutex<Vec<OpenEphemeral>>,
-    /// The provider configurations that passed validation, with their warnings, oldest first. The
-    /// plugin SDK checks the schemas of all resource types in that call, which is slow for AWS.
+    /// Cache of the provider configurations that passed validation, with their warnings, oldest
+    /// first. Validation is slow for AWS, because the plugin SDK also checks the schemas of all
+    /// resource types each time.
     accepted_configs: Mutex<Vec<(Value, Vec<Diagnostic>)>>,
 }
 
@@ -121,7 +123,8 @@ impl Session {
         is_renewed
     }
 
-    /// Closes the ephemeral resources. A failure cannot change the result of the run any more.
+    /// Closes the ephemeral resources. The result of the run is already decided, so no error is
+    /// returned.
     pub(super) async fn close_ephemerals(&self) {
         let open = std::mem::take(&mut *lock(&self.ephemerals));
         for resource in open.iter().rev() {

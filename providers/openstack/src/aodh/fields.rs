@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use crate::cloud::exchange::url_encode;
 use crate::object::tag::TagLocation;
 
-/// Pairs of a list of action URLs and the list of Zaqar queues that extends it.
+/// Pairs of property names: a list of action URLs, and a list of Zaqar queues. Aodh stores both
+/// lists in a single field, which has the first name.
 pub(super) const ACTION_LISTS: [(&str, &str); 3] = [
     ("alarm_actions", "alarm_queues"),
     ("ok_actions", "ok_queues"),
@@ -50,8 +51,9 @@ fn items<'a>(properties: &'a Values, name: &str) -> impl Iterator<Item = &'a Val
     list.into_iter().flatten()
 }
 
-/// Removes the `trust+` prefix from an Anneal signal URL, which contains its own token. For such a
-/// prefix Aodh creates a trust, which Keystone refuses if Anneal itself acts through a trust.
+/// Removes the `trust+` prefix from an Anneal signal URL. The prefix makes Aodh create a Keystone
+/// trust, which fails if Anneal itself is logged in through a trust. A signal URL contains its own
+/// token and needs no trust.
 fn without_needless_trust(action: String) -> String {
     match action.strip_prefix("trust+") {
         Some(url) if url.contains(&format!("{SIGNAL_PATH}/")) => url.to_owned(),
@@ -129,8 +131,8 @@ impl AlarmFields {
         })
     }
 
-    /// Returns the value of the field that stores `property`, without the additions of Aodh and
-    /// Anneal.
+    /// Returns the value of the alarm field that stores `property`. Strips Anneal's ownership tag,
+    /// and the project restriction that Aodh adds to a query.
     pub(super) fn read(&self, alarm: &Value, property: &str) -> Option<Value> {
         let field = field_of(property);
         if is_top_level(field) {

@@ -1,8 +1,9 @@
 //! `OS::Barbican::Secret`.
 //!
-//! The ownership tag is a metadata entry, which needs a second request. Until that request, a
-//! secret is recognized by its generated name or, if the template names the secret, by a tag in its
-//! otherwise unused `mode` field.
+//! The ownership tag is a metadata entry, which a second request writes after the create. Between
+//! the two requests, the secret is recognized by its generated name. If the template sets the name,
+//! the create request stores the tag in the `mode` field instead, provided that the field is
+//! unused.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +47,8 @@ async fn metadata(call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
     Ok(body.map(|body| body["metadata"].clone()))
 }
 
-/// Adds the `metadata` field to a secret. A tag in `mode` counts unless the metadata has a tag.
+/// Reads a secret's metadata into its `metadata` field. An ownership tag in `mode` is removed from
+/// that field, and copied to the metadata unless the metadata already has a tag.
 async fn with_metadata(call: &Call<'_>, mut secret: Value) -> Result<Value, Failure> {
     let metadata = metadata(call, id(&secret)?).await?.filter(Value::is_object);
     let mut metadata = metadata.unwrap_or_else(|| json!({}));
@@ -204,7 +206,9 @@ impl ResourceType for Secret {
                 _ => return Ok(Some(id(&secret)?.to_owned())),
             }
         }
-        // A secret with a declared name and mode has no tag until its metadata is written.
+        // If the template sets both `name` and `mode`, the create request has no field for the
+        // ownership tag. An untagged secret that matches may then belong to this resource, so ask
+        // the operator.
         let mode = declared(properties, "mode");
         for secret in &untagged {
             if mode.is_some_and(|mode| secret["mode"] == mode)
@@ -251,7 +255,8 @@ impl ResourceType for Secret {
                     desired: "a secret value".into(),
                     found: "another value".into(),
                 })),
-            // Barbican converts the time to UTC and drops the offset.
+            // Do not compare the expiration, because Barbican converts the time to UTC and drops
+            // the offset.
             "expiration" => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }

@@ -113,7 +113,8 @@ impl ResourceType for VolumeAttachment {
         let (server, volume) = id.split_once(':').unwrap_or((id, ""));
         let volume = call.cloud.read(&VOLUMES, volume).await?;
         let is_this = |volume: &Value| {
-            // While an attachment is in progress, the volume does not list the server yet.
+            // Also accept a volume that is still being attached, which does not list the server
+            // yet.
             is_attached_to(volume, server)
                 || matches!(volume["status"].as_str(), Some("attaching" | "reserved"))
         };

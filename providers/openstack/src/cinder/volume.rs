@@ -26,7 +26,8 @@ use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, restore, up
 /// First Cinder microversion that can extend an attached volume.
 const EXTEND_IN_USE_VERSION: &str = "3.42";
 
-/// The properties that supply a new volume's data, unless a snapshot's backup does.
+/// The properties that name the source of a new volume's data. They are ignored if the volume is
+/// restored from the backup in a stack snapshot.
 const SOURCES: [&str; 4] = ["image", "imageRef", "snapshot_id", "source_volid"];
 
 /// The properties that need a request after the volume was created.
@@ -103,7 +104,8 @@ impl ResourceType for Volume {
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let snapshot_backup = restore::source(properties);
         let mut requested = properties.clone();
-        // The original source may have been deleted since the snapshot was taken.
+        // When restoring from a stack snapshot, omit the declared source, such as an image. The
+        // source may have been deleted since the snapshot was taken.
         requested.retain(|name, _| snapshot_backup.is_none() || !SOURCES.contains(&name.as_str()));
         let mut body = fields(call, &VOLUME, &requested, None).await?;
         set_name_and_tag(call, &VOLUME, properties, &mut body);
@@ -145,7 +147,8 @@ impl ResourceType for Volume {
         let snapshot_backup = snapshot_backup.filter(|_| changed.contains(restore::PROPERTY));
         if let Some(backup) = snapshot_backup {
             overwrite(call, object, backup, properties).await?;
-            // The snapshot is newer than the declared backup, which must not overwrite it later.
+            // Record the template's `backup_id` as already restored. That backup is older than the
+            // stack snapshot, and a later update must not overwrite the volume with it.
             if let declared @ Value::String(_) = declared_backup(call, properties).await? {
                 restored = declared;
             }
@@ -308,7 +311,8 @@ impl ResourceType for Volume {
             },
             // `multiattach` is determined by the volume type, so it is not compared.
             ("multiattach", _) => Ok(None),
-            // A volume that was created from a snapshot's backup does not report these sources.
+            // A volume that was restored from a stack snapshot was created without its declared
+            // source, so Cinder reports no source to compare.
             _ if SOURCES.contains(&name) && restore::source(properties).is_some() => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }

@@ -54,7 +54,8 @@ fn not_found_message(service: Service, body: &Value) -> Option<&str> {
         Service::Dns => body["type"]
             .as_str()
             .filter(|kind| body["code"] == 404 && kind.ends_with("_not_found")),
-        // Barbican uses the same envelope for a secret without a payload.
+        // Barbican also returns this 404 for a secret that exists but has no payload, so exclude
+        // messages about the payload.
         Service::KeyManager => body["description"]
             .as_str()
             .filter(|text| body["code"] == 404 && !text.contains("payload")),

@@ -72,7 +72,9 @@ fn listed_endpoints<'a>(service: Service, token: &'a Value, interface: &str) -> 
             region: (endpoint["region"].as_str()).or(endpoint["region_id"].as_str()),
             url: endpoint["url"].as_str().unwrap_or_default(),
         }));
-        // Sorting the endpoints of an alias too would change the default region of stored objects.
+        // Put the requested interface first, but only among the endpoints listed under the official
+        // service type. Also sorting those listed under an alias would change the default region,
+        // in which existing objects were created.
         if *name == service.service_type() {
             listed.sort_by_key(|endpoint| endpoint.interface != interface);
         }
@@ -127,7 +129,8 @@ fn deployment(service: Service, token: &Value, settings: &Settings) -> Result<De
             region.map_or_else(String::new, |region| format!(" in region {region}"))
         )
     })?;
-    // An override that is not in the catalog may be another deployment of the service.
+    // If the catalog does not list this URL, record only the URL itself. An override may point to a
+    // different installation of the service than the catalog's endpoints.
     if !endpoints.contains(&normalize(url)) {
         endpoints = BTreeSet::from([normalize(url)]);
     }

@@ -46,8 +46,8 @@ impl CloudEntry {
         let names: Vec<String> = names.map(|(name, _)| name.clone()).collect();
         let chosen = choose_cloud(name.or(selected), &names)?;
         let mut entry = Self::from_files(&files, chosen);
-        // The variables belong to the default cloud. Applying them to the other clouds that a
-        // template names would send a password to the wrong Keystone.
+        // Apply the `OS_*` variables only to the engine's default cloud. If a template names
+        // another cloud, they would send the default cloud's password to the wrong Keystone.
         if name.is_none() || name == selected {
             entry.variables = environment.settings().only_cloud_overrides();
         }
@@ -108,7 +108,9 @@ impl CloudEntry {
         let default = self.resolve(&choice)?;
         choice.set(REGION, region);
         let mut settings = self.resolve(&choice)?.without_scope();
-        // `auth_url` may contain `{region_name}`, and the Keystone user chose the region.
+        // Always use the default region's `auth_url`. The URL may contain `{region_name}`, and
+        // `region` comes from the submitting user, who must not control where the trustee's
+        // credentials are sent.
         settings.set("auth_url", default.get("auth_url"));
         settings.set("trust_id", Some(trust));
         settings.is_trustee = true;
@@ -223,7 +225,8 @@ fn resolve_delegated(
         "this engine cannot use a Keystone trust; start its member with --keystone, like the \
          other members",
     )?;
-    // Without a trust, the login would have the trustee's own roles.
+    // Require a trust. Without one, the stack would act with the trustee's own roles instead of the
+    // submitting user's roles.
     let trust = given["delegated"]["trust"].as_str();
     let trust = trust.filter(|trust| !trust.is_empty());
     let trust = trust.ok_or("the stack has no Keystone trust; submit the stack again")?;

@@ -220,8 +220,8 @@ impl ServiceResponse {
             401 => Failure::nothing_done(FailureClass::Transient, message),
             413 | 429 => Failure::nothing_done(FailureClass::Quota, message),
             403 | 409 if over_quota() => Failure::nothing_done(FailureClass::Quota, message),
-            // Another action may be about to delete the conflicting object or create the missing
-            // object.
+            // A retry may succeed: another action may be about to delete the conflicting object or
+            // create the missing object.
             404 | 409 | 410 | 423 | 425 => Failure::nothing_done(FailureClass::Transient, message),
             300..=399 | 408 | 500..=599 if self.is_read => {
                 Failure::nothing_done(FailureClass::Transient, message)

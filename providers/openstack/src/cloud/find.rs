@@ -317,7 +317,8 @@ impl Cloud {
         };
         match searched {
             Ok(NameLookup::Unique(id)) => {
-                // The create that follows validation needs the same ID. An earlier result stays.
+                // Cache the ID for the create that follows validation. If the name is already
+                // cached, `set` fails and the cached ID is kept.
                 let _ = self.name_cache.entry(kind.named, reference).set(id);
                 ConstraintCheck::Fits
             }

@@ -133,8 +133,9 @@ const MAX_CONCURRENT_READS: usize = 8;
 const MAX_IDS_PER_QUERY: usize = 100;
 /// Number of objects to request per page.
 const PAGE_SIZE: usize = 1_000;
-/// Where a listing cannot filter by ID, a batch lists at most this many of the newest objects per
-/// read. The cost of a batch is therefore independent of the size of the project.
+/// Limits the listing of a collection that cannot filter by ID. A batch of `n` reads lists at most
+/// the newest `n * LISTED_PER_READ` objects, so its cost does not depend on the size of the
+/// project.
 const LISTED_PER_READ: usize = 2;
 
 type ReadResult = Result<Option<Value>, Failure>;

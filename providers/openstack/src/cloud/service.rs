@@ -95,7 +95,8 @@ impl Service {
         if matches!(self, Self::Identity | Self::Image) {
             segments.pop_if(|last| is_version(last));
         }
-        // A project ID may follow the version.
+        // Append the API version unless the URL has a version. Check the last two segments, because
+        // a project ID may follow the version, as in `/v3/PROJECT`.
         if !segments.iter().rev().take(2).any(|it| is_version(it)) {
             segments.extend(current);
             segments.extend(project.filter(|_| self == Self::Volume));

@@ -26,7 +26,8 @@ const MIN_AGE_TO_RETIRE: Duration = Duration::from_secs(10);
 pub(crate) struct Credentials {
     /// The stack's provider configuration.
     pub(crate) config: Value,
-    /// Stored, because a background task may renew the token.
+    /// The sandbox of the namespace that logs in. Stored here, because a background task may renew
+    /// the token outside a provider call.
     pub(crate) sandbox: Sandbox,
     pub(crate) trustee: Option<CloudEntry>,
     pub(crate) logins: Arc<Logins>,

@@ -96,9 +96,11 @@ fn redirected(mut request: Request, response: &Response) -> Option<Request> {
     let is_read = request.method().is_safe();
     let may_follow = match response.status() {
         StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => true,
-        // Another host may be a login page, which must not receive the secrets in a body.
+        // Repeat a write only on the same server. Another host may be a login page, which must not
+        // receive the secrets in the request body.
         StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND => is_read || is_same_server,
-        // A write may already have been executed.
+        // Do not repeat a write after a 303, because the server may already have executed the
+        // write.
         StatusCode::SEE_OTHER => is_read,
         _ => false,
     };

@@ -1,8 +1,10 @@
-//! Accepts the values that an object has at the paths in `ignore_changes`.
+//! Implements `ignore_changes` by recording an object's current values at the ignored paths as the
+//! expected values.
 //!
-//! An update sends only the properties that have changed or drifted. A wholly ignored property
-//! therefore only needs a new drift baseline. Its declared value stays, because the service may
-//! report the value in another form, such as an ID for a name.
+//! An update sends only the properties that have changed or drifted. To ignore a whole property, it
+//! is therefore enough to update the value that drift detection compares against. The declared
+//! value is left unchanged, because the service may report the value in another form, such as an ID
+//! instead of a name.
 
 use anneal_provider::{AcceptRequest, Failure, PropertyPath, Values};
 use serde_json::Value;
@@ -12,8 +14,9 @@ use crate::object::ObjectRecord;
 use crate::object::status::read_live;
 
 impl Flow<'_> {
-    /// Returns the applied properties and the record, with the current values at the ignored paths.
-    /// `complete` normalizes properties in the same way as for an update.
+    /// Reads the object, and copies its current values at the ignored paths into the last applied
+    /// properties and into the `ObjectRecord`. Returns both, or `None` if the object is missing or
+    /// was never fully created. `complete` normalizes properties in the same way as for an update.
     pub(crate) async fn accept(
         &self,
         request: AcceptRequest<'_>,
@@ -45,7 +48,9 @@ impl Flow<'_> {
         paths.copy(&current, &mut properties);
         let completed = complete(&properties);
         for name in self.call.schema.properties.iter().map(|it| &it.name) {
-            // An import records a property that differs from the template as changed.
+            // Record the accepted values as applied. Do the same for the ignored properties of an
+            // imported object, because the import marks them as changed if they differ from the
+            // template.
             if properties.get(name) != applied.get(name) || (record.imported && is_ignored(name)) {
                 record.made_of.record(name, &completed);
             }

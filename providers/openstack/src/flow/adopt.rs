@@ -1,5 +1,5 @@
-//! Supports `up --adopt` by finding the object that an earlier cluster, whose state is lost,
-//! created for a resource. The search is read-only.
+//! Supports `up --adopt`, which is used after a cluster's state was lost. Finds the object that the
+//! lost cluster created for a resource. The search is read-only.
 
 use anneal_provider::{Failure, Values, is_physical_name_of};
 use serde_json::Value;
@@ -105,7 +105,8 @@ impl Flow<'_> {
         let declared = properties.get("name").and_then(Value::as_str);
         let is_named = match declared.filter(|declared| !declared.is_empty()) {
             Some(declared) if name == declared => true,
-            // The lost cluster may not have renamed the object yet.
+            // With `TagLocation::Name`, an object is created under its generated name and renamed
+            // afterwards. The previous cluster may have been lost between the two steps.
             Some(_) => tag == TagLocation::Name && is_physical_name_of(ctx, name),
             None => is_physical_name_of(ctx, name),
         };

@@ -1,4 +1,5 @@
-//! Decides whether a changed property justifies a replacement, and forwards handover requests.
+//! Decides whether a changed property justifies a replacement. Also forwards handover requests, in
+//! which the old object releases ports or addresses that its replacement needs.
 
 use std::time::Duration;
 
@@ -73,7 +74,8 @@ impl Flow<'_> {
         Ok(value)
     }
 
-    /// Carries out a handover step on the object that is being replaced.
+    /// Carries out a handover step on the object that is being replaced, such as releasing its
+    /// ports for the new object, or restoring them after a failed replacement.
     pub(crate) async fn hand_over(
         &self,
         prior: Prior<'_>,

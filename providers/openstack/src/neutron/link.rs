@@ -420,7 +420,7 @@ impl ResourceType for FloatingIpAssociation {
         let is_reassigned = |address: &Value| {
             recorded_port.is_some_and(|recorded_port| address["port_id"] != *recorded_port)
         };
-        // The floating IP may have been associated with another port since.
+        // Do nothing if the floating IP was associated with another port in the meantime.
         if self
             .read(call, id)
             .await?

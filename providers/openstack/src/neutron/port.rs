@@ -156,8 +156,9 @@ impl ResourceType for Port {
                 let recorded = predecessor
                     .attributes
                     .and_then(|it| it.get("fixed_ips")?.as_array());
-                // A release only removes addresses. If the port has gained an address, it was
-                // changed by other means, so leave it alone.
+                // Restore the recorded addresses only if they include all current addresses. The
+                // release step only removes addresses, so a new address means that the port was
+                // changed by other means.
                 match recorded.filter(|recorded| current.iter().all(|it| recorded.contains(it))) {
                     Some(recorded) => recorded.clone(),
                     None => return Ok(()),

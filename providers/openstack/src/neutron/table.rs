@@ -241,7 +241,8 @@ pub(crate) fn one_of(
     unknown: &[PropertyPath],
     names: [&str; 2],
 ) -> Vec<Diagnostic> {
-    // Paths in `unknown` use the template's spelling, which may be the deprecated name.
+    // Also check the deprecated alias `NAME_id`, because `unknown` lists properties under the names
+    // that the template uses.
     let is_unknown = |name: &str| {
         let alias = format!("{name}_id");
         let mut tops = unknown.iter().filter_map(PropertyPath::top);

@@ -2,8 +2,9 @@
 //!
 //! Subports are added and removed with dedicated requests.
 //!
-//! The create request writes the ownership tag to the description. Templates cannot set a trunk's
-//! Neutron tags, so the tag then moves there if the trunk has a description of its own.
+//! The create request appends the ownership tag to the description. If the trunk has a description
+//! of its own, the ownership tag is then moved to the trunk's `tags` field, which templates cannot
+//! set.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +53,7 @@ fn is_disabled(trunk: &Value) -> bool {
     trunk["admin_state_up"] == false
 }
 
-/// Returns whether the ownership tag is still appended to a description.
+/// Returns whether the trunk's description contains both an ownership tag and other text.
 fn has_tag_to_move(trunk: &Value) -> bool {
     instance_in(description(trunk)).is_some() && !strip_tag(description(trunk)).is_empty()
 }

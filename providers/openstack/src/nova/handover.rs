@@ -60,7 +60,8 @@ async fn release(
     }
     let mut held = interfaces(call, old.id).await?;
     held.retain(|interface| selectors.iter().any(|it| it.is_blocked_by(interface)));
-    // An implicit port keeps its address until it is deleted.
+    // Detaching a port does not free its address, so also delete the implicit ports (those that
+    // Anneal created for the old server). Keep any port that the new server refers to by ID.
     let mut implicit = implicit_ports(call, old.kept).await?;
     implicit.retain(|port| !selectors.iter().any(|it| it.port == port["id"]));
     detach(call, old.id, &held, &implicit).await

@@ -16,8 +16,10 @@ use crate::object::descriptor::{id, resolve_ids, string_set};
 use crate::object::tag::{TagLocation, format_tag};
 use crate::object::{Call, ObjectRecord};
 
-/// Key in [`ObjectRecord::own`] that maps the ID of each imported implicit port to its
-/// `port_extra_properties`. The first change to `networks` tags these ports and removes the key.
+/// Key in [`ObjectRecord::own`] for the implicit ports of an imported server: the ports that belong
+/// to the server instead of to a port resource. The value maps each port ID to its
+/// `port_extra_properties`. The first change to `networks` adds ownership tags to these ports and
+/// removes the key.
 pub(super) const PORTS_KEY: &str = "imported_ports";
 
 /// Carries the value of [`PORTS_KEY`] in the server object until it is persisted.
@@ -77,14 +79,15 @@ pub(super) async fn compare(
             let attached = super::block_device::attached_volumes(server);
             attached.and_then(|attached| missing(&wanted, &attached))
         }
-        // The cloud may force a config drive.
+        // Do not compare this property, because the cloud may force a config drive on every server.
         "config_drive" => None,
         _ => by_fields(&Server, call, server, properties, name).await?,
     })
 }
 
-/// Takes over the implicit ports that the server's previous instance created. Only the server's
-/// current tag identifies these ports, so the ports must be tagged before the server.
+/// Transfers the implicit ports of an imported server to this instance by rewriting their ownership
+/// tags. The ports are recognized by having the same tag as the server, so this must run before the
+/// server's own tag is rewritten.
 pub(super) async fn tag_ports(call: &Call<'_>, server: &Value) -> Result<(), Failure> {
     let previous = TagLocation::Metadata.instance_on(server);
     let Some(previous) = previous.filter(|it| *it != call.ctx.instance_id) else {

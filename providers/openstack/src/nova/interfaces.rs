@@ -193,7 +193,8 @@ pub(super) async fn change(
     wait_until_unlisted(call, server, &gone).await?;
     let mut addresses = Vec::with_capacity(wanted.len());
     for (network, interface) in wanted.iter().zip(found) {
-        // An existing interface may have been attached by an earlier attempt that was interrupted.
+        // An existing interface that is not managed yet also counts as new. An interrupted attempt
+        // may have attached the interface without configuring its port.
         let is_new = interface
             .as_ref()
             .is_none_or(|found| !managed.contains(found));

@@ -36,7 +36,8 @@ impl LogStore {
             let state = self.shared.lock();
             (state.vote, state.committed)
         };
-        // A deposed leader may have uncommitted entries at any index. Raft rejects its requests.
+        // Skip the check for a deposed leader, whose log may have uncommitted entries at any index.
+        // Raft rejects the requests of such a leader anyway.
         let is_deposed = vote.is_some_and(|vote| leader.leader_id < vote.leader_id);
         let Some(committed) = committed.filter(|_| !is_deposed) else {
             return Ok(());

@@ -318,7 +318,8 @@ impl LogStore {
             .map_or(cached_from, |entry| entry.log_id.index + 1);
         let bytes: usize = entries.iter().map(cache::cost).sum();
         if next == cached_from && next < end && bytes < max_bytes {
-            // Entries evicted from the cache in the meantime are durable, so read them from disk.
+            // Read the remaining entries from the cache. If they were evicted while the lock was
+            // released, they are durable and can be read from disk.
             let state = self.shared.lock();
             if state.cache.first().is_some_and(|first| first <= next) {
                 entries.extend(state.cache.range(next, end, max_bytes - bytes));

@@ -81,7 +81,7 @@ pub(super) fn load_state(db: &DB, cache_bytes: usize, seals: &Seals) -> io::Resu
     let vote = read_meta(db, VOTE)?.map(codec::raft::read_vote);
     let mut vote_history =
         read_meta(db, VOTE_HISTORY)?.map_or_else(BTreeMap::new, codec::raft::read_vote_history);
-    // Older releases stored only the last vote, without a vote history.
+    // Add the last vote to the history, because older releases stored only that vote.
     vote_history.extend(vote.map(|vote| (vote.leader_id.node_id, vote.leader_id.term)));
     let mut state = LogStoreState {
         cache: EntryCache::new(cache_bytes),

@@ -89,8 +89,8 @@ async fn saved_vote_survives_power_failure() {
     }
 }
 
-/// The vote history must be durable, because it is needed to detect a former candidate whose files
-/// were rolled back.
+/// The vote history must be durable. This member uses the history to detect that a peer has
+/// forgotten its own candidacy because the peer's files were rolled back.
 #[tokio::test]
 async fn vote_history_survives_later_votes_and_power_failure() {
     let directory = tempfile::tempdir().unwrap();

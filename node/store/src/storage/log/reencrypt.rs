@@ -177,7 +177,8 @@ mod tests {
             .unwrap();
         drop(log);
         assert!(!contains_plaintext(directory), "{seals:?}");
-        // The watermark written since the conversion must not be ahead of the log.
+        // Reopening fails if the watermark (the last acknowledged write) is ahead of the
+        // re-encrypted log.
         let log = LogStore::open_sealed(directory, 1 << 10, seals).unwrap();
         assert_eq!(log.last(), Some(id(ENTRIES_WRITTEN)));
     }

@@ -48,9 +48,9 @@ pub(super) enum WriteRequest {
     },
     Vote {
         vote: Vote,
-        /// Maps each member to the latest term in which this member voted for it or followed it.
-        /// Used to detect a former candidate whose files were rolled back, which the last vote
-        /// alone cannot do.
+        /// Maps each member to the latest term in which this member voted for it or followed it. A
+        /// peer that later reports a lower term has had its files rolled back. The last vote alone
+        /// would reveal a rollback only for the most recent candidate.
         vote_history: BTreeMap<u64, u64>,
         done: ResultSender,
     },

@@ -64,7 +64,8 @@ impl Environment {
         if !sandbox.inherits_environment() {
             variables.clear();
         } else if sandbox.secrets().contains_key("OS_AUTH_URL") {
-            // The engine's password must not be sent to the namespace's Keystone.
+            // The namespace names its own Keystone, which must not receive the engine's password.
+            // Inherit only the variables that locate configuration files.
             variables.retain(|name, _| {
                 name.starts_with("OS_CLIENT_CONFIG_") || name == "OS_CLIENT_SECURE_FILE"
             });

@@ -58,7 +58,8 @@ const SCOPE_KEYS: [&str; 8] = [
     "trust_id",
 ];
 
-/// The other keys whose variables override an entry of `clouds.yaml`.
+/// Connection settings for which an `OS_*` variable overrides `clouds.yaml`. The same applies to
+/// `IDENTITY_KEYS` and `SCOPE_KEYS`.
 const CONNECTION_KEYS: [&str; 6] = [
     REGION,
     "interface",
@@ -83,7 +84,8 @@ pub(crate) struct Settings {
     pub(crate) label: Option<String>,
     /// The sandbox of the namespace that logs in.
     pub(crate) sandbox: Sandbox,
-    /// Whether these are the trustee's settings, whose files only the engine's administrator names.
+    /// Whether these settings belong to the trustee, the user to whom Keystone users delegate their
+    /// roles. If so, all file paths in the settings come from the engine's administrator.
     pub(crate) is_trustee: bool,
     values: BTreeMap<String, String>,
 }
@@ -154,7 +156,8 @@ impl Settings {
         self.values.extend(layer.values.clone());
     }
 
-    /// Like [`Self::extend`], but a name in `layer` also replaces the corresponding ID.
+    /// Like [`Self::extend`], but a name in `layer` also removes the corresponding ID, which a
+    /// login would otherwise prefer. For example, `project_name` removes `project_id`.
     pub(super) fn override_with(&mut self, layer: &Self) {
         for (id, name) in REFERENCES {
             if layer.get(name).is_some() {
@@ -164,7 +167,7 @@ impl Settings {
         self.extend(layer);
     }
 
-    /// Keeps the settings whose variables override an entry of `clouds.yaml`.
+    /// Keeps only the settings for which an `OS_*` variable may override `clouds.yaml`.
     pub(super) fn only_cloud_overrides(mut self) -> Self {
         let lists = [&IDENTITY_KEYS[..], &SCOPE_KEYS, &CONNECTION_KEYS];
         self.values
@@ -183,7 +186,9 @@ impl Settings {
             if self.get(&id).or(self.get(&name)).is_some() {
                 continue;
             }
-            // Beside a project, `domain_*` is the domain of the user and the project, not a scope.
+            // If a project is set, `domain_id` and `domain_name` give the domain of both the user
+            // and the project. Without a project, they select the token's scope and do not apply
+            // here.
             let shared = |key| self.get(key).filter(|_| has_project);
             let (key, value) = match (shared("domain_id"), shared("domain_name")) {
                 (Some(value), _) => (id, value),

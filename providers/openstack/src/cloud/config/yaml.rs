@@ -13,7 +13,8 @@ const MERGE_KEY: &str = "<<";
 /// Parses the first document of `source`. Errors give a position but never quote the source.
 pub(super) fn parse(source: &str) -> Result<Value, String> {
     let mut anchors = HashMap::new();
-    // The unfinished collections, each with its anchor. A map's keys and values alternate.
+    // Stack of the lists and maps that are still being parsed, as `(anchor ID, items)`. The items
+    // of a map alternate between keys and values.
     let mut open: Vec<(usize, Vec<Value>)> = Vec::new();
     for event in Parser::new_from_str(source.trim_start_matches('\u{feff}')) {
         let (event, _) = event.map_err(|error| error.to_string())?;
