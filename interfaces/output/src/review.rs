@@ -82,8 +82,8 @@ pub fn details_json(details: v1::ReviewDetails) -> Value {
     value
 }
 
-/// Formats the sources, the plan and the review. The review comes last, so that no submitted text
-/// can push the member's own summary off the screen.
+/// Formats the submitted source files, the plan and the review's summary. The summary comes from
+/// the server and is printed last, so that the submitter's text cannot push it off the screen.
 pub fn render(details: &v1::ReviewDetails) -> String {
     let review = details.review.clone().unwrap_or_default();
     let mut out = String::new();
@@ -125,7 +125,7 @@ pub fn render(details: &v1::ReviewDetails) -> String {
     out
 }
 
-/// Returns the command that moves an open review forward.
+/// Returns a hint with the command that approves or applies the plan, if the review is still open.
 pub fn next_step(review: &v1::Review) -> Option<String> {
     let (lead, verb) = match review.state() {
         ReviewState::Pending => (

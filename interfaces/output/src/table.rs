@@ -49,7 +49,7 @@ pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
     ]
 }
 
-/// Describes how the stacks whose outputs `stack` has read have changed since.
+/// Describes the changes in other stacks since `stack` last read their outputs.
 fn changed_sources(stack: &v1::Stack) -> String {
     let describe = |source: &v1::ChangedSource| {
         let name = match source.namespace == stack.namespace {
@@ -66,7 +66,8 @@ fn changed_sources(stack: &v1::Stack) -> String {
     Vec::from_iter(stack.out_of_date.iter().map(describe)).join("; ")
 }
 
-/// Returns the command that brings a stack up to date with its sources.
+/// Returns a hint on how to reapply a stack that uses outdated outputs of other stacks. The hint is
+/// empty if the stack is up to date.
 fn next_step(stack: &v1::Stack) -> String {
     let name = match stack.namespace.as_str() {
         "default" => stack.name.clone(),

@@ -43,7 +43,7 @@ pub(crate) fn run(context: Context<'_>, options: &Options, state: &State) -> io:
         false => session.run_script(&mut io::stdin().lock()),
     };
     match result {
-        // The reader has all that it wants, as in `anneal console | head -1`.
+        // A closed output pipe, as in `anneal console | head -1`, is not an error.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(true),
         result => result,
     }
@@ -73,7 +73,8 @@ impl Session<'_> {
         let mut input = Input::default();
         loop {
             let mut bytes = Vec::new();
-            // Input past the limit is complete by definition, and the parser rejects it.
+            // Read at most one byte more than the size limit. `Input` treats oversized input as a
+            // complete expression, which the parser then rejects.
             let mut limited = Read::take(&mut *script, MAX_SOURCE_BYTES as u64 + 1);
             if limited.read_until(b'\n', &mut bytes)? == 0 {
                 return Ok(!input.is_pending() || self.respond(&input.take())? != Outcome::Failed);
@@ -123,7 +124,8 @@ impl Session<'_> {
         }
     }
 
-    /// Each expression has its own budget, so that the session outlives an exhausted budget.
+    /// Evaluates an expression and formats the result. Each expression gets a fresh evaluation
+    /// budget, so the session remains usable after an expression exceeds the limits.
     fn evaluate(&self, text: &str) -> Result<String, Diagnostics> {
         let expr = parse_expression(&Source::new("<console>", text))?;
         let budget = Budget::child(&Limits::default());

@@ -54,7 +54,8 @@ impl Identity {
         }
     }
 
-    /// Returns the source tag for local state, which moves with the directory.
+    /// Returns the source tag for a stack in local state. The tag omits the directory's path,
+    /// because local state moves along with the directory.
     pub fn local_tag(&self) -> String {
         self.tag(".")
     }
@@ -64,8 +65,8 @@ impl Identity {
         self.tag(&self.location())
     }
 
-    /// Returns the path of the root module, which starts with the name of its Git repository, or
-    /// else is absolute.
+    /// Returns the path of the root module: `REPOSITORY_NAME/PATH` inside a Git repository, and the
+    /// absolute path otherwise.
     pub(crate) fn location(&self) -> String {
         let in_repository = repository_root(&self.directory).and_then(|top| {
             let name = repository_name(top)?;

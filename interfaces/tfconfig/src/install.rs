@@ -199,7 +199,8 @@ impl Installer {
         downloaded.inspect_err(|_| self.fetcher.forget(&directory.join(key)))
     }
 
-    /// Refuses to replace the user's own files, which a data directory such as `.` may contain.
+    /// Fails if installing the module `key` would overwrite files that are not an installed module.
+    /// With a setting such as `TF_DATA_DIR=.`, the target directory may hold the user's own files.
     fn check_ownership(&self, key: &str, records: &Manifest) -> Result<(), String> {
         let place = self.modules.join(key);
         let is_downloaded = |record: &Record| ModuleSource::parse(&record.source).is_ok();

@@ -24,11 +24,12 @@ pub struct Request<'a> {
     /// The process environment, for `TF_VAR_*`.
     pub environment: &'a [(OsString, OsString)],
     pub workspace: &'a str,
-    /// Serves the functions in module sources.
+    /// Gives the functions that are called in a module's `source` argument access to files.
     pub host: &'a dyn Host,
 }
 
-/// The inputs with which a member can load a configuration again.
+/// The variables and installed modules that a cluster member needs to load the same configuration
+/// as the client.
 pub(crate) struct Inputs {
     /// The sources of variables, in ascending precedence.
     pub(crate) variables: Vec<InputSource>,

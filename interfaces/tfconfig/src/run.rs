@@ -69,8 +69,8 @@ pub fn is_configuration(directory: &Path) -> bool {
     !select_files(names.iter().map(String::as_str)).is_empty()
 }
 
-/// Returns whether `path` is a `.tf` or `.tofu` file with valid syntax, which excludes a template
-/// with such a name.
+/// Returns whether `path` is a `.tf` or `.tofu` file with valid HCL syntax. The syntax check rules
+/// out a YAML or JSON template that merely has such an extension.
 pub fn is_module_file(path: &Path) -> bool {
     let fits = |file: fs::Metadata| file.is_file() && file.len() <= MAX_SOURCE_BYTES as u64;
     let parses = |text: String| !has_errors(&parse_native(&Source::new("", text)).1);
@@ -188,7 +188,8 @@ fn enter(invocation: &Invocation) -> Result<Session<'_>, Diagnostics> {
     })
 }
 
-/// Diagnostics that have not been printed are either added to `diagnostics` or returned.
+/// Runs `task`. Any diagnostics that the task has not printed itself are added to `diagnostics` or
+/// returned as the error.
 fn run_task(
     invocation: &Invocation,
     task: &Task,

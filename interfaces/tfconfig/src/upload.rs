@@ -29,7 +29,7 @@ pub(crate) struct Layout<'a> {
 
 /// A file of an upload.
 pub(crate) struct UploadedFile {
-    /// The path from the top directory.
+    /// The path relative to the top directory of the upload. See `Layout::top`.
     pub(crate) name: String,
     pub(crate) data: Vec<u8>,
     pub(crate) is_executable: bool,
@@ -55,13 +55,15 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Returns the nearest directory above the root module that contains all relative paths, and
-    /// the path from there to the root module.
+    /// Returns the top directory of the upload, and the root module's path within that directory.
+    /// The top directory is the nearest ancestor of the root module that no relative path of the
+    /// layout leaves.
     pub(crate) fn top(&self) -> (&'a Path, String) {
         let contains_all = |top: &&Path| {
             let paths = self.directories.iter().chain(&self.required);
             let mut relative = paths.filter(|path| path.is_relative());
-            // A path may ascend further than its destination, as in `../../envs/shared`.
+            // Count each path's leading `..` instead of checking its destination. A path such as
+            // `../../envs/shared` may leave `top` and then re-enter it.
             let depth = self.root.components().count() - top.components().count();
             let is_parent = |it: &Component<'_>| *it == Component::ParentDir;
             relative
@@ -73,7 +75,7 @@ impl<'a> Layout<'a> {
         (top, root.display().to_string())
     }
 
-    /// Reads the files, except `inputs`.
+    /// Reads the files to upload. Skips `inputs`, which are the command's variable and state files.
     pub(crate) fn read(
         &self,
         inputs: &[PathBuf],

@@ -2,8 +2,9 @@
 
 use anneal_hcl_plan::{Action, DeposedObject, Plan};
 
-/// Returns [`Action::Delete`] or [`Action::Forget`]. A deposed object is forgotten along with the
-/// current object of its address, which also happens when that object moves to another type.
+/// Returns [`Action::Delete`] or [`Action::Forget`] for a deposed object. The object is forgotten
+/// if the plan forgets the current object at the same address, or moves that current object to
+/// another resource type.
 pub(crate) fn action(plan: &Plan, object: &DeposedObject) -> Action {
     let is_forgotten = plan.resources.iter().any(|change| {
         let previous = change.previous_address.as_ref().unwrap_or(&change.address);

@@ -31,7 +31,8 @@ pub(crate) struct Configuration {
 
 #[derive(Debug)]
 pub(crate) struct Output {
-    /// `None` unless the configuration yields the value in the state.
+    /// The output's value and origin. `None` if the output cannot be evaluated, or evaluates to a
+    /// different value than the state records.
     pub(crate) traced: Option<Traced>,
     pub(crate) is_sensitive: bool,
 }
@@ -44,8 +45,9 @@ impl Configuration {
         }
     }
 
-    /// Evaluates the configuration, if the directory has one, and gives each object its block.
-    /// Returns a note for the user if the configuration cannot be loaded.
+    /// Evaluates the directory's configuration, if any, and sets each object's `block` to its
+    /// evaluated `resource` block. Returns a note for the user if the configuration cannot be
+    /// loaded.
     pub(crate) fn evaluate(
         invocation: &Invocation,
         state: &StateFile,
@@ -108,8 +110,8 @@ fn evaluate_blocks(
     providers.collect()
 }
 
-/// Finds a provider's block by type and alias. The namespace only decides between several blocks,
-/// because the state may have been written with a mirror or a fork.
+/// Finds the `provider` block with the same type and alias as `provider`. The registry namespace is
+/// only a tie-breaker, because the state may have been written with a mirror or a fork.
 fn provider_block<'a>(root: &'a Module, provider: &Provider) -> Option<&'a ProviderConfig> {
     let address = |block: &ProviderConfig| root.provider_address(&block.local.name);
     let mut parts = provider.source.rsplit('/');

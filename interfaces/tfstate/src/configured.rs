@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::generated::Secrets;
 use crate::object::ImportedObject;
 
-/// The imported objects by address, each with its position.
+/// The imported objects by address, each with its index in the list of imported objects.
 pub(crate) type Targets<'a> = BTreeMap<&'a str, (usize, &'a ImportedObject)>;
 
 /// The part of a schema that describes a value.
@@ -62,7 +62,8 @@ pub(crate) struct Writer<'a> {
     /// recorded dependencies rules out cycles.
     allowed: Option<&'a [String]>,
     secrets: &'a mut Secrets,
-    /// Selects further secrets by the name of their argument.
+    /// Returns `true` for the name of an argument that is secret even if nothing marks it
+    /// sensitive.
     pub(crate) is_secret_name: fn(&str) -> bool,
     /// The positions of the referenced objects.
     pub(crate) referenced: BTreeSet<usize>,
@@ -110,7 +111,8 @@ impl<'a> Writer<'a> {
             },
             Origin::Text(pieces) => return self.text(path, traced, pieces, is_secret),
             Origin::Computed(addresses) => addresses.iter().for_each(|it| self.copy(it)),
-            // The keys and the length of a sensitive collection are secret too.
+            // Do not write a sensitive collection element by element, because its keys and its
+            // length are secret too.
             Origin::Parts(_) if traced.value.marks().sensitive => self.copy_sources(traced),
             Origin::Parts(_) => return self.parts(path, traced, shape, is_secret),
             Origin::Constant => {}
@@ -171,13 +173,15 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns `None` if the template must not refer to the attribute.
+    /// Returns a template reference to the attribute at `steps` of the object at `address`. Returns
+    /// `None` if the template must not refer to that attribute.
     fn reference(&mut self, address: &str, steps: &[Step]) -> Option<Json> {
         let &(at, target) = self.targets.get(address)?;
         let Step::Attribute(attribute) = steps.first()? else {
             return None;
         };
-        // A template masks only the attributes that the provider declares sensitive.
+        // A stack masks only the attributes that the provider declares sensitive. A reference to an
+        // attribute that only the state marks as sensitive would expose the value.
         let is_exposed = target.sensitive.contains(&**attribute) && !target.masks(attribute);
         if is_exposed
             || self
@@ -204,7 +208,8 @@ impl<'a> Writer<'a> {
         let (mut template, mut params) = (String::new(), Map::new());
         for piece in pieces {
             if let Origin::Reference(address, steps) = &piece.origin {
-                // `str_replace` would write a boolean as `True`.
+                // Copy a boolean instead of referencing it, because `str_replace` would write
+                // `True` where Terraform writes `true`.
                 let is_text = piece.value.as_bool().is_none();
                 if let Some(reference) = is_text.then(|| self.reference(address, steps)).flatten() {
                     let placeholder = placeholder(&reference, current, &params);

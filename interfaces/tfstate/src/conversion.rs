@@ -129,8 +129,9 @@ impl Conversion {
     ///
     /// # Errors
     ///
-    /// Returns an error unless `accept_changes` is set. Always rejects the change of an argument that
-    /// could not be evaluated, because a state may hold only the digest of the real value.
+    /// Returns an error if changes remain and `accept_changes` is not set. A change to an argument
+    /// that could not be evaluated is always an error. Such an argument takes its value from the
+    /// state, which may hold only a digest of the real value.
     pub fn check_changes(
         &self,
         previewed: &[v1::PreviewResource],

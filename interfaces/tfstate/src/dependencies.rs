@@ -13,11 +13,11 @@ pub(crate) struct Uses {
     pub(crate) copied: BTreeSet<usize>,
 }
 
-/// Returns the `depends_on` list of each object: the dependencies in the state that the references
-/// do not imply.
+/// Returns the `depends_on` list of each object: the dependencies in the state that the template's
+/// references do not already imply.
 ///
-/// The state lists blocks. If the configuration selects some instances of a block, the object does
-/// not depend on the other instances.
+/// The state records dependencies on whole `resource` blocks. If an object uses only some instances
+/// of a block, such as `aws_subnet.a[0]`, it gets no dependency on the other instances.
 pub(crate) fn explicit<'a>(objects: &'a [ImportedObject], uses: &[Uses]) -> Vec<Vec<&'a str>> {
     let mut by_block = BTreeMap::<&str, Vec<usize>>::new();
     for (at, object) in objects.iter().enumerate() {
@@ -39,7 +39,8 @@ pub(crate) fn explicit<'a>(objects: &'a [ImportedObject], uses: &[Uses]) -> Vec<
         let selected = all.iter().copied().chain(copied.iter().flat_map(reach));
         let selected: BTreeSet<_> = selected.map(|it| &objects[it].resource).collect();
         required.retain(|it| copied.contains(it) || !selected.contains(&objects[*it].resource));
-        // The dependencies that depend on the most objects may make the rest redundant.
+        // Start with the dependencies that have the most dependencies of their own. They may
+        // already cover the remaining entries, which then need no `depends_on`.
         required.sort_by_key(|it| Reverse(reached[*it].len()));
         for dependency in required {
             if !all.contains(&dependency) {

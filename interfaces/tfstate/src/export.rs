@@ -51,8 +51,8 @@ pub fn state(
             continue;
         }
         let before = state.outputs.get(&output.name);
-        // Keep the previous type if the shape is unchanged, because only the configuration
-        // distinguishes lists, sets and tuples.
+        // Keep the output's previous type if the value has the same shape. The JSON value does not
+        // show whether an array is a list, a set or a tuple.
         let same_shape =
             before.filter(|before| terraform_type(&before.value) == terraform_type(&value));
         let now = Output {
@@ -92,7 +92,8 @@ pub fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<S
     )
 }
 
-/// Compares the ids of a stack's objects, by address, with the resources that an export replaces.
+/// Returns the reason why an export must not overwrite the `replaced` resources of a state, if any.
+/// Compares their ids with `stack_ids`, the ids of the stack's objects by address.
 fn conflict<'a>(
     stack_ids: &BTreeMap<String, Json>,
     replaced: impl Iterator<Item = &'a Resource>,

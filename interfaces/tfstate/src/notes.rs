@@ -33,7 +33,8 @@ pub(crate) fn copied<'a>(
     )
 }
 
-/// Explains why arguments have their values from the state.
+/// Returns notes that explain why arguments take their values from the state instead of the
+/// configuration.
 fn recorded_values(object: &ImportedObject) -> Vec<String> {
     let address = &object.address;
     let mut notes = Vec::from_iter(object.unavailable().map(|(name, reason)| {

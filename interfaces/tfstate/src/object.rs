@@ -55,7 +55,8 @@ pub(crate) struct ImportedObject {
 pub(crate) enum Source {
     Configuration,
     State(Extent),
-    /// The configuration, after the state has also failed to describe the object.
+    /// The configuration again, as a last resort. The previews showed a change with both the
+    /// configured value and the value from the state.
     PendingChange,
 }
 
@@ -172,8 +173,9 @@ async fn object(
     })
 }
 
-/// Returns all objects and results of data sources, as the configuration sees them. Only the
-/// imported `objects` have a name, which is their address.
+/// Returns the resource and data source values against which the configuration is evaluated. The
+/// imported `objects` are named by their address, so that references to them can be traced. All
+/// other values have no name and act as constants.
 pub(crate) async fn existing(
     state: &StateFile,
     objects: &[ImportedObject],

@@ -50,7 +50,7 @@ fn terraform_name(provider: &Provider) -> String {
     }
 }
 
-/// Returns the template's entry for the provider of `user`.
+/// Returns the template's entry for the provider that the object `user` uses.
 ///
 /// # Errors
 ///
@@ -83,7 +83,8 @@ pub(crate) fn provider_entry(
             Ok(traced) => {
                 let mut writer = Writer::new(targets, Some(&[]), &mut generated.secrets);
                 writer.is_secret_name = is_credential;
-                // A parameter lets the user supply a newer value.
+                // A value that is copied from another resource becomes a hidden parameter, so that
+                // the user can supply a newer value later.
                 let is_copy = !matches!(traced.origin, Origin::Constant);
                 generated.notes.extend(is_copy.then(|| {
                     format!("{key} of provider {name} has the current value of another resource")

@@ -64,8 +64,8 @@ impl ProviderPlugins {
         Ok(plugin)
     }
 
-    /// Returns a type's schema, unless that would need another plugin. `provider` has the form of a
-    /// state file.
+    /// Returns a type's schema if the provider's plugin is already resolved. `provider` is a
+    /// provider address as written in a state file.
     pub(crate) async fn schema_if_loaded(
         &self,
         provider: &str,

@@ -13,11 +13,12 @@ use crate::object::{ImportedObject, Source};
 use crate::recorded::{Extent, is_zero_value};
 
 impl ImportedObject {
-    /// Selects the properties for the first preview: the arguments of the object's block, and the
-    /// required attributes.
+    /// Selects the properties for the first preview: the arguments of the object's `resource`
+    /// block, and the required attributes.
     ///
-    /// Without a block, the attributes that are both settable and computed are selected too. No
-    /// preview can show that they are missing, but a replacement would get other values.
+    /// If that block is unavailable, attributes that are both settable and computed are selected
+    /// too. Omitting such an attribute shows no change in a preview, but a later replacement of the
+    /// object would get a different value.
     pub(crate) fn select(&mut self) {
         let schema = self.schema.clone();
         for name in schema
@@ -52,7 +53,8 @@ impl ImportedObject {
         }
     }
 
-    /// Returns the evaluated argument. An argument in `ignore_changes` may never have been applied.
+    /// Returns the value that the configuration gives the argument `name`. Returns `None` for an
+    /// argument in `ignore_changes`, because its configured value may never have been applied.
     pub(crate) fn configured(&self, name: &str) -> Option<&Traced> {
         let block = self.block.as_ref()?;
         let argument = block.arguments.get(name)?.as_ref().ok();
@@ -89,8 +91,8 @@ impl ImportedObject {
         })
     }
 
-    /// Moves each of `properties`, which the provider would change, to its next source. Returns
-    /// `true` if any property had another source.
+    /// Switches each of `properties` to the next `Source` to try, after a preview has shown that
+    /// the provider would change them. Returns `true` if any property had a source left to try.
     pub(crate) fn reconsider(&mut self, properties: &[String]) -> bool {
         let mut changed = false;
         for name in properties {
@@ -129,7 +131,8 @@ impl ImportedObject {
     pub(crate) fn correct_rejected(&mut self, mut properties: Vec<String>) -> bool {
         properties.sort();
         properties.dedup();
-        // Attributes such as `name` and `name_prefix` conflict, although the state has both.
+        // First try dropping a rejected property that may be a provider default. The state can hold
+        // attributes that must not be set together, such as `name` and `name_prefix`.
         let mut computed = properties.iter().rev();
         if let Some(name) = computed.find(|name| self.possible_defaults.contains(*name)) {
             self.possible_defaults.remove(name);

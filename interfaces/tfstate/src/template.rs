@@ -128,7 +128,8 @@ fn properties(
             };
             into.extend(value.map(|value| (name.clone(), value)));
         } else if let Some(traced) = object.configured(name) {
-            // The marks of the configuration and the schema are more precise than the state's.
+            // `is_secret` comes from the state and hides the whole attribute. Ignore the flag if
+            // the configuration or the schema identifies the secret parts, which is more precise.
             let is_secret = is_secret && !traced.value.contains_marks() && !object.masks(name);
             let mut writer = Writer::new(targets, Some(&object.dependencies), secrets);
             let value = writer.member(path, traced, Shape::Block(block), is_secret);
@@ -194,7 +195,8 @@ fn declared(value: &Json) -> Json {
     json!({ "type": kind, "hidden": true })
 }
 
-/// Converts the outputs that a template can express without copying or exposing a value.
+/// Converts the configuration's outputs to template outputs. Skips, with a note, any output that
+/// would expose a secret or need a fixed copy of a resource's current value.
 fn outputs(
     configuration: &Configuration,
     targets: &Targets<'_>,

@@ -1,4 +1,5 @@
-//! Converts typed values, types and constraints to and from the plain data of a body.
+//! Converts typed values, types and constraints to and from `Plain`, the untyped JSON-like data in
+//! which resource and output bodies are stored.
 
 use anneal_definition::value::Value as Plain;
 use anneal_hcl_value::json::{decode_type, encode_type};
@@ -101,8 +102,8 @@ pub(crate) fn type_from_plain(plain: &Plain) -> Option<Type> {
     decode_type(&plain.to_json()).ok()
 }
 
-/// Encodes a value as `[TYPE, DATA]`. The type of a secret is marked too, because a type lists the
-/// keys of objects.
+/// Encodes a value as `[TYPE, DATA]`. If the value contains a secret, `TYPE` is marked sensitive
+/// too, because an object's type reveals its keys.
 pub(crate) fn typed_to_plain(value: &Value) -> Plain {
     let ty = type_to_plain(value.ty()).marked(value.contains_marks());
     Plain::List(vec![ty, to_plain(value)])

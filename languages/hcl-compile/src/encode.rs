@@ -1,4 +1,5 @@
-//! Writes terms as the plain data and calls of a body.
+//! Encodes terms (partly evaluated expressions) for storage in a resource or output body. Known
+//! parts become plain data, and the remaining expressions become calls of the `hcl` function.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,8 @@ use crate::data::{integer, to_plain};
 use crate::operation::{Obstacle, Operation};
 use crate::term::{Kind, Term};
 
-/// The only function in a body. Its argument is a list of nodes.
+/// The only function that a compiled body calls. Its argument is an expression, encoded as a list
+/// of nodes.
 pub(crate) const FUNCTION: Callee = Callee {
     name: "hcl",
     ordered_arguments: &[],
@@ -29,7 +31,8 @@ pub(crate) fn with_language(body: &[u8]) -> Vec<u8> {
     [PREFIX, &body[1..]].concat()
 }
 
-/// Encodes a term as the nodes of a single call, which preserves its type.
+/// Encodes a whole term as the node list of a single `hcl` call. Unlike plain data, this form
+/// preserves the term's type.
 pub(crate) fn encode_nodes(
     term: &Term,
     references: &mut BTreeSet<Reference>,
@@ -76,13 +79,15 @@ pub(crate) fn encode(term: &Term, references: &mut BTreeSet<Reference>) -> Resul
     Ok(plain.marked(term.estimate().marks().sensitive))
 }
 
-/// The nodes of a call, with operands before their users.
+/// The node list of an expression that is being encoded. Each node comes after its operands.
 struct Table<'a> {
     references: &'a mut BTreeSet<Reference>,
     nodes: Vec<Plain>,
-    /// Avoids visiting a shared term twice. Each term is kept, so that its identity is not reused.
+    /// The node index of each encoded term, by the term's memory address, so that a shared term is
+    /// visited once. Holding the term prevents its address from being reused.
     by_identity: BTreeMap<usize, (usize, Term)>,
-    /// Merges equal terms, so that the encoding does not depend on how the source shares them.
+    /// The index of each node by its encoded bytes. Equal terms share a node, so the encoding is
+    /// the same whether the source repeats an expression or reuses it.
     by_bytes: BTreeMap<Vec<u8>, usize>,
 }
 

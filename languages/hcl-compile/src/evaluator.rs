@@ -1,4 +1,5 @@
-//! Evaluates the expressions that remain in a body.
+//! Evaluates the expressions that the compiler left in a stored body because they depend on the
+//! attributes of other resources.
 
 use std::collections::BTreeSet;
 
@@ -119,7 +120,8 @@ fn evaluate_resource(
     Ok((partial, missing))
 }
 
-/// Also returns the first attribute that was needed but is not known.
+/// Evaluates the stored value `plain`. Returns the result, and the first attribute that was needed
+/// but is not known yet.
 fn evaluate(
     plain: &Plain,
     lookup: &dyn Lookup,
@@ -154,10 +156,11 @@ struct Run<'a> {
     missing: Option<Reference>,
 }
 
-/// A translated node.
+/// A stored node, translated to an HCL expression.
 struct Node {
     expr: Expr,
-    /// A bit for the level of each `for` variable that the node uses but does not bind.
+    /// The free `for` variables of the node. Bit N is set if the node uses a variable of the
+    /// enclosing `for` expression at nesting level N.
     free: u64,
 }
 
@@ -262,8 +265,10 @@ fn read_attribute(
     Ok(Some((value, known.sensitive)))
 }
 
-/// Evaluates each node once, in order. A node that uses a `for` variable stays an expression until
-/// its `For` node is reached. A failure counts only if a later node does not hide it.
+/// Evaluates each node once, in order, and returns the value of the last node.
+///
+/// A node that uses a `for` variable is evaluated later, as part of its `For` node. An error in a
+/// node is ignored if a later node, such as a call of `try`, suppresses the error.
 pub(crate) fn evaluate_nodes(
     nodes: &Plain,
     read: &mut dyn FnMut(&AttributeRef) -> Result<Value, EvaluateError>,

@@ -22,19 +22,20 @@ use crate::data::to_plain;
 /// The key of a [`LateProvider`], and the name of the stack's parameter for late inputs.
 pub const LATE_KEY: &str = "$late";
 
-/// The member of the reserved property that a resource has if the resource has late inputs.
+/// The key in a resource's `$terraform` property that is present if the resource has late inputs.
 pub const LATE_MEMBER: &str = "late";
 
-/// The start of the resource name by which a provisioner references an ephemeral value.
+/// A provisioner references an ephemeral value as an attribute of a pseudo-resource, whose name has
+/// this prefix.
 pub(crate) const VALUE_PREFIX: &str = "$late/";
 
-/// The attribute that holds such a value.
+/// The attribute of a `$late/` pseudo-resource that holds the ephemeral value.
 pub(crate) const VALUE_ATTRIBUTE: &str = "value";
 
 /// The names, keys and indexes that lead to a part of a body.
 pub type LatePath = Vec<String>;
 
-/// The late parts of a provider configuration.
+/// Lists the parts of a provider configuration that are evaluated just before a provider call.
 #[derive(Debug, Default)]
 pub struct LateProvider {
     /// The address of the provider instance.
@@ -56,7 +57,9 @@ impl LateProvider {
         })
     }
 
-    /// Returns a single string, because each string of a hidden parameter is masked in messages.
+    /// Serializes the description into a single string. Every string in a hidden parameter is
+    /// masked in messages, so separate strings would cause the provider and argument names to be
+    /// masked.
     pub(crate) fn to_text(&self) -> String {
         let (required, renewable) = (&self.required, &self.renewable);
         json!({ "provider": self.provider, "required": required, "renewable": renewable })
@@ -93,7 +96,8 @@ pub fn to_json(value: &Value) -> Json {
     to_plain(value).to_json()
 }
 
-/// An input of a stored provisioner that stands for an ephemeral value.
+/// A placeholder in a stored provisioner, which receives an ephemeral value when the provisioner
+/// runs.
 pub struct ProvisionerInput {
     /// The path of the input's `value` within the list of provisioners.
     pub path: LatePath,
@@ -137,8 +141,8 @@ impl ProvisionerInput {
     }
 }
 
-/// Returns the write-only values in the evaluated body `config` that are not null. An unknown block
-/// that may contain such a value counts as a whole.
+/// Returns the non-null write-only values in the evaluated body `config`. If an unknown block may
+/// contain a write-only value, the whole block is returned.
 pub fn write_only_values<'v>(schema: &Block, config: &'v Value) -> Vec<(LatePath, &'v Value)> {
     let mut search = Search::default();
     search.object(&schema.attributes, &schema.blocks, config);

@@ -7,7 +7,8 @@ use anneal_hcl_plan::ProviderInstance;
 use anneal_hcl_value::{Marks, Path, Step, Value};
 use serde_json::{Value as Json, json};
 
-/// The fragment of a resource. Changing a fragment never calls a provider.
+/// Metadata that is stored in a resource's `Fragment`, where a template stores the resource's
+/// source text. Changing a fragment never causes a provider call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct InstanceRecord {
     /// The address of the provider instance, as in a state file.

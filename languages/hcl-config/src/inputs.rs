@@ -15,7 +15,7 @@ use crate::module::{Module, Variable};
 /// Maximum number of warnings about undeclared variables. Shared files often set many.
 const MAX_UNDECLARED_WARNINGS: usize = 2;
 
-/// Sets root variables.
+/// A source of values for the root module's variables.
 #[derive(Clone)]
 pub enum InputSource {
     /// The environment variable `TF_VAR_name`.
@@ -32,8 +32,9 @@ pub struct InputValue {
     pub value: Value,
     /// A phrase for messages, such as `TF_VAR_zone`, `-var zone` or `prod.tfvars:3:8`.
     pub origin: String,
-    /// The expression in a variable definitions file. `None` if any root variable is sensitive or
-    /// ephemeral, because an excerpt shows the whole line, which may set several variables.
+    /// The location of the value in a variable definitions file. `None` if any root variable is
+    /// sensitive or ephemeral: a diagnostic quotes the whole source line, which may also set a
+    /// secret.
     pub span: Option<Span>,
     /// Whether the value comes from [`ModuleLoader::secret`](crate::ModuleLoader::secret).
     pub is_from_secret: bool,
@@ -143,7 +144,8 @@ fn read_file(file: &Source, diagnostics: &mut Diagnostics) -> Vec<(Name, Assignm
         .collect()
 }
 
-/// Moves the location into the text, because a variable definitions file may contain secrets.
+/// Replaces the diagnostic's span with a location in its summary, so that no source line is
+/// printed. A variable definitions file may contain secrets.
 fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
     if let Some(span) = diagnostic.span.take() {
         diagnostic.summary = format!("{span}: {}", diagnostic.summary).into();
@@ -151,7 +153,8 @@ fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
     diagnostic
 }
 
-/// With `has_secrets`, neither the result nor an error points into a variable definitions file.
+/// Parses the value that `assignment` gives `variable`. With `has_secrets`, the result and any
+/// errors have no span in a variable definitions file, so diagnostics cannot quote that file.
 fn parse(
     variable: &Variable,
     assignment: &Assignment<'_>,

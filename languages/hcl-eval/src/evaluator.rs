@@ -26,7 +26,7 @@ use reuse::Part;
 /// Maximum combined depth of an expression and the templates that it renders.
 const MAX_DEPTH: usize = anneal_hcl_syntax::MAX_DEPTH + 56;
 
-/// An error that ends the evaluation, and that no expression form can hide.
+/// An error that ends the evaluation. Neither `try`, `can` nor an untaken branch suppresses it.
 struct Fatal(Box<Diagnostic>);
 
 impl From<Diagnostic> for Fatal {
@@ -187,7 +187,8 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// Records an error, and returns the placeholder that implies no type.
+    /// Records an error, and returns an unknown value of unknown type so that evaluation can
+    /// continue.
     fn fail(&mut self, span: &Span, summary: impl Into<Cow<'static, str>>) -> Value {
         self.report(Some(Box::new(Diagnostic::error(summary).at(span))));
         Value::dynamic()

@@ -118,7 +118,8 @@ fn write_quoted(out: &mut String, text: &str) {
 
 /// Returns whether a non-ASCII character is a letter, mark, number, punctuation or symbol.
 fn is_printable(character: char) -> bool {
-    // `escape_debug` escapes a combining mark only at the start of a string.
+    // The leading space stops `escape_debug` from escaping a combining mark, which that method does
+    // only at the start of a string.
     format!(" {character}").escape_debug().count() == 2
 }
 

@@ -28,8 +28,9 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Compares by identity, which takes constant time. Scopes build strings such as `path.module`
-    /// on demand, so short strings are compared by content.
+    /// Returns whether `inputs` match the stored inputs. Values are compared by identity, which
+    /// takes constant time. Short strings are compared by content, because a scope builds strings
+    /// such as `path.module` again for each lookup.
     pub(crate) fn has_inputs(&self, inputs: &[Value]) -> bool {
         self.inputs.iter().zip(inputs).all(|(old, new)| {
             let is_shared = std::ptr::eq(old.data(), new.data()) && old.marks() == new.marks();

@@ -23,7 +23,7 @@ const STEPS_PER_BCRYPT_ROUND: usize = 600;
 
 type Hash = fn(&[u8]) -> String;
 
-/// The name for strings, the name for files, and the hash of each pair of functions.
+/// The hash functions, as `(name of the string variant, name of the file variant, hash)`.
 const HASHES: [(&str, &str, Hash); 6] = [
     ("md5", "filemd5", |bytes| to_hex(&Md5::digest(bytes))),
     ("sha1", "filesha1", |bytes| to_hex(&Sha1::digest(bytes))),

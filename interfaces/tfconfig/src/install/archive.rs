@@ -114,7 +114,8 @@ impl Writer<'_> {
     }
 
     fn tar(&mut self, stream: impl Read) -> io::Result<()> {
-        // The stream is limited as well, because the library reads long names into memory.
+        // Limit the size of the whole stream, not only of the unpacked files, because the `tar`
+        // crate reads long entry names into memory.
         let limit = self.limits.bytes + self.limits.entries * TAR_OVERHEAD_BYTES;
         for entry in tar::Archive::new(stream.take(limit)).entries()? {
             let mut entry = entry?;
@@ -160,8 +161,10 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Accepts a target that first ascends within the archive and then only descends. A later
-    /// `..` could follow another link and ascend from an unknown place.
+    /// Queues a symbolic link for creation, and fails if the link could lead out of the archive.
+    ///
+    /// `..` is allowed only at the start of the target. In `a/../b`, `a` could be another link, so
+    /// the destination cannot be checked from the path alone.
     fn link(&mut self, name: &Path, target: &Path) -> io::Result<()> {
         let path = self.place(name)?;
         let is_name = |component: &Component<'_>| matches!(component, Component::Normal(_));
@@ -183,7 +186,7 @@ mod tests {
 
     use super::*;
 
-    /// Unpacks entries of a name, a type, and the contents or the link target.
+    /// Builds an archive from `(name, type, contents or link target)` entries and unpacks it.
     fn unpacked(entries: &[(&str, EntryType, &str)]) -> io::Result<tempfile::TempDir> {
         let directory = tempfile::tempdir()?;
         let archive = directory.path().join("archive");

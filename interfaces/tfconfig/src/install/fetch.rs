@@ -34,7 +34,8 @@ pub(super) struct Fetcher {
     installed: BTreeMap<String, (PathBuf, String)>,
 }
 
-/// Formats an error of the HTTP client. Advice about installing providers does not apply here.
+/// Formats an error of the HTTP client. Omits any advice about installing providers, which does not
+/// apply to modules.
 fn describe(error: Error) -> String {
     match error.advice().contains("anneal provider") {
         true => error.message().to_owned(),
@@ -82,8 +83,11 @@ impl Fetcher {
         Ok((version, remote_source(&location.map_err(describe)?)?))
     }
 
-    /// Creates `to` with the contents of a package, and returns the subdirectory that the source
-    /// and any redirections select. `destination` is the place that `to` will be moved to.
+    /// Fetches a package into the new directory `to`, and returns the module's subdirectory within
+    /// the package, as selected by the source address and any redirections.
+    ///
+    /// The caller later moves `to` to `destination`. Further fetches of the same package copy the
+    /// files from `destination` instead of downloading them.
     pub(super) fn fetch(
         &mut self,
         source: &ModuleSource,
@@ -103,7 +107,8 @@ impl Fetcher {
         Ok(subdirectory)
     }
 
-    /// Stops copying from `destination`, because the installation there has failed.
+    /// Forgets the package at `destination` after a failed installation, so that later fetches do
+    /// not copy from that directory.
     pub(super) fn forget(&mut self, destination: &Path) {
         self.installed.retain(|_, (path, _)| path != destination);
     }

@@ -37,7 +37,8 @@ pub(super) fn clone(address: &str, to: &Path) -> Result<(), String> {
     let depth = repository.depth.map(|depth| format!("--depth={depth}"));
     let mut clone = git();
     clone.args(["clone", "--quiet"]).args(&depth);
-    // A shallow clone holds a single branch or tag, whereas a full clone can check out any commit.
+    // A shallow clone holds a single branch or tag, which must be selected with `--branch`. A full
+    // clone checks out the reference afterwards, so the reference can be any commit.
     let (branch, commit) = match &repository.reference {
         Some(reference) if depth.is_some() => (Some(format!("--branch={reference}")), None),
         reference => (None, reference.as_deref()),

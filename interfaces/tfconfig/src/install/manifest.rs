@@ -51,7 +51,8 @@ pub(super) fn write(directory: &Path, manifest: &Manifest) -> io::Result<()> {
     let children = manifest.values().filter(|record| !record.key.is_empty());
     let modules = [root].into_iter().chain(children.cloned()).collect();
     let temporary = directory.join(format!(".{FILE_NAME}"));
-    // A leftover may be a link, which must not be written through.
+    // Remove any existing temporary file first. If that file is a symbolic link, writing to it
+    // would overwrite the link's target.
     let _ = fs::remove_file(&temporary);
     let mut file = File::create_new(&temporary)?;
     file.write_all(&serde_json::to_vec(&Document { modules })?)?;

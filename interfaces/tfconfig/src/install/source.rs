@@ -206,7 +206,7 @@ fn scp_repository(address: &str) -> Option<(Package, String)> {
         return None;
     }
     let mut url = Url::parse(&format!("ssh://{login}/{}", path.trim_start_matches('/'))).ok()?;
-    // OpenTofu sorts and encodes the query in this form only.
+    // Sort and re-encode the query to match OpenTofu, which does so only for scp-style addresses.
     let mut options: Vec<_> = url.query_pairs().into_owned().collect();
     options.sort();
     if !options.is_empty() {

@@ -59,7 +59,8 @@ fn from_environment(
     Some(source.ok_or_else(|| Diagnostic::error(format!("{key} is not valid UTF-8"))))
 }
 
-/// Errors do not quote the argument, which may be a secret without its name.
+/// Parses the `NAME=VALUE` argument of `-var`. The error does not quote the argument, because the
+/// user may have passed a secret and forgotten `NAME=`.
 fn from_flag(assignment: &str) -> Result<InputSource, Diagnostic> {
     match assignment.split_once('=') {
         Some((name, text)) if !name.is_empty() && name.trim() == name => Ok(InputSource::Flag {

@@ -34,11 +34,13 @@ pub struct RequestOptions<'a> {
 #[derive(Debug)]
 pub struct Prepared {
     pub configuration: v1::Configuration,
-    /// The variables for a saved plan, if the configuration declares ephemeral variables.
+    /// The variables that may be written to a saved plan. `None` if the configuration declares no
+    /// ephemeral variables.
     pub storable_variables: Option<StorableVariables>,
     /// The name and contents of each file to upload.
     pub files: Vec<(String, Vec<u8>)>,
-    /// Describes the state in which Terraform may have recorded objects, if any.
+    /// Describes an existing Terraform state that may already track objects of this configuration,
+    /// such as "the state in the backend".
     pub terraform_state: Option<String>,
 }
 
@@ -52,7 +54,8 @@ pub(super) fn prepare(
     let host = LocalHost::new(ROOT, Phase::Plan);
     let (loaded, inputs, _) = session.load(&host, false, diagnostics)?;
     check(diagnostics)?;
-    // The plan repeats the warnings about the configuration.
+    // Discard the warnings from loading the configuration, because the plan will report the same
+    // warnings. Warn only about ignored arguments.
     *diagnostics = ignored_arguments().collect();
     let (config, identity) = (&loaded.config, &session.identity);
     let layout = Layout::new(&identity.directory, config, &inputs.modules);
@@ -110,7 +113,7 @@ fn storable_variables(loaded: &Loaded) -> Option<StorableVariables> {
     let source = v1::VariableSource {
         kind: Kind::File.into(),
         name: "saved.tfvars.json".to_owned(),
-        // Without the values, the saved plan is stale.
+        // If encoding fails, save no values. Applying the saved plan then reports it as stale.
         text: json::encode(&values).unwrap_or_else(|_| "{}".to_owned()),
     };
     (!ephemeral.is_empty()).then_some(StorableVariables { source, ephemeral })
@@ -135,8 +138,9 @@ pub fn add_ephemeral_variables(
     })?;
     let is_ephemeral = |name: &str| ephemeral.iter().any(|it| it == name);
     let explicit = sources.split_off(sources.len().saturating_sub(options.len()));
-    // The saved values override the automatic sources. An option that contradicts a saved value
-    // makes the plan stale.
+    // Later sources take precedence. The environment and the automatically loaded files go before
+    // the saved values, and `-var` and `-var-file` options go after them. An option that
+    // contradicts a saved value therefore makes the plan stale.
     variables.splice(
         ..0,
         sources
@@ -151,7 +155,8 @@ pub fn add_ephemeral_variables(
     Ok(())
 }
 
-/// Omits the environment variables of other configurations, which may hold unrelated secrets.
+/// Converts a variable source to its API message. Returns `None` for a `TF_VAR_*` variable that is
+/// not declared, because its value may be a secret of an unrelated configuration.
 fn encode(source: InputSource, is_declared: impl Fn(&str) -> bool) -> Option<v1::VariableSource> {
     let (kind, name, text) = match source {
         InputSource::Environment { name, .. } if !is_declared(&name) => return None,

@@ -106,9 +106,11 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Describes the state in which Terraform may have recorded objects, if any.
+    /// Describes an existing Terraform state that may already track objects of this configuration:
+    /// a backend or a local state file. Returns `None` if neither is found.
     pub(super) fn unused_state(&self, config: &Config) -> Option<String> {
-        // `terraform init` records the backend here, also if a wrapper generates the block.
+        // `terraform init` records the backend in this file. Checking the file also detects a
+        // `backend` block that a wrapper tool generates.
         let has_backend = self.data_dir.join("terraform.tfstate").exists();
         if has_backend || config.root().module.backend.is_some() {
             return Some("the state in the backend".into());

@@ -13,7 +13,7 @@ use super::ignore::Rules;
 /// The first bytes of a plan file of any format.
 pub const SAVED_PLAN_MAGIC: &str = "anneal-plan ";
 
-/// Maximum size of an upload, which every plan and every apply repeats.
+/// Maximum total size of an upload. The files are uploaded again for every plan and every apply.
 const MAX_BYTES: u64 = 256 << 20;
 /// Maximum number of files. A member accepts 10,000 documents, including the plan and the state.
 const MAX_FILES: usize = 9_990;
@@ -74,7 +74,8 @@ impl<'a> Selection<'a> {
         self.walk(directory, &mut Vec::new(), &mut Vec::new())
     }
 
-    /// `names` is the path from the first of the `levels` to `directory`.
+    /// Adds the files below `directory` recursively. `levels` holds the enclosing directories of
+    /// the walk, and `names` is the path from the outermost of them to `directory`.
     fn walk(
         &mut self,
         directory: &str,
@@ -115,7 +116,7 @@ impl<'a> Selection<'a> {
         names: &mut Vec<String>,
     ) -> Result<(), Diagnostic> {
         let path = self.top.join(name);
-        // Editors use dangling links as lock files.
+        // Skip dangling symbolic links, which some editors create as lock files.
         let (Ok(metadata), Ok(target)) = (fs::metadata(&path), path.canonicalize()) else {
             return Ok(());
         };

@@ -44,7 +44,8 @@ pub(crate) fn load(
 
 #[test]
 fn variable_sources_apply_in_order_of_precedence() {
-    // Each source sets the variable of its rank and all variables of higher ranks.
+    // The source with precedence N sets `vN` through `v7` to N. If the sources apply in the right
+    // order, each `vN` ends up with the value N.
     let assignments = |rank: usize| (rank..8).map(move |it| (format!("v{it}"), rank.to_string()));
     let native = |rank| -> String {
         let lines = assignments(rank).map(|(name, value)| format!("{name} = {value:?}\n"));

@@ -77,7 +77,8 @@ pub(super) fn output_change(json: &mut Json<'_>, change: &OutputChange) {
     });
 }
 
-/// `known_mask` is the `after_unknown` of a value without unknown parts.
+/// Writes the fields `actions`, `before`, `after` and `after_unknown`. If `after` is wholly known,
+/// `after_unknown` is the JSON text `known_mask`.
 fn transition(
     json: &mut Json<'_>,
     action: Action,

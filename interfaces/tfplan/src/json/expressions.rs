@@ -25,7 +25,7 @@ fn prefixes(traversal: &Traversal) -> impl Iterator<Item = String> {
     let shortest = match traversal.root.as_str() {
         "self" => 0,
         "data" | "ephemeral" => 2,
-        // The prefixes of a module output end at the module instance.
+        // For `module.a[0].out`, the shortest prefix is `module.a[0]`, not `module.a`.
         "module" if steps > 2 && traversal.attr(1).is_none() => 2,
         _ => 1,
     };

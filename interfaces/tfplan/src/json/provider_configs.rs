@@ -15,7 +15,8 @@ use super::writer::Json;
 #[derive(Default)]
 pub(super) struct ProviderConfigs<'a> {
     entries: BTreeMap<String, (&'a ModuleNode, LocalProvider)>,
-    /// Maps the key of each mentioned provider to the key of its entry.
+    /// Maps the key of each provider that a module mentions to the key of the `provider_config`
+    /// entry that configures the provider.
     sources: BTreeMap<String, String>,
 }
 

@@ -155,7 +155,8 @@ fn prior_resource(
     object: &StateObject,
 ) {
     let mut dependencies = BTreeSet::new();
-    // The refresh adds the dependencies of the current configuration to the stored dependencies.
+    // `prior_state` shows the state after the refresh. A managed resource therefore lists both its
+    // stored dependencies and those of the current configuration.
     if address.resource.mode == ResourceMode::Managed {
         dependencies.extend(object.dependencies.iter().map(ToString::to_string));
         let current = transitive_dependencies(plan, &address.config_resource());

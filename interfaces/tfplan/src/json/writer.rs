@@ -79,7 +79,8 @@ impl<'a> Json<'a> {
         self.next_item().push(open);
         self.needs_comma = false;
         content(self);
-        // Holding back an empty container lets `unless` remove the container.
+        // Do not flush if the container is empty. `unless` may need to remove the container, which
+        // is possible only while its text is still in the buffer.
         if self.needs_comma && self.buffer.len() >= CHUNK_BYTES {
             self.write_chunk();
         }

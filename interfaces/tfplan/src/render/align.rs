@@ -88,7 +88,8 @@ fn common<T: Eq + Hash>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
 }
 
 fn longest<T: Eq>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
-    // The length of the longest common subsequence of each two suffixes.
+    // `lengths[i][j]` is the length of the longest common subsequence of `before[i..]` and
+    // `after[j..]`.
     let mut lengths = vec![vec![0_u32; after.len() + 1]; before.len() + 1];
     for old in (0..before.len()).rev() {
         for new in (0..after.len()).rev() {
@@ -103,7 +104,8 @@ fn longest<T: Eq>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
     })
 }
 
-/// At each mismatch, drops the element whose next occurrence on the other side is farther away.
+/// Finds a common subsequence, which may not be the longest. At each mismatch, skips the element
+/// whose next occurrence in the other sequence is farther away.
 fn greedy<T: Eq + Hash>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
     let [in_before, in_after] = [before, after].map(|items| {
         let mut positions = HashMap::<_, Vec<_>>::new();

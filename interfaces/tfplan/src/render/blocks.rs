@@ -8,7 +8,7 @@ use super::diff::Diff;
 use super::printer::{Printer, Symbol};
 use super::values::{self, Label, UNKNOWN};
 
-/// Prints the content of a block. Unchanged parts are only counted if `abridged` is set.
+/// Prints the content of a block. With `abridged`, unchanged parts are replaced by their count.
 pub(super) fn body(printer: &mut Printer, schema: &Block, diff: &Diff<'_>, abridged: bool) {
     let mut attributes = Vec::new();
     let mut hidden = 0;
@@ -49,7 +49,8 @@ pub(super) fn body(printer: &mut Printer, schema: &Block, diff: &Diff<'_>, abrid
 struct Instance<'a> {
     header: String,
     diff: Diff<'a>,
-    /// Comments about the collection of blocks, which has no line of its own.
+    /// Notes such as "forces replacement" that apply to the whole collection of blocks. They are
+    /// printed on this block, because the collection has no line of its own.
     inherited_notes: Vec<&'static str>,
 }
 

@@ -65,7 +65,7 @@ impl<'a> Diff<'a> {
         }
     }
 
-    /// Returns `true` if a change elsewhere lets this value be omitted.
+    /// Returns `true` if the value is unchanged and forces no replacement, so the diff may omit it.
     pub(super) fn is_unremarkable(&self) -> bool {
         self.before == self.after && self.replace_paths.is_empty()
     }
@@ -89,8 +89,9 @@ impl<'a> Diff<'a> {
         self.sides().any(|value| matches!(value.ty(), Type::Set(_)))
     }
 
-    /// Returns the comments for the value's first line. If the parts are listed with their own
-    /// comments, `has_parts` leaves out the comments on those parts.
+    /// Returns the notes for the value's first line, such as "forces replacement". Set `has_parts`
+    /// if the value's elements are printed on their own lines, to omit the notes that those lines
+    /// show.
     pub(super) fn notes(&self, has_parts: bool) -> Vec<&'static str> {
         let mut notes = Vec::new();
         let reaches_part = |path: &&[Step]| {
@@ -181,8 +182,8 @@ impl<'a> Diff<'a> {
     }
 }
 
-/// Returns `true` if the values differ at most in marks, or in null versus empty. Providers often
-/// swap those on the first refresh.
+/// Returns `true` if the values are equal when marks are ignored and null counts as empty. On the
+/// first refresh, providers often turn null into an empty value or the reverse.
 pub(super) fn is_equivalent(before: &Value, after: &Value) -> bool {
     let is_empty = |value: &Value| match value.data() {
         Data::String(text) => text.is_empty(),

@@ -135,7 +135,8 @@ impl Printer {
                 hidden += 1;
                 continue;
             }
-            // Without context, positions do not matter, and a single count at the end suffices.
+            // When context is shown, report each run of omitted items at its position. Otherwise,
+            // report a single total after the loop.
             if context > 0 {
                 self.hidden(std::mem::take(&mut hidden), noun);
             }

@@ -68,7 +68,7 @@ fn outcome(change: &ResourceChange) -> &'static str {
 
 fn cause(reason: ActionReason) -> Option<&'static str> {
     Some(match reason {
-        // The attributes that force the replacement have their own comments.
+        // No cause is needed, because the responsible attributes are labeled "forces replacement".
         ActionReason::ReplaceBecauseCannotUpdate => return None,
         ActionReason::ReplaceBecauseTainted => "because the object is tainted",
         ActionReason::ReplaceByRequest => "as requested with -replace",

@@ -12,7 +12,8 @@ const CONTEXT_LINES: usize = 3;
 
 /// Decodes a JSON object or array that has content.
 fn decode_json(text: &str) -> Option<Value> {
-    // `json::decode` ignores the text after a surplus closing bracket, which a plan must show.
+    // Validate with `serde_json` first. `json::decode` ignores any text after an extra closing
+    // bracket, so that text would be missing from the plan.
     let is_document = text.trim_start().starts_with(['{', '['])
         && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
     let value = is_document.then(|| json::decode(text).ok())??;
@@ -64,7 +65,8 @@ pub(super) fn structured(printer: &mut Printer, label: &Label, diff: &Diff<'_>) 
 }
 
 fn lines(printer: &mut Printer, texts: [Option<&str>; 2]) {
-    // If only one side ends with a line break, the difference appears as an empty line.
+    // Strip the final line break only if all versions of the text end with a line break. An added
+    // or removed final line break then shows up as an empty line in the diff.
     let terminated = texts.into_iter().flatten().all(|text| text.ends_with('\n'));
     let [before, after] = texts.map(|text| match text {
         Some(text) => text[..text.len() - usize::from(terminated)]

@@ -68,7 +68,8 @@ pub(super) fn entry(printer: &mut Printer, label: &Label, diff: &Diff<'_>) {
         [Some(text)] => line(printer, text),
         [Some(text), Some(_)] if diff.symbol() == Symbol::UNCHANGED => line(printer, text),
         [Some(before), Some(after)] => line(printer, &format!("{before} -> {after}")),
-        // The sides have different shapes. A sensitive part may have moved, so neither is shown.
+        // The old and new values have different shapes. Mask both, because a secret in either value
+        // could appear unmarked at another position in the other.
         _ if diff.sides().any(Value::contains_marks) => line(printer, "(sensitive value)"),
         _ => {
             entry(printer, label, &Diff::new(diff.before, None));
@@ -122,7 +123,9 @@ fn mapping(printer: &mut Printer, diff: &Diff<'_>) {
     let mut shown = Vec::new();
     let mut hidden = 0;
     for (key, part) in diff.entries() {
-        // In JSON and in maps, a null differs from a missing key.
+        // A null attribute of an object is normally treated as absent. Keep the null in decoded
+        // JSON and in maps, where null differs from a missing key, and if the key is added or
+        // removed.
         let keeps_null = diff.in_json || !is_object || part.sides().count() < diff.sides().count();
         let part = if keeps_null {
             part

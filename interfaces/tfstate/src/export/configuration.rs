@@ -138,7 +138,8 @@ struct StoredObject {
     instance: u64,
     is_deposed: bool,
     is_tainted: bool,
-    /// `None` if the resource has been removed from the configuration.
+    /// The encoded `InstanceRecord`, or `None` if the resource has been removed from the
+    /// configuration.
     fragment: Option<String>,
     /// The provider instance that last applied the object.
     provider: Option<String>,
@@ -170,7 +171,8 @@ impl Lookup for StoredOutput {
         let (.., value) = attributes.find(|it| it.0 == resource && it.1 == attribute)?;
         Some(KnownValue {
             value: value.clone(),
-            // Only the output's declaration, which is part of the body, makes an output sensitive.
+            // Ignore the attribute's sensitivity. An output is sensitive only if declared so, and
+            // the stored body already records that declaration.
             sensitive: false,
         })
     }

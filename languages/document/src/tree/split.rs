@@ -36,8 +36,9 @@ pub fn split<'t>(
     };
     if text.trim_ascii_start().starts_with('{') {
         json::scan(&mut builder, section)?;
-        // Neither the document nor an excerpt may be retried as YAML, which reads some scalars
-        // differently.
+        // A small document that fails to parse as JSON is retried as YAML, which reads some scalars
+        // differently. Prevent that retry for the document and for any excerpt of its entries: pad
+        // the excerpts of a large document, and require a small document to be valid JSON.
         if text.len() > MAX_FLOW_STYLE_BYTES {
             builder.layout.min_excerpt_bytes = MAX_FLOW_STYLE_BYTES + 1;
         } else {
@@ -45,7 +46,8 @@ pub fn split<'t>(
         }
     } else {
         yaml::scan(&mut builder, section)?;
-        // Blank lines alone would extend a `|+` block scalar.
+        // Omitted entries are replaced with blank lines. Start the gap with a comment, because a
+        // preceding `|+` block scalar would otherwise absorb those lines.
         builder.layout.gap_marker = "#";
     }
     builder.finish(section, unrelated)
@@ -96,7 +98,8 @@ impl<'t> LayoutBuilder<'t, '_> {
 
     fn finish(mut self, section: &str, unrelated: &[&str]) -> Option<SourceLayout<'t>> {
         let end = self.sections.iter().find(|it| it.0 == section)?.1.end;
-        // No following key confirms where the last entry ends, so that entry is always parsed.
+        // Always parse the last entry. The end of any other entry is confirmed by the next key, but
+        // no key follows the last entry.
         let last = self.layout.entries.last_mut()?;
         last.text = &self.text[self.entry_start..end];
         last.is_required = true;

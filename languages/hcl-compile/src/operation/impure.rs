@@ -3,7 +3,7 @@
 use anneal_hcl_functions::{Error, FileKind, Host, NoHost, lookup};
 use anneal_hcl_value::Value;
 
-/// A host without files, on which a call always has the same result.
+/// A `Host` with a fixed time, fixed random bytes and no files, so that calls are repeatable.
 pub(crate) struct FixedEffects {
     /// Seconds since the Unix epoch.
     pub(crate) time: i64,

@@ -27,7 +27,7 @@ pub(crate) enum Operation {
     Constant(Value),
     /// An attribute of another resource.
     Attribute(Arc<AttributeRef>),
-    /// The key or the element of the enclosing `For` with this level.
+    /// The key or element variable of the enclosing `For` operation at nesting depth `level`.
     Variable {
         level: usize,
         is_key: bool,
@@ -110,7 +110,8 @@ pub(crate) struct AttributeRef {
 }
 
 impl AttributeRef {
-    /// Returns the value of the attribute before the resource has reported it.
+    /// Returns the unknown value that represents the attribute until the resource reports its
+    /// value.
     pub(crate) fn unknown(&self) -> Value {
         Value::unknown(self.ty.clone()).with_marks(Marks {
             sensitive: self.sensitive,
@@ -118,7 +119,8 @@ impl AttributeRef {
         })
     }
 
-    /// Returns the stored attributes that are needed to restore the typed value.
+    /// Returns the stored attributes that are needed to restore the typed value: the attribute
+    /// itself, and also `$types` if the attribute's type is dynamic.
     pub(crate) fn references(&self) -> impl Iterator<Item = Reference> {
         let types = self.ty.has_dynamic().then_some(body::TYPES_ATTRIBUTE);
         types
@@ -203,7 +205,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Returns an expression that has the given outcome.
+    /// Returns an expression that evaluates to the value in `outcome`, or fails with its error.
     pub(crate) fn operand(&mut self, outcome: Result<Value, String>) -> Expr {
         match outcome {
             Ok(value) => {

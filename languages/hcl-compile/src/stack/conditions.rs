@@ -52,8 +52,8 @@ pub(super) fn owner(name: &str) -> Option<&str> {
 }
 
 impl<'a> Compiler<'a> {
-    /// Returns the auxiliary resources of an instance, and makes `definition` wait for its
-    /// preconditions.
+    /// Returns the auxiliary resources that check an instance's preconditions and postconditions,
+    /// and makes `definition` depend on the precondition check.
     pub(super) fn instance_conditions(
         &mut self,
         site: &Site<'a>,
@@ -109,7 +109,8 @@ impl<'a> Compiler<'a> {
                     .to_resource_name()
                     + suffix;
                 let checks = match self.checks(&site, &label.to_string(), conditions) {
-                    // The plan that covers the missing values adds the resource.
+                    // The condition needs values that are not planned yet. A later plan adds the
+                    // check.
                     Err(Obstacle::Deferred(_)) => continue,
                     checks => checks?,
                 };
@@ -128,8 +129,10 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    /// Makes the candidates that may use a checked value wait for `check`. A user of the value
-    /// depends on every block that the check reads, so the new edges cannot form a cycle.
+    /// Adds a dependency on `check` to each candidate that may use the checked value.
+    ///
+    /// A candidate counts as a possible user if it already depends on every block that the check
+    /// reads. For the same reason, the new edges cannot form a cycle.
     fn guard<'i>(
         &self,
         check: &CompiledResource,
@@ -174,7 +177,8 @@ impl<'a> Compiler<'a> {
                 continue;
             }
             let message = evaluate(&condition.error_message)?.convert(&Type::String.into());
-            // The message may be invalid while the condition holds.
+            // Use the error message only if the condition fails. While the condition holds,
+            // evaluating the message may itself be an error.
             let message = Term::conditional(passed.clone(), Value::string("").into(), message);
             let check =
                 Term::object([("passed".into(), passed), ("message".into(), message)].into());
@@ -202,7 +206,8 @@ impl<'a> Compiler<'a> {
             .transpose()
     }
 
-    /// Adds the barriers that the compiled resources wait for, as conditions without checks.
+    /// Adds the barriers that the compiled resources depend on. A barrier is a condition resource
+    /// without checks, which only waits for the instances of a block.
     pub(super) fn barriers(
         &mut self,
         resources: &mut BTreeMap<String, CompiledResource>,

@@ -22,7 +22,8 @@ const CREDENTIAL_WORDS: [&str; 13] = [
     "username",
 ];
 
-/// The credentials that select an account, and therefore keep their reviewed values.
+/// Parts of the names of credentials that select an account. These arguments are not renewed before
+/// a call, so that the apply uses the same account as the reviewed plan.
 const ACCOUNT_WORDS: [&str; 2] = ["assume_role", "profile"];
 
 /// Endings of the names of arguments that hold metadata for objects, under keys that users choose.
@@ -41,7 +42,7 @@ pub(super) fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
         || holds_credentials(name, value)
 }
 
-/// Judges by the name of a value, and by the names of its parts.
+/// Guesses whether a value holds credentials, from `name` and the names of nested attributes.
 fn holds_credentials(name: &str, value: &Value) -> bool {
     if value.is_null() || value.as_bool().is_some() {
         return false;
@@ -55,7 +56,7 @@ fn holds_credentials(name: &str, value: &Value) -> bool {
             .any(|(name, part)| holds_credentials(name, part))
 }
 
-/// Collects the late parts of a provider's argument.
+/// Collects the parts of a provider argument that must be evaluated just before a provider call.
 pub(super) struct LateParts<'a> {
     pub(super) found: &'a mut LateProvider,
     /// The path of the current part, which starts with the argument's name.
@@ -68,7 +69,7 @@ impl LateParts<'_> {
     /// Returns `value` with null in place of the parts that cannot be stored.
     pub(super) fn remove(&mut self, value: &Value, is_sensitive: bool) -> Value {
         let is_storable = value.is_wholly_known() && !value.deep_marks().ephemeral;
-        // The elements of a set have no stable positions.
+        // Treat a set as a single value, because a path cannot reliably identify its elements.
         let is_set = matches!(value.ty(), Type::Set(_));
         if !is_storable && (is_set || value.is_unknown() || value.marks().ephemeral) {
             self.found.required.push(self.path.clone());

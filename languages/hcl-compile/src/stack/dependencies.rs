@@ -1,4 +1,5 @@
-//! Derives the ordering that the references of a body do not express.
+//! Computes each instance's `depends_on`: the dependencies that the references in its body do not
+//! already imply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +17,8 @@ use super::instances::Instance;
 /// The suffix of the name of an auxiliary resource that waits for all instances of a block.
 pub(super) const BARRIER: &str = ":barrier";
 
-/// Maximum number of edges between the instances of two blocks. Above the limit, a barrier takes
-/// their place.
+/// Maximum number of edges between the instances of two blocks. Above the limit, the dependents
+/// wait for a single barrier resource instead, which turns N × M edges into N + M.
 const MAX_DIRECT_EDGES: usize = 10_000;
 
 pub(super) struct Dependencies<'a> {
@@ -30,8 +31,9 @@ pub(super) struct Dependencies<'a> {
     barrier_names: BTreeMap<(&'a ConfigResource, ModuleInstance), String>,
     /// The names of the instances that each barrier waits for.
     pub(super) barriers: BTreeMap<String, Vec<String>>,
-    /// The blocks that use a barrier, or whose number of instances in other module instances
-    /// decides whether they do.
+    /// The blocks whose edges cannot be computed from their own module instance alone. Such a block
+    /// either uses a barrier, or could need a barrier depending on its number of instances in other
+    /// module instances.
     pub(super) coupled: BTreeSet<ConfigResource>,
 }
 
@@ -63,12 +65,12 @@ impl<'a> Dependencies<'a> {
         self.blocks_by_name.get(name)
     }
 
-    /// Returns the names of the instances to wait for besides `references`.
+    /// Returns the names of the instances that `address` must wait for, besides `references`.
     ///
-    /// A dependency that the body references is narrowed to the referenced instances, unless
-    /// `depends_on` names the dependency. Any other dependency counts with all its instances in the
-    /// module instances that both blocks share. Nothing is narrowed if the instance `is_late`,
-    /// because the body omits the references of late inputs.
+    /// If the body references some instances of a block, only those are awaited, unless
+    /// `depends_on` names the block. For any other dependency, all instances within the closest
+    /// common module instance are awaited. With `is_late`, the second rule always applies, because
+    /// `references` lacks the references in late inputs such as write-only arguments.
     pub(super) fn unreferenced(
         &mut self,
         address: &InstanceAddress,
@@ -101,7 +103,7 @@ impl<'a> Dependencies<'a> {
             let awaited = self.awaited(address, &own, needed);
             let charge = budget::spend(1 + awaited.len());
             charge.map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
-            // A block without instances still passes on its own dependencies.
+            // If the block has no instances, wait for that block's own dependencies instead.
             if awaited.is_empty() {
                 open.extend(direct(needed));
             }
@@ -134,8 +136,9 @@ impl<'a> Dependencies<'a> {
             self.coupled.insert(own.clone());
             return vec![name.clone()];
         }
-        // Other members give another name. The old barrier then outlives the old dependents, and
-        // so a removed member is still deleted after them.
+        // The name includes a digest of the awaited instances, so a different set gets a new
+        // barrier. The old barrier is deleted only after its old dependents, which ensures that a
+        // removed instance is still deleted after those dependents.
         let mut members = names();
         members.sort_unstable();
         let digest = Sha256::digest(members.join("\n"));

@@ -11,7 +11,7 @@ use crate::term::{Kind, Term};
 
 pub(super) type Digest = [u8; 32];
 
-/// Hashes a sequence of fields, so that their boundaries count.
+/// Hashes a sequence of fields including their boundaries, so `"ab", "c"` differs from `"a", "bc"`.
 #[derive(Clone, Default)]
 pub(super) struct Fields(Sha256);
 
@@ -34,7 +34,8 @@ impl Fields {
     }
 }
 
-/// Hashes each shared part once. The parts are kept, so that their addresses are not reused.
+/// Caches digests by memory address, so that a shared value or term is hashed once. The cache holds
+/// each hashed item to prevent its address from being reused.
 #[derive(Default)]
 pub(super) struct Digests {
     values: BTreeMap<(*const Data, [u8; 2]), (Digest, Value)>,
@@ -73,7 +74,7 @@ impl Digests {
         digest
     }
 
-    /// Returns `None` if no body can hold the term.
+    /// Returns the digest of a term, or `None` if the term cannot be stored in a body.
     pub(super) fn term(&mut self, term: &Term) -> Option<Digest> {
         if let Some((digest, _)) = self.terms.get(&term.identity()) {
             return Some(*digest);

@@ -22,7 +22,7 @@ pub(super) struct Instance<'a> {
     pub(super) schema: Arc<Schema>,
     /// The object after the apply, as far as the plan knows.
     pub(super) planned: &'a Value,
-    /// The object as other expressions see it.
+    /// The value to which references to this instance resolve.
     pub(super) term: Term,
 }
 

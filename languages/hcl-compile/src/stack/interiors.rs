@@ -1,6 +1,8 @@
-//! Digests everything that determines the arguments and the definitions of an [`Interior`].
+//! Digests all inputs of an [`Interior`], the part of a child module that nothing outside of that
+//! part depends on.
 //!
-//! An incremental plan trusts these digests, so any new input of a definition must be added here.
+//! An incremental plan skips an interior whose digest is unchanged. Any new input that affects
+//! arguments or definitions must therefore be added to the digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +17,8 @@ use super::hashing::{Digest, Digests, Fields};
 use super::{Compiler, is_auxiliary};
 
 impl Compiler<'_> {
-    /// Leaves out the interiors that have unknown inputs, or whose edges depend on other interiors.
+    /// Returns the digest of each module instance's interior. Omits an interior if its inputs are
+    /// unknown, or if its dependency edges are affected by other interiors.
     pub(super) fn interior_digests(
         &self,
         resources: &[CompiledResource],
@@ -76,7 +79,7 @@ impl<'a> InteriorHasher<'_, 'a> {
                 fields.list([&moved.from, &moved.to]);
             }
         }
-        // A definition may wait for the conditions of any module.
+        // Hash the condition checks of all modules, because a definition may depend on any of them.
         let is_condition = |name: &str| is_auxiliary(name) && !name.ends_with(BARRIER);
         for condition in resources.iter().filter(|it| is_condition(&it.name)) {
             let needed = condition.definition.iter().flat_map(dependency_names);
@@ -140,7 +143,8 @@ impl<'a> InteriorHasher<'_, 'a> {
             if !input.value.is_wholly_known() {
                 return None;
             }
-            // Equal values yield different definitions if they come from different resources.
+            // Hash the input's term as well as its value. The same value yields a different
+            // definition if it comes from a different resource.
             let term = symbolic.run(|| symbolic.input(input)).ok()?;
             fields.add(format!("{:?}", input.name));
             fields.add(self.digests.value(&input.value));
@@ -150,7 +154,8 @@ impl<'a> InteriorHasher<'_, 'a> {
         Some(fields.finish())
     }
 
-    /// Adds the instances that `Dependencies::unreferenced` may return.
+    /// Hashes the outside instances that the interior's resources may have in `depends_on`. See
+    /// `Dependencies::unreferenced`.
     fn add_awaited(
         &mut self,
         fields: &mut Fields,

@@ -1,4 +1,5 @@
-//! Assembles the definitions, outputs and head of a stack.
+//! Assembles a stack's resource definitions, its outputs and its head, which records the language
+//! and the source files.
 
 mod conditions;
 mod credentials;
@@ -60,7 +61,8 @@ pub struct CompileOptions {
     pub declared: BTreeSet<String>,
     /// The name and the body of each output in the stack's current revision.
     pub outputs: Vec<(String, Vec<u8>)>,
-    /// The providers of the instances that the plan omits, which still need their parameters.
+    /// The providers of the instances that an incremental plan skipped. The stack must still
+    /// include the hidden parameters that configure these providers.
     pub omitted_providers: BTreeSet<ProviderInstance>,
 }
 
@@ -76,8 +78,9 @@ pub struct Compilation {
     pub deferred: BTreeMap<ConfigResource, String>,
     /// The planned outputs that cannot be compiled until more values are known.
     pub deferred_outputs: BTreeSet<String>,
-    /// The digests of [`Plan::interiors`], whether or not they were omitted. With the same plugins
-    /// and stored objects, equal digests mean equal arguments and equal definitions.
+    /// The digest of each entry of [`Plan::interiors`], including the interiors that the plan
+    /// skipped. If a digest, the plugins and the stored objects are unchanged, then so are the
+    /// interior's arguments and definitions.
     pub interiors: BTreeMap<ModuleInstance, [u8; 32]>,
 }
 
@@ -138,7 +141,7 @@ fn compile_stack(
     let mut retained = compiler.retained();
     retained.retain(|name| !moved.contains_key(name));
     if !retained.is_empty() {
-        // A retained definition may wait for any of the barriers.
+        // Keep all existing barriers, because a retained definition may depend on any of them.
         retained.extend(
             options
                 .declared
@@ -272,7 +275,8 @@ impl<'a> Compiler<'a> {
         let is_retained = |name: &&String| {
             let address =
                 InstanceAddress::from_resource_name(conditions::owner(name).unwrap_or(name));
-            // The names of variables and outputs look like addresses, but have no block.
+            // The check of a variable or output has a name such as `var.x`, which parses as a
+            // resource address although no such resource block exists.
             let is_value = |it: &InstanceAddress| {
                 is_auxiliary(name) && matches!(&*it.resource.type_name, "var" | "output")
             };
@@ -305,7 +309,8 @@ impl<'a> Compiler<'a> {
 
     /// Returns the root variables, and the hidden parts of the provider configurations.
     fn parameters(&mut self) -> Result<ParameterValues, Diagnostic> {
-        // A deletion needs current credentials too, even if no remaining resource uses them.
+        // Include the providers of the resources to delete. The deletions need current credentials
+        // even if no remaining resource uses those providers.
         for change in self
             .plan
             .resources

@@ -1,8 +1,9 @@
-//! Splits provider configurations into the part in each body and the part in a hidden parameter.
+//! Splits each provider configuration into a public part, stored in the body of each resource, and
+//! a hidden part, stored in a hidden stack parameter.
 //!
-//! The hidden part is not fingerprinted. It holds credentials and the arguments that come from
-//! resources or data sources, so a new token changes no definition. Ephemeral values are
-//! left out, and are described as late inputs.
+//! The hidden part holds credentials and the arguments that come from resources or data sources.
+//! That part is not fingerprinted, so a new token changes no definition. Ephemeral values are not
+//! stored at all. Only their paths are recorded, for evaluation just before a provider call.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ use crate::late::{LATE_KEY, LateProvider};
 use crate::operation::Obstacle;
 use crate::symbolic::{Effects, Symbolic, not_planned};
 
-/// Bytes of the digest of the public part in the name of the hidden parameter.
+/// The hidden parameter's name includes this many bytes of the digest of the public arguments.
 const DIGEST_BYTES: usize = 8;
 
 pub(super) struct ProviderConfigs<'a> {
@@ -35,7 +36,7 @@ pub(super) struct ProviderConfigs<'a> {
     /// Evaluates without any resource or data source, to find the arguments that are constant.
     constants: Symbolic<'a>,
     destroy_provisioners: Vec<String>,
-    /// The `provider` member of the bodies that use each instance.
+    /// Caches the encoded `provider` field of a resource body, by provider instance.
     encoded: BTreeMap<&'a ProviderInstance, String>,
     pub(super) parameters: ParameterValues,
     /// Whether any provider or resource has late inputs.
@@ -61,7 +62,8 @@ impl<'a> ProviderConfigs<'a> {
         }
     }
 
-    /// Returns the `provider` member of a body, and adds the hidden parameter that it names.
+    /// Returns the `provider` field for a resource body, and adds the hidden parameter to which
+    /// that field refers.
     pub(super) fn encode(&mut self, provider: &'a ProviderInstance) -> Result<String, Obstacle> {
         if let Some(encoded) = self.encoded.get(provider) {
             return Ok(encoded.clone());
@@ -135,7 +137,8 @@ impl<'a> ProviderConfigs<'a> {
                     public.insert(name.to_string(), to_plain(constant));
                     continue;
                 }
-                // The plan does not know the results of `timestamp`, `uuid` and `bcrypt`.
+                // Use the compiler's value instead of the planned value, in which the results of
+                // `timestamp`, `uuid` and `bcrypt` are unknown.
                 Some(constant) => constant.clone(),
                 None => {
                     let mut parts = LateParts {

@@ -50,7 +50,7 @@ const CREDENTIALS: [&str; 4] = [
     "private_key",
 ];
 
-/// Returns the value of `provisioners` in the reserved property.
+/// Returns the value of `provisioners` in the resource's `$terraform` property.
 pub(super) fn compile<'a>(
     symbolic: &Symbolic<'a>,
     site: &Site<'a>,
@@ -109,8 +109,8 @@ fn text(text: &str) -> Term {
     Value::string(text).into()
 }
 
-/// Returns `self`. An attribute that contains a secret is sensitive as a whole, as the engine
-/// reports it to other resources.
+/// Returns the value of `self` in a provisioner. An attribute that contains a secret is marked
+/// sensitive as a whole, which matches how the engine reports attributes to other resources.
 fn own_object(instance: &Instance<'_>) -> Term {
     let estimate = instance.term.estimate().map_children(|step, attribute| {
         let planned = instance.planned.child(&step);
@@ -173,7 +173,7 @@ type Leaves = BTreeMap<(String, String), Term>;
 /// Returns the attributes that `term` reads, and the marks of all its parts and operands.
 fn inspect(term: &Term) -> (Leaves, Marks) {
     let (mut leaves, mut marks) = (Leaves::new(), Marks::NONE);
-    // Each term is kept, so that its identity is not reused.
+    // Terms are identified by memory address. Holding each visited term prevents address reuse.
     let mut visited = BTreeMap::new();
     let mut open = vec![term.clone()];
     while let Some(term) = open.pop() {
@@ -205,7 +205,7 @@ fn input(reference: &Reference, leaves: &Leaves) -> Term {
             ("sensitive", Value::bool(true)),
         ]));
     }
-    // The only attribute without a term is the one that holds the types of the others.
+    // Only `$types`, which records the types of dynamic attributes, can be missing from `leaves`.
     let value = leaves.get(&key).cloned().unwrap_or_else(|| {
         let types = AttributeRef {
             resource: key.0.as_str().into(),
@@ -215,7 +215,8 @@ fn input(reference: &Reference, leaves: &Leaves) -> Term {
         };
         Term::leaf(Operation::Attribute(Arc::new(types)), Value::dynamic())
     });
-    // Only the engine knows whether an attribute has turned out to contain a secret.
+    // Defer `issensitive` until the apply, when the engine knows whether the attribute holds a
+    // secret.
     let is_sensitive = Term::deferred(Operation::call("issensitive"), vec![value.clone()]);
     Term::object(Arguments::from([
         ("resource".into(), text(&key.0)),

@@ -59,8 +59,8 @@ impl<'a> Compiler<'a> {
         Ok(std::iter::once(resource).chain(conditions).collect())
     }
 
-    /// Encodes a definition without `depends_on`. `reserved` holds the optional members of the
-    /// reserved property.
+    /// Encodes a definition without `depends_on`. `reserved` holds the optional entries of the
+    /// `$terraform` property.
     pub(super) fn definition(
         &mut self,
         type_name: Arc<str>,
@@ -102,8 +102,8 @@ impl<'a> Compiler<'a> {
         Ok(self.symbolic.run(members)?)
     }
 
-    /// Returns the names of the arguments and blocks that contain a write-only value. Only the plan
-    /// knows whether an ephemeral value is null.
+    /// Returns the names of the arguments and blocks that contain a non-null write-only value. Uses
+    /// the planned configuration, because only the plan knows whether an ephemeral value is null.
     fn write_only_members(&self, instance: &Instance<'a>) -> BTreeSet<String> {
         let config = self.plan.configs.get(instance.address);
         let values = config.map(|config| write_only_values(&instance.schema.block, config));

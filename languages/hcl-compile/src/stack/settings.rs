@@ -4,7 +4,7 @@ use anneal_definition::{Meta, ReplacementPolicy, push_pointer};
 use anneal_hcl_config::{IgnoreChanges, Resource};
 use anneal_hcl_syntax::StepKind;
 
-/// `base` holds the settings that all resources of the stack share.
+/// Converts a block's `lifecycle` settings to `Meta`, starting from the stack-wide settings `base`.
 pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
     let pointer = |steps: &[StepKind]| {
         let mut pointer = String::new();
@@ -18,8 +18,8 @@ pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
             true => ReplacementPolicy::CreateFirst,
             false => ReplacementPolicy::DeleteFirst,
         },
-        // The plan enforces `prevent_destroy`, because removing the block must lift the protection.
-        // These settings keep drift repair from replacing the object.
+        // `prevent_destroy` is enforced at plan time, because removing the block must lift the
+        // protection. These two settings additionally stop drift repair from replacing the object.
         stateful: block.lifecycle.prevent_destroy.then_some(true),
         allow_destructive_repair: block.lifecycle.prevent_destroy.then_some(false),
         ignore_changes: match &block.lifecycle.ignore_changes {

@@ -72,7 +72,8 @@ fn map_parts(term: &Term, replace: impl Fn(Option<&str>, Term) -> Term) -> Term 
 }
 
 impl<'a> Symbolic<'a> {
-    /// Omits write-only arguments. `marks` are those of the collection that generated the block.
+    /// Evaluates a block's arguments and nested blocks, except write-only arguments. For a
+    /// `dynamic` block, `marks` are the marks of its `for_each` collection.
     pub(crate) fn body(
         &self,
         site: &Site<'a>,

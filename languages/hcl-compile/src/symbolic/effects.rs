@@ -1,5 +1,5 @@
-//! Performs the calls that a stored body cannot: those that use files, providers, the time or
-//! randomness.
+//! Evaluates function calls that use files, providers, the time or randomness. These calls run at
+//! compile time, because a stored body is evaluated without access to any of those.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,12 +31,15 @@ pub(crate) struct Effects<'a> {
 }
 
 impl<'a> Symbolic<'a> {
-    /// Replaces a term with its planned value, or with a term that defers `user`.
+    /// Evaluates `term` with the planned attribute values. If the result is not wholly known,
+    /// returns a term that defers the block to a later plan. `user` names the construct that needs
+    /// the value, for the deferral's reason.
     pub(super) fn planned(&self, site: &Site<'a>, term: &Term, user: &str) -> Outcome {
         if term.known().is_some() {
             return Ok(term.clone());
         }
-        // The term may use the variables of a stored `for` expression.
+        // Inside a stored `for` expression, the term may use loop variables that have no value yet.
+        // Request that the loop be unrolled first.
         if site.level > 0 {
             return Err(Interruption::NeedsElements);
         }
@@ -153,7 +156,8 @@ impl<'a> Symbolic<'a> {
         arguments: Vec<Term>,
     ) -> Outcome {
         if name != "timestamp" {
-            // Each element needs its own random bytes.
+            // Unroll any enclosing `for` expression, so that each iteration gets different random
+            // bytes.
             if site.level > 0 {
                 return Err(Interruption::NeedsElements);
             }

@@ -17,11 +17,11 @@ fn address_of<T>(value: &T) -> usize {
     std::ptr::from_ref(value).addr()
 }
 
-/// The scope of an expression whose references are all constants.
+/// The scope for evaluating an expression whose references all resolve to constants.
 struct Constants<'s, 'a> {
     symbolic: &'s Symbolic<'a>,
     site: &'s Site<'a>,
-    /// The values of the references, by the address of their syntax.
+    /// The value of each reference, keyed by the memory address of its syntax node.
     values: BTreeMap<usize, Resolved>,
 }
 
@@ -159,7 +159,7 @@ impl<'a> Symbolic<'a> {
             ExprKind::TemplateJoin(_) => Operation::TemplateJoin,
             ExprKind::Unary(operator, _) => Operation::Unary(*operator),
             ExprKind::Binary(operator, ..) => Operation::Binary(*operator),
-            // Literals are constants, so only a template remains.
+            // Only a string template can reach this arm. Literals were already folded to constants.
             _ => Operation::Template,
         };
         let mut children = Vec::new();

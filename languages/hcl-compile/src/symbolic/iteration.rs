@@ -1,4 +1,5 @@
-//! Unrolls `for` expressions over collections of known shape, and stores the others.
+//! Compiles `for` expressions. If the collection's length or keys are known, the loop is unrolled.
+//! Otherwise, the loop is stored in the body and evaluated during the apply.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use super::{Interruption, Outcome, Site, Symbolic};
 use crate::operation::{MAX_LEVELS, Operation};
 use crate::term::{Term, as_key};
 
-/// The contribution of an element to the result.
+/// A single iteration of a `for` expression: its `if` condition, key and value.
 pub(super) struct Row {
     pub(super) condition: Term,
     /// Present if the result is an object.
@@ -81,8 +82,11 @@ fn collect_known(rows: &[Row], shape: Shape) -> Option<Term> {
     Some(result.marked(marks))
 }
 
-/// Stores each row as a list of at most a single element, so that the result references only the
-/// attributes that the rows use.
+/// Builds the result of an unrolled loop in which some conditions or keys are unknown.
+///
+/// Each row becomes a list that is empty if the row's condition is false, and the lists are
+/// concatenated during the apply. The result thus references only the attributes that the rows use,
+/// not the whole collection.
 fn collect_pending(rows: Vec<Row>, shape: Shape, level: usize) -> Term {
     let lists = rows.into_iter().map(|mut row| {
         if let Some(key) = row.key.take() {
@@ -127,14 +131,19 @@ impl<'a> Symbolic<'a> {
             row.value = self.evaluate(&site, &each.value)?;
             Ok(row)
         })?;
-        // The message could quote an element, because iteration variables carry no marks.
+        // Replace the error message for a sensitive collection. Iteration variables are not marked
+        // sensitive, so the original message could reveal an element.
         Ok(match result.is_failure() && marks.sensitive {
             true => Term::failure("the expression failed for an element of a sensitive collection"),
             false => result.marked(marks),
         })
     }
 
-    /// Calls `row` with the key and the value of each element, or once with variables for them.
+    /// Builds the result of a loop over `collection`, where `row` evaluates the loop body.
+    ///
+    /// If the elements can be listed, calls `row` with the key and the value of each element.
+    /// Otherwise, calls `row` once with symbolic variables, and stores the loop for evaluation
+    /// during the apply.
     pub(super) fn iterate(
         &self,
         site: &Site<'a>,

@@ -1,4 +1,5 @@
-//! Evaluates the expressions of a configuration to terms.
+//! Evaluates the expressions of a configuration to terms: partly known values that may still
+//! reference the attributes of resources.
 
 mod blocks;
 mod effects;
@@ -20,15 +21,17 @@ pub(crate) use self::effects::Effects;
 use self::names::Symbol;
 use crate::term::Term;
 
-/// Maximum height of the term of a named value. Encoding and dropping a term recurse per level.
+/// Maximum nesting depth of the term of a variable, local or other named value. Encoding and
+/// dropping a term are recursive, so deeper terms could overflow the stack.
 const MAX_HEIGHT: usize = 500;
 
-/// A named value is evaluated in place only below this depth of recursion. Otherwise the
-/// evaluation restarts after that value, so that a long chain of locals fits in the stack.
+/// Maximum recursion depth at which a named value, such as a local, is evaluated in place. Beyond
+/// this depth, the evaluator unwinds, evaluates that value first and starts over, so that a long
+/// chain of locals cannot overflow the stack.
 const MAX_INLINE_DEPTH: usize = 32;
 
 pub(crate) enum Interruption {
-    /// An error that no expression can hide. Other errors are [`Term::failure`].
+    /// A fatal error, which even `try` cannot suppress. Other errors are [`Term::failure`].
     Error(Box<Diagnostic>),
     /// A named value must be evaluated first.
     Needs(Box<(ModuleInstance, Symbol)>),
@@ -94,11 +97,14 @@ pub(crate) struct Symbolic<'a> {
     shared: RefCell<BTreeMap<(usize, ModuleInstance), Term>>,
     depth: Cell<usize>,
     effects: Effects<'a>,
-    /// Parsed templates by their text. They must outlive the entries of `shared` that point to them.
+    /// Parsed templates by their text. `shared` is keyed by addresses within these syntax trees, so
+    /// the trees must outlive its entries.
     templates: RefCell<BTreeMap<String, Expr>>,
-    /// Counts the calls that draw random bytes, whose results instances must not share.
+    /// Counts the calls that draw random bytes. An expression that makes such a call must not be
+    /// cached in `shared`, because each instance needs its own result.
     random_calls: Cell<usize>,
-    /// Whether an ephemeral value becomes a reference to a late input, instead of an obstacle.
+    /// Whether ephemeral values are allowed. If so, each becomes a placeholder that is filled in at
+    /// run time. Otherwise, each becomes an `Obstacle`.
     has_late_inputs: bool,
 }
 
@@ -145,7 +151,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Runs `job` until every named value that it needs is available.
+    /// Runs `job`. Whenever `job` is interrupted because it needs a named value, such as a local,
+    /// evaluates that value and runs `job` again.
     pub(crate) fn run<T>(&self, job: impl Fn() -> Outcome<T>) -> Result<T, Diagnostic> {
         let mut waiting: Vec<(ModuleInstance, Symbol)> = Vec::new();
         loop {
@@ -163,7 +170,8 @@ impl<'a> Symbolic<'a> {
                 },
             };
             match interruption {
-                // A plan has no cycles, and the budget would end any other endless chain.
+                // No cycle check is needed: a planned configuration has no cycles, and the
+                // evaluation budget bounds this loop in any case.
                 Interruption::Needs(name) => waiting.push(*name),
                 Interruption::Error(error) => return Err(*error),
                 Interruption::NeedsElements => return Err(not_planned(&"for")),

@@ -50,7 +50,8 @@ fn collect(repetition: &Repetition, keys: &[InstanceKey], mut values: Vec<Term>)
 }
 
 impl<'a> Symbolic<'a> {
-    /// Returns the value of the leading names, and the number of steps that they account for.
+    /// Resolves the start of a reference, such as `var.a` in `var.a.b[0]`. Returns the value and
+    /// the number of steps consumed.
     pub(super) fn resolve(&self, site: &Site<'a>, traversal: &Traversal) -> Outcome<(Term, usize)> {
         let root = traversal.root.as_str();
         if let Some((_, bound)) = site.bindings.iter().rfind(|(name, _)| **name == *root) {
@@ -122,7 +123,8 @@ impl<'a> Symbolic<'a> {
         let key = key_value(&site.key);
         Ok(match collection.estimate().ty() {
             Type::Set(_) => key.into(),
-            // The value may turn out to be a set, which has no indexes.
+            // The `for_each` value may turn out to be a set, which cannot be indexed. In that case,
+            // `each.value` falls back to the key.
             Type::Dynamic => {
                 let element = collection.index(key.clone());
                 Term::call("try", vec![element, key.into()], false)
@@ -131,7 +133,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Resolves a single output without the others, because modules may use each other's outputs.
+    /// Resolves a single output of a module call without evaluating its other outputs. Evaluating
+    /// all outputs would form a cycle if two modules use each other's outputs.
     fn single_output(
         &self,
         site: &Site<'a>,

@@ -1,4 +1,5 @@
-//! Attributes, indexes, splats and conditionals that select a part statically.
+//! Resolves attribute accesses, indexes, splats and conditionals at compile time, where the
+//! selected part is already known.
 
 use anneal_hcl_value::{Constraint, Step, Type, Value, convert};
 
@@ -90,7 +91,8 @@ impl Term {
             Some(false) if result.is_open() => (otherwise, then),
             _ => return result,
         };
-        // The other arm can still change the type of the result, unless both types are settled.
+        // Drop the untaken arm only if that arm cannot change the result's type during the apply.
+        // The type of a conditional is unified from both arms.
         let is_settled = !(chosen.0.is_untyped || other.0.is_untyped)
             || *chosen.estimate().ty() == Type::String
             || other.is_failure()

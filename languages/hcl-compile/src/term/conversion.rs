@@ -37,7 +37,8 @@ impl Term {
         match default.filter(|default| !default.is_null()) {
             Some(default) if self.estimate().is_null() => default.clone().into(),
             Some(default) if self.is_open() && !self.estimate().is_definitely_not_null() => {
-                // The default may have another type than the value that it replaces.
+                // If the default has a different type than the value, the result's type is not
+                // known yet.
                 let estimate = match default.ty() == self.estimate().ty() {
                     true => self.estimate().clone(),
                     false => Value::dynamic().with_marks(self.estimate().marks()),
@@ -49,7 +50,8 @@ impl Term {
         }
     }
 
-    /// Gives a selected operand the type and the marks of the evaluator's `estimate`.
+    /// Converts this term, which an operation has selected as its result, to the type and the marks
+    /// of that operation's `estimate`.
     pub(super) fn fit(self, estimate: &Value) -> Self {
         match estimate.is_wholly_known() {
             true => estimate.clone().into(),
@@ -59,10 +61,11 @@ impl Term {
         }
     }
 
-    /// Builds the term for `estimate` from the source of each part that is not known.
+    /// Builds a term with the same shape as `estimate`. `part` supplies the term for each element
+    /// that is not wholly known.
     ///
-    /// Returns `None` if the shape depends on values: for a set, whose order does, and for a
-    /// collection whose element type is not settled.
+    /// Returns `None` if the shape depends on unknown values. That applies to a set, whose order
+    /// depends on its elements, and to a collection whose element type is not known yet.
     pub(super) fn assemble(estimate: &Value, part: impl Fn(&Step) -> Option<Self>) -> Option<Self> {
         if estimate.is_unknown() || matches!(estimate.ty(), Type::Set(_)) {
             return None;
@@ -77,7 +80,7 @@ impl Term {
         if estimate.ty().is_collection() && parts.iter().any(|part| part.0.is_untyped) {
             return None;
         }
-        // A part may be more precise than the evaluator's estimate of that part.
+        // Update the estimate from the parts, whose own estimates may be more precise.
         let mut estimates = parts.iter().map(Self::estimate);
         let estimate = estimate.map_children(|_, old| estimates.next().unwrap_or(old).clone());
         let kind = match estimate.as_entries() {

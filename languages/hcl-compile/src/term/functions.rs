@@ -1,4 +1,5 @@
-//! Follows the parts of arguments through the functions that only select or rearrange them.
+//! Resolves calls of functions that only select or rearrange the elements of their arguments, so
+//! that the result references only the elements that are used.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,8 @@ impl Term {
             ("ephemeralasnull", [value]) if is_ephemeral(value) => {
                 return Value::null(Type::Dynamic).into();
             }
-            // The evaluator would take a marked value of unknown type for a single element.
+            // Defer the call. `flatten` would treat a marked value of unknown type as a single
+            // element, although that value may turn out to be a list.
             ("flatten", [list]) if has_untyped_element(list) => {
                 return Self::deferred(Operation::call(name), arguments);
             }

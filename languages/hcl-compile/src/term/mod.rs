@@ -1,8 +1,8 @@
-//! Partly known values.
+//! Terms: partly known values that may depend on the attributes of resources.
 //!
-//! Each term has an estimate: the result of the real evaluator if every attribute of a resource is
-//! unknown. The estimate decides types, marks and errors, so that this module only has to track
-//! which part of an operand ends up in which part of a result.
+//! Each term has an *estimate*, which is the value that the HCL evaluator computes when all
+//! resource attributes are unknown. Types, marks and errors come from the estimate. This module
+//! therefore only tracks which part of an operand ends up in which part of a result.
 
 mod access;
 mod conversion;
@@ -29,7 +29,7 @@ struct Node {
 }
 
 pub(crate) enum Kind {
-    /// The estimate is the value.
+    /// A constant, whose value is the term's estimate.
     Known,
     /// The object of a resource, by name. Its attributes become terms on demand.
     Resource(Arc<str>),
@@ -39,7 +39,8 @@ pub(crate) enum Kind {
     Mapping(BTreeMap<Name, Term>),
     /// An operation to perform during the apply.
     Pending(Operation, Vec<Term>),
-    /// A value that no body can hold. Harmless unless the value reaches a result.
+    /// A value that cannot be stored, such as an ephemeral value. Compilation is affected only if
+    /// the value ends up in a body.
     Blocked(Obstacle),
 }
 
@@ -57,7 +58,7 @@ impl From<Value> for Term {
 
 impl Term {
     fn new(kind: Kind, estimate: Value) -> Self {
-        // The caller of the compilation reports an exhausted budget.
+        // Ignore an exhausted budget here. The compiler's caller reports that error.
         let _ = budget::spend(1);
         let parts: Vec<&Self> = match &kind {
             Kind::Known | Kind::Resource(_) | Kind::Blocked(_) => Vec::new(),
@@ -140,8 +141,8 @@ impl Term {
         Self::composite(Kind::Mapping(attributes), estimate)
     }
 
-    /// Applies an operation without regard to the structure of its operands. The result is a
-    /// constant or a failure if the estimates of the operands suffice.
+    /// Applies an operation to the operands as a whole, without tracking their parts. If the
+    /// operands' estimates already determine the outcome, returns a constant or a failure.
     pub(crate) fn apply(operation: Operation, operands: Vec<Self>) -> Self {
         let mut machine = Machine::default();
         let exprs = operands
@@ -255,7 +256,8 @@ impl Term {
         Self::new(kind, estimate)
     }
 
-    /// Returns whether the result of [`Self::apply`] could be made more precise.
+    /// Returns whether the term is neither a constant nor a failure. Only such a result of
+    /// [`Self::apply`] can be simplified further.
     fn is_open(&self) -> bool {
         self.known().is_none() && !self.is_failure()
     }

@@ -55,7 +55,8 @@ pub fn trace<T>(
 ) -> T {
     let mut expansion = Expansion::new(context, inputs, objects);
     expansion.add_module(ModuleInstance::root());
-    // The keys of a module call may depend on the outputs of other modules.
+    // Expand module calls until no more can be expanded. A call's `count` or `for_each` may use the
+    // outputs of a module that must be expanded first.
     loop {
         let tracer = Tracer::new(context, &expansion.plan, objects);
         let mut expanded = Vec::new();
@@ -179,7 +180,8 @@ impl ExistingObject {
         let Some(name) = &self.name else {
             return self.value.clone().into();
         };
-        // Modules often compare their inputs with null, which must not hide the reference.
+        // Record which attributes are not null. Modules often write `var.x != null ? var.x : ...`,
+        // and the condition must be decidable to trace the result back to the attribute.
         let estimate = self.value.map_children(|_, attribute| {
             let unknown = match attribute.is_null() {
                 true => Value::unknown(attribute.ty().clone()),
@@ -204,8 +206,8 @@ fn member_names(body: &Body) -> impl Iterator<Item = Name> {
     arguments.map(|it| it.name.name).chain(blocks)
 }
 
-/// Builds the parts of a plan that an evaluation reads. Instance keys come from the existing objects
-/// where possible, because those were applied.
+/// Builds a minimal `Plan` for the evaluator to read. Instance keys come from the existing objects
+/// where possible, because those keys reflect the configuration that was actually applied.
 struct Expansion<'a> {
     context: Context<'a>,
     plan: Plan,

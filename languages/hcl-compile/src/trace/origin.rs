@@ -147,8 +147,8 @@ impl Tracer<'_> {
         }
     }
 
-    /// Evaluates a term. The evaluator has the last word: a more precise origin than
-    /// [`Origin::Computed`] is used only if it yields the same value.
+    /// Evaluates a term and determines its origin. An origin that is more precise than
+    /// [`Origin::Computed`] is used only if it reproduces the value that the evaluator computed.
     pub(super) fn traced(&self, term: &Term) -> Result<Traced, String> {
         budget::spend(1).map_err(|exhausted| exhausted.to_string())?;
         let computed = self.computed(term)?;
@@ -158,7 +158,8 @@ impl Tracer<'_> {
         };
         Ok(match self.explain(term).filter(agrees) {
             Some(precise) if matches!(precise.origin, Origin::Parts(_)) => {
-                // A set is marked as a whole if any of its elements is.
+                // The evaluator marks a whole set if any element is marked. If the parts carry
+                // their own marks, keep those instead of marking the whole value.
                 let is_explained = precise.value.contains_marks();
                 precise.marked(if is_explained { Marks::NONE } else { marks })
             }
@@ -274,7 +275,8 @@ fn call(name: &str, arguments: &[Traced]) -> Option<Traced> {
             let values = values.iter().cloned().chain([literal("")]);
             Traced::text(texts.zip(values).flat_map(<[_; 2]>::from).collect())
         }
-        // Pieces are not escaped. An identifier needs no escapes, but the next password might.
+        // Express the JSON as a concatenation, in which referenced values are not escaped. That is
+        // safe for identifiers. Give up on secrets, because a future password may need escaping.
         ("jsonencode", [only]) => {
             let mut pieces = Vec::new();
             json_pieces(only, &mut pieces)?;

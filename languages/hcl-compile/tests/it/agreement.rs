@@ -283,5 +283,5 @@ fn combinations_of_expressions_agree_with_the_plan() {
     }
 }
 
-/// Selects a share of the nested combinations, to keep the test short.
+/// Only every Nth combination of nested expressions is tested, to keep the test short.
 const STRIDE: usize = 29;

@@ -1,4 +1,5 @@
-//! References stay linear, and ordering that a body does not express is kept.
+//! Tests that the number of references grows linearly with the number of instances, and that
+//! dependencies without a reference are preserved.
 
 use anneal_definition::{Budget, Limits, order::dependency_names};
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::harness::Setup;
 use crate::{compile_plan, definition, names, options, properties};
 
-/// A host with two templates. Every other file holds its own path.
+/// A fake file system with two templates. Reading any other file returns that file's path.
 struct Files;
 
 impl Host for Files {

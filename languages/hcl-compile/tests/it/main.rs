@@ -60,7 +60,8 @@ fn compiled(setup: &Setup) -> Compiled {
     compile_plan(setup, &setup.plan(&State::default()), &options()).compiled
 }
 
-/// Returns the summary of the error that compiling the creation of a configuration causes.
+/// Plans a configuration from an empty state, and returns the summary of the expected compile
+/// error.
 fn rejection(setup: &Setup) -> String {
     let result = compile(setup.context(), &setup.plan(&State::default()), &options());
     result.unwrap_err().summary.into_owned()

@@ -59,7 +59,7 @@ fn is_printable(character: char) -> bool {
     if character.is_ascii() {
         return !character.is_ascii_control();
     }
-    // `str::escape_debug` escapes exactly the other categories, and also a mark at the start of
-    // the string, which the leading space prevents.
+    // `str::escape_debug` escapes exactly the unprintable characters, plus a combining mark at the
+    // start of the string. The leading space avoids that special case.
     format!(" {character}").escape_debug().nth(1) == Some(character)
 }

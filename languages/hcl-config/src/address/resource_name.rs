@@ -37,7 +37,8 @@ impl InstanceAddress {
     pub fn from_resource_name(name: &str) -> Option<Self> {
         let mut levels = name.split('/');
         let (resource, key) = split_key(levels.next_back()?)?;
-        // No identifier contains a colon, so that character can mark resources without an address.
+        // A name with a colon belongs to a generated resource that has no address, such as
+        // `a.b:precondition`. Terraform identifiers never contain a colon.
         if resource.contains(':') {
             return None;
         }

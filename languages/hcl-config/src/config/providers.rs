@@ -16,9 +16,10 @@ pub struct ResolvedProvider<'a> {
     /// The `provider` block, in the module of `address`. `None` for an empty
     /// configuration that the root module implies.
     pub block: Option<&'a ProviderConfig>,
-    /// The instance key in a `providers` argument on the way, and the path of the module that the
-    /// call creates. The key is evaluated in the calling module, with the call's `each` or `count`.
-    /// A key in the reference itself is not repeated here.
+    /// Set if a module call passes a provider instance, as in `providers = { aws =
+    /// aws.by_region[each.key] }`. Holds the key expression and the path of the called module. The
+    /// key is evaluated in the calling module, with the call's `each` or `count`. A key in the
+    /// resolved reference itself is not included.
     pub passed_key: Option<(&'a Expr, ModulePath)>,
 }
 
@@ -55,8 +56,10 @@ impl Config {
     }
 
     /// Follows a provider reference in the module at `path` through `providers` arguments and
-    /// inheritance. Returns `None` for an alias that is not configured. Loading rejects such a
-    /// reference in a resource, so only the alias of a provider function can be missing.
+    /// inheritance.
+    ///
+    /// Returns `None` for an alias that is not configured. After loading, that can happen only for
+    /// a call of a provider function, because loading rejects a resource with such an alias.
     pub fn resolve_provider(
         &self,
         path: &ModulePath,
@@ -90,7 +93,8 @@ impl Config {
             }
             node = parent;
         };
-        // A reusable module with `configuration_aliases` can be validated as the root module.
+        // Accept an alias without a `provider` block if `configuration_aliases` lists the alias, so
+        // that a reusable module can be validated as the root module.
         let name = node.module.local_name(&provider);
         let local = LocalProvider {
             name,

@@ -82,7 +82,8 @@ impl Decoder {
         }
     }
 
-    /// Adds the items of the `_` block, in which the names of meta-arguments have no meaning.
+    /// Appends the contents of the escape block `_ { ... }` to `rest`. Inside that block, names
+    /// such as `count` are ordinary arguments instead of meta-arguments.
     pub(super) fn with_escaped(&mut self, content: &Content, rest: Body) -> Body {
         match self.single(content, "_") {
             Some(escaped) => rest.concat(&escaped.body),

@@ -71,7 +71,8 @@ pub fn decode_module(sources: Vec<Source>, diagnostics: &mut Diagnostics) -> Mod
         decoder.declare(block, &mut module);
     }
     decoder.check_imports(&module);
-    // Items with syntax errors are missing, which would cause misleading errors.
+    // Stop after syntax errors. The parser drops the invalid items, and their absence would cause
+    // misleading follow-up errors.
     if has_errors(&syntax_errors) {
         diagnostics.extend(syntax_errors);
     } else {

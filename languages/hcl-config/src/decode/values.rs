@@ -7,7 +7,8 @@ use anneal_hcl_value::Value;
 use super::Decoder;
 use crate::module::{Local, Module, Output, Variable};
 
-/// Names that a `module` block uses or reserves, so that no caller could set such a variable.
+/// Names that a variable must not have. A `module` block uses or reserves these names, so a caller
+/// could not set such a variable.
 const RESERVED_VARIABLES: [&str; 10] = [
     "source",
     "version",

@@ -74,7 +74,8 @@ impl Checker<'_> {
         }
     }
 
-    /// Reports each call on the way to the module that a `provider` block is incompatible with.
+    /// Reports each enclosing module call that uses `count`, `for_each`, `enabled` or `depends_on`.
+    /// These arguments are not allowed for a module that has its own `provider` block.
     fn check_calls_are_single(&mut self, provider_block: &Span) {
         let mut path = &self.node.path;
         while let Some((parent, call)) = self.config.caller(path) {
@@ -134,7 +135,8 @@ impl Checker<'_> {
             .resolve_provider(&self.node.path, local)
             .is_none()
         {
-            // A missing entry in `providers` is reported at the call.
+            // Skip an alias that the caller must pass in `providers`. That omission is reported at
+            // the module call instead.
             if !self.node.module.requires_alias(local) {
                 let detail = "Add a `provider` block with this alias. In a child module, list the \
                               alias in `configuration_aliases`, and pass it with `providers`.";

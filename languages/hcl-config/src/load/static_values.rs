@@ -92,7 +92,8 @@ impl<'a> StaticValues<'a> {
     /// Evaluates an expression of the current module. A root variable without a value is unknown.
     pub(super) fn evaluate(&mut self, expr: &Expr, usage: &str) -> Result<Value, Diagnostic> {
         let level = self.modules.len() - 1;
-        // The flag is set once the dependencies of the symbol are on the stack.
+        // Each entry is `(symbol, is_ready)`. A symbol is popped twice: first to push its
+        // dependencies, and then, with `is_ready` set, to be evaluated.
         let mut stack: Vec<_> = symbols(level, expr).map(|it| (it, false)).collect();
         let mut started = BTreeSet::new();
         while let Some((symbol, is_ready)) = stack.pop() {

@@ -40,7 +40,8 @@ pub struct Module {
     pub moved: Vec<Moved>,
     pub imports: Vec<Import>,
     pub removed: Vec<Removed>,
-    /// The `backend` or `cloud` block, which only identifies the stack to `terraform_remote_state`.
+    /// The `backend` or `cloud` block. Anneal stores no state in the backend, and uses the block
+    /// only to match `terraform_remote_state` data sources to this stack.
     pub backend: Option<Block>,
     /// The header of the state `encryption` block, which Anneal ignores.
     pub encryption: Option<Span>,
@@ -118,8 +119,8 @@ pub struct ModuleCall {
     pub repetition: Repetition,
     pub depends_on: Vec<Traversal>,
     pub providers: Vec<PassedProvider>,
-    /// The input variables. In a `Config`, each is declared by the module, and none that is
-    /// required is missing.
+    /// The arguments that set input variables. Within a loaded `Config`, every argument matches a
+    /// declared variable, and every required variable is set.
     pub arguments: BTreeMap<Name, Attribute>,
     pub span: Span,
 }

@@ -41,7 +41,8 @@ impl Evaluator<'_> {
 
     pub(super) fn access(&mut self, owner: &Expr, base: &Expr, all: &[Accessor]) -> Evaluation {
         let errors = self.error_count;
-        // In `a.*.id[count.index]`, the result of the splat is the same for all instances.
+        // Evaluate the accessors up to the first splat separately, so that their result can be
+        // cached. In `a.*.id[count.index]`, `a.*.id` is the same for all instances.
         let is_splat = |accessor: &Accessor| matches!(accessor.kind, AccessorKind::Splat(_));
         let Some(splat) = all
             .iter()
@@ -96,7 +97,8 @@ impl Evaluator<'_> {
             (false, true) => Value::tuple([]),
             (false, false) if source.ty().is_dynamic() => Value::dynamic(),
             (false, false) => {
-                // A single value becomes a tuple, which is empty if the value turns out to be null.
+                // A splat wraps a non-sequence in a one-element tuple, but turns null into an empty
+                // tuple. If the value may still turn out to be null, the result's type is unknown.
                 let has_element = source.is_definitely_not_null();
                 let result = self.splat_sequence(&Value::tuple([source]), each, span)?;
                 if has_element {

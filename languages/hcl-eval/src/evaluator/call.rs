@@ -157,7 +157,8 @@ impl Evaluator<'_> {
         Ok(self.fail(span, summary))
     }
 
-    /// Implements `try`. An unknown part could still fail, so the choice then remains open.
+    /// Implements `try`. If the first successful argument has unknown parts, the result is unknown,
+    /// because that argument could still fail once those parts are known.
     fn first_success(&mut self, arguments: Arguments<'_>, span: &Span) -> Evaluation {
         let decided = |value: Value| match value.is_wholly_known() {
             true => value,

@@ -66,7 +66,8 @@ fn result_type(then: &Value, otherwise: &Value) -> Option<Type> {
     }
 }
 
-/// Returns a value that has the facts which hold for both `first` and `second`.
+/// Returns the result of a conditional whose condition is unknown. The result keeps the refinements
+/// that hold for both arms, such as being non-null or lying within a range.
 fn either(first: &Value, second: &Value, ty: Type) -> Value {
     if first.is_null() && second.is_null() {
         return Value::null(ty);

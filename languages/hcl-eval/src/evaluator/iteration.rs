@@ -67,11 +67,12 @@ impl Evaluator<'_> {
         !(collection.is_null() || ty.is_primitive() || ty.is_dynamic())
     }
 
-    /// Masks the recorded error. The iteration variables of a marked collection have no marks, so
-    /// the error may quote them.
+    /// Replaces the recorded error with a generic message. The iteration variables of a sensitive
+    /// collection are not marked sensitive, so the original message could reveal an element.
     fn hide_reason(&mut self, span: &Span) {
         if let Some(error) = &mut self.first_error {
-            // The excerpt of a template could also be the text of an element.
+            // Drop a span that points into a rendered template. The error would quote the
+            // template's text, which could itself be an element of the collection.
             error.span.take_if(|own| own.source() != span.source());
             error.span.get_or_insert_with(|| span.clone());
             error.summary = "the expression failed for an element of a sensitive collection".into();
@@ -80,7 +81,8 @@ impl Evaluator<'_> {
     }
 
     fn collect(&mut self, each: &For, collection: &Value) -> Evaluation {
-        // A condition that is invalid for any element is an error even if the collection is empty.
+        // Check the condition once before iterating, so that a condition that can never be valid is
+        // an error even if the collection is empty.
         let mut marks = collection.marks();
         if let Some(condition) = &each.condition {
             let span = condition.span();

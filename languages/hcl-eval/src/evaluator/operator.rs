@@ -120,7 +120,8 @@ impl Evaluator<'_> {
                 return self.outcome(Some(Err(error)), Type::Bool, symbol, span);
             }
         };
-        // A null counts as false unless both operands are needed.
+        // Treat null as false when checking whether a single operand decides the result. If both
+        // operands are known and neither decides the result, a null is an error.
         let truth = |value: &Value| value.is_known().then(|| value.as_bool() == Some(true));
         let unknown = || Value::unknown_not_null(Type::Bool);
         let (value, error) = match values.each_ref().map(truth) {

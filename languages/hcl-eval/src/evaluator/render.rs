@@ -95,7 +95,8 @@ impl Evaluator<'_> {
         Ok(Value::dynamic())
     }
 
-    /// Renders with `variables`, which are the caller's `original` variables without some marks.
+    /// Parses and renders a template. `variables` is a copy of `original` with some marks removed.
+    /// If rendering fails, the marks of `original` are used to mask secrets in the error.
     fn render_source(
         &mut self,
         source: &Source,
@@ -111,7 +112,8 @@ impl Evaluator<'_> {
         };
         let mut rendered = self.in_template(&template, variables)?;
         if rendered.error.is_some() && original.contains_marks() {
-            // With a mark on each variable, the error masks exactly what is sensitive.
+            // Render again with the marks restored on each variable, to get an error that masks
+            // exactly the sensitive values.
             let marked =
                 original.map_children(|_, value| value.clone().with_marks(original.marks()));
             let masked = self.in_template(&template, marked)?.error;
@@ -147,7 +149,8 @@ fn locate(error: &Diagnostic, arguments: &[Value], template: &Source, call: &Spa
     }
     let mut error = error.clone();
     if arguments[1].contains_marks() {
-        // The text of a nested template may come from a sensitive variable.
+        // Drop a span that points into a nested template. The error would quote that template's
+        // text, which may come from a sensitive variable.
         error.span.take_if(|span| span.source() != template);
     }
     // With nested templates, only the outermost call is named.

@@ -63,7 +63,8 @@ impl Evaluator<'_> {
         part: Part<'_>,
         compute: impl FnOnce(&mut Self) -> Evaluation,
     ) -> Evaluation {
-        // A template is parsed for each call, so its results would never be found again.
+        // Do not cache results inside a template. The cache is keyed by syntax node, and each call
+        // parses the template again, so no entry would ever be reused.
         let (Some(memo), Context::Configuration) = (self.scope.memo(), &self.context) else {
             return compute(self);
         };
@@ -77,7 +78,7 @@ impl Evaluator<'_> {
         let (work, errors) = (self.work, self.error_count);
         let result = compute(self)?;
         if self.work - work >= MIN_WORK && self.error_count == errors {
-            // An exhausted budget can leave an incomplete value.
+            // Do not cache the result if the budget ran out, because the value may be incomplete.
             budget::spend(0)?;
             memo.insert(part.address(), self.entry(part, stored.as_deref(), &result));
         }

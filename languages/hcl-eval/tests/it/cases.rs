@@ -57,7 +57,8 @@ impl Operands {
         Self(variables, Memo::default())
     }
 
-    /// Returns the value, the type and, if the console hides a part, the result of the probe.
+    /// Returns `VALUE | TYPE` as the console prints them. If the console hides a part of the value,
+    /// appends the result of inspecting the value with the expression in `probe.txt`.
     pub(crate) fn describe(&self, expression: &str) -> String {
         let Some(value) = self.console(expression) else {
             return "error".to_owned();

@@ -130,7 +130,8 @@ fn merge_type(args: &[Value]) -> Result<Type> {
     if !args.is_empty() && args.iter().all(|arg| arg.ty() == args[0].ty()) {
         return Ok(args[0].ty().clone());
     }
-    // The body builds an object from known arguments, so only an unknown result needs a type.
+    // If all arguments are known, skip computing the return type: the merged object will carry its
+    // own type. Only an unknown result needs the type in advance.
     if args.iter().all(Value::is_known) {
         return Ok(Type::Dynamic);
     }
@@ -157,7 +158,8 @@ fn merge(call: &Call<'_>) -> Result<Value> {
         .enumerate()
         .filter(|(_, arg)| !arg.is_null())
     {
-        // OpenTofu accepts an empty sequence after a null, and modules rely on that.
+        // Allow an empty list or tuple. OpenTofu accepts calls such as `merge(null, [])`, and
+        // existing modules rely on that.
         if !arg.ty().is_mapping() && !arg.as_slice().is_some_and(<[Value]>::is_empty) {
             return Err(not_a_mapping(position));
         }

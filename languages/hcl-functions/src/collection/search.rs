@@ -252,7 +252,8 @@ fn matchkeys(call: &Call<'_>) -> Result<Value> {
         let mut results = wanted.items().iter().map(|search| key.known_equals(search));
         match results.find(|equal| *equal != Some(false)) {
             Some(Some(_)) => matches.push(value.clone()),
-            // OpenTofu returns an empty list, not an unknown list, for an undecided match.
+            // If a comparison is unknown, return an empty list rather than an unknown list, as
+            // OpenTofu does.
             Some(None) => return list_or_tuple(call.return_type, Vec::new()),
             None => {}
         }

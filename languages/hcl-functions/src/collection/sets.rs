@@ -12,7 +12,8 @@ use crate::function::{Function, Param};
 
 /// Estimated bytes for each tuple of `setproduct`, and for each element of such a tuple.
 const TUPLE_BYTES: (usize, usize) = (200, 40);
-/// Limits for the factors and the product up to which an unknown product gets length bounds.
+/// An unknown result of `setproduct` gets length bounds only if the length of each argument, and
+/// the product of those lengths, are within these limits.
 const MAX_BOUNDED_FACTOR: usize = 1024;
 const MAX_BOUNDED_PRODUCT: usize = 2048;
 

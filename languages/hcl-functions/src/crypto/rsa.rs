@@ -59,7 +59,7 @@ impl PrivateKey {
         }
         let bits = self.modulus.bits();
         budget::spend((bits.pow(3) / CUBED_BITS_PER_STEP) as usize)?;
-        // The block is `00 02 padding 00 message`, and the conversion drops the leading zero.
+        // The decrypted block is `00 02 padding 00 message`. `to_bytes_be` drops the leading zero.
         let block = ciphertext
             .modpow(&self.exponent, &self.modulus)
             .to_bytes_be();

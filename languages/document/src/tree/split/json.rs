@@ -8,7 +8,7 @@ pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option
     let (text, bytes) = (builder.text, builder.text.as_bytes());
     let is_ascii = text.is_ascii();
     let (mut offset, mut depth, mut is_in_section) = (0, 0_usize, false);
-    // The position of the byte at `counted`.
+    // `position` is the line and column of the byte at offset `counted`.
     let (mut position, mut counted) = (Position { line: 1, column: 1 }, 0);
     while let Some(byte) = bytes.get(offset) {
         let start = offset;

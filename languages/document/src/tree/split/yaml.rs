@@ -26,7 +26,8 @@ pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option
             _ if indent == 0 => {
                 let name = key(content)?;
                 is_in_section = name == section;
-                // An alias of the section would contain the omitted entries.
+                // Give up if the section may have an anchor. An alias to that anchor needs all
+                // entries, so none could be omitted.
                 if is_in_section && content.contains('&') {
                     return None;
                 }
