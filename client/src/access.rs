@@ -30,9 +30,12 @@ impl Client {
         .await
     }
 
-    /// Presents a [replaced](crate::SharedToken::replace) OIDC token to every endpoint, so that
-    /// open calls outlive the previous token. Failures are ignored: a member that misses the
-    /// renewal closes the connection at expiry, and the client then retries its calls.
+    /// Sends the current OIDC token to every endpoint. Call this after the token was
+    /// [replaced](crate::SharedToken::replace), so that calls in progress stay open when the
+    /// previous token expires.
+    ///
+    /// Failures are ignored. A member that misses the renewal closes the connection when the
+    /// previous token expires, and the client then retries its calls.
     pub async fn renew_open_calls(&self) {
         let calls = self
             .caller

@@ -24,8 +24,8 @@ use crate::{
 /// try.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum number of times the attempt timeout doubles. Later rounds wait longer in case all
-/// members are slow rather than down.
+/// Maximum number of times the attempt timeout doubles. The timeout grows with each round over all
+/// endpoints, in case the members are slow rather than down.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
 
 /// Initial delay between two rounds over all endpoints. Short, because a leader election takes only
@@ -45,8 +45,8 @@ pub(crate) enum ResponseTimeout<'a> {
     /// The response may take arbitrarily long, so the attempt timeout applies only to a health
     /// check sent before the request.
     Unbounded,
-    /// Like `Unbounded`, but the guard stops the retries if the submission may have crashed a
-    /// member.
+    /// Like `Unbounded`, for requests that submit a template. The `CrashGuard` stops the retries if
+    /// the request may have crashed a member.
     Guarded(&'a CrashGuard),
 }
 
@@ -95,9 +95,10 @@ impl Caller {
     /// Retries `send` across all endpoints until a member returns a final response or the deadline
     /// passes.
     ///
-    /// An unbounded request is never interrupted: the deadline limits only the search for a member
-    /// that accepts it. Time spent waiting for that member does not count towards the deadline, so
-    /// the client can still fail over if the member dies during a large change.
+    /// Unless `response_timeout` is `Bounded`, the deadline limits only the search for a member
+    /// that accepts the request. The wait for that member's response is never interrupted and does
+    /// not count towards the deadline. The client therefore still has time to fail over if the
+    /// member dies during a large change.
     pub(crate) async fn call<T, Ask, Answer>(
         &self,
         response_timeout: ResponseTimeout<'_>,

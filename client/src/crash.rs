@@ -27,7 +27,8 @@ use crate::{
 /// gRPC metadata key that a forwarding member sets if it lost its connection to the leader after
 /// the leader had received the whole request.
 const LEADER_LOST: &str = "anneal-leader-lost";
-/// Sentinel base revision that marks a submission as an [`inquiry`].
+/// Sentinel value of `base_revision` that marks a submission as an [`inquiry`], which only asks
+/// whether an earlier request was committed.
 const INQUIRY_BASE: u64 = u64::MAX;
 /// Number of members that may stop responding during one submission before the client gives up.
 const MAX_SILENT_LOSSES: u32 = 2;
@@ -75,8 +76,9 @@ impl CrashGuard {
         })
     }
 
-    /// Trips the guard if the failed attempt must not be retried. `member` is the status that the
-    /// endpoint reported before the attempt.
+    /// Inspects a failed attempt, and trips the guard to stop further retries if the submission may
+    /// have crashed a member. `member` is the cluster status that the endpoint reported before the
+    /// attempt.
     pub(crate) fn observe(&self, status: &Status, member: &v1::ClusterStatus) {
         let uploaded = self.uploaded.swap(false, Ordering::Relaxed);
         let is_lost = matches!(
@@ -95,8 +97,9 @@ impl CrashGuard {
         let has_leader_elsewhere = member.leader != 0 && member.leader != member.answered_by;
         let has_crashed = match reason.as_str() {
             "" if has_leader_elsewhere && self.compiled_by == CompiledBy::Leader => false,
-            // The transport reports a keep-alive timeout as `Unavailable`, and a closed connection
-            // with other codes.
+            // An error without a reason comes from the transport. `Unavailable` means a keep-alive
+            // timeout. Any other code means that the connection was closed, which counts as a
+            // crash.
             "" => status.code() != Code::Unavailable,
             "leader_unreachable" => status.metadata().contains_key(LEADER_LOST),
             _ => return,
@@ -141,8 +144,9 @@ pub(crate) fn inquiry(
     chunks(header, vec![(Kind::Template, Text::new("inquiry", ""))])
 }
 
-/// Returns whether the rejection of an inquiry shows that the previous leader had finished
-/// compiling the submission before it was lost.
+/// Returns whether the lost leader had finished compiling the submission, given the error with
+/// which the cluster rejected an `inquiry`. The reason `stage_incomplete` means that parts of the
+/// compiled change are in the log.
 pub(crate) fn had_compiled(rejection: &Error) -> bool {
     let refusal = rejection.refusal();
     refusal.is_some_and(|refusal| refusal.reason == "stage_incomplete")

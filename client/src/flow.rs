@@ -1,4 +1,5 @@
-//! Durable waits, and handles to flows that another process may have started.
+//! Support for flows, which are stacks whose resources are the steps of a workflow. Provides steps
+//! that sleep or wait for a signal, and handles to flows that any process has started.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,7 +15,8 @@ use crate::{
     watch::{From, Watch, WatchItem},
 };
 
-/// Time for a cancellation to reach the workers. The rollback then waits for any remaining steps.
+/// How long `FlowHandle::cancel` waits for running steps to stop before requesting the rollback.
+/// The rollback then waits for any steps that are still running.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A template resource that sleeps or waits for a signal. A wait occupies no worker, and keeps its
@@ -68,7 +70,9 @@ impl Wait {
         self
     }
 
-    /// Starts after `wait`, an earlier wait for the same signal name, and receives the next signal.
+    /// Makes this wait receive the next signal in a series. `wait` names an earlier wait resource
+    /// for the same signal name. This wait starts after that resource, and receives the signal
+    /// after the one that the resource received.
     pub fn following(self, wait: &str) -> Self {
         self.with("cursor", json!({"get_attr": [wait, "cursor"]}))
     }
@@ -208,7 +212,8 @@ impl FlowHandle {
         Ok(true)
     }
 
-    /// Pauses the flow and cancels its running steps, which a rollback alone would let finish.
+    /// Pauses the flow and cancels its running steps. This precedes a rollback, because a rollback
+    /// does not interrupt running steps.
     async fn interrupt_steps(&self) -> Result<(), Error> {
         let request = RequestId::fresh();
         let reply = self.client.cancel(&request, &self.stack, false).await?;

@@ -82,8 +82,8 @@ pub struct Follow {
     goal: Goal,
     index: u64,
     last_snapshot: Option<Box<v1::Stack>>,
-    /// Outcome determined by the snapshot that was just returned. The next call returns this
-    /// outcome.
+    /// The final outcome, if the snapshot that `next` just returned shows that following has ended.
+    /// The following call to `next` returns this outcome.
     pending: Option<Ended>,
     ended: Option<Ended>,
 }

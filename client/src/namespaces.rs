@@ -50,7 +50,7 @@ impl Client {
         .await
     }
 
-    /// Returns the policy and the totals of `namespace`.
+    /// Returns the policy of `namespace`, and its numbers of stacks, resources and running actions.
     ///
     /// # Errors
     ///

@@ -34,15 +34,17 @@ impl Submission {
 }
 
 impl ConfigurationRequest {
-    /// Returns the argument of [`Client::create_review`] for this change. The cluster stores the
-    /// header's variables, so move ephemeral values to `unstored_variables`.
+    /// Builds the request to pass to [`Client::create_review`] for this change.
+    ///
+    /// The cluster stores the variables in `header` with the review. Move ephemeral variables,
+    /// which must not be stored, to the request's `unstored_variables` field.
     pub fn review_request(&self) -> v1::CreateReviewRequest {
         review_request(self.header.clone(), self.documents())
     }
 }
 
 impl Client {
-    /// Has the cluster plan a change, and store the plan for review.
+    /// Asks the cluster to plan a change and to store the plan for review.
     ///
     /// # Errors
     ///

@@ -64,8 +64,8 @@ fn as_utf8(data: Bytes) -> Bytes {
 pub struct SubmitOptions {
     /// Existing objects to import, as pairs of resource name and physical id.
     pub imports: Vec<(String, String)>,
-    /// Whether new resources adopt the objects that a lost cluster left behind. Objects that do not
-    /// exist are created as usual.
+    /// Whether to adopt existing objects that an earlier cluster created for these resources before
+    /// its state was lost. Objects that do not exist are created as usual.
     pub adopt: bool,
     /// Replaces the stack's tags. `None` keeps the current tags.
     pub tags: Option<Vec<String>>,
@@ -85,7 +85,7 @@ pub struct SubmitOptions {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PlanOptions {
-    /// The options that a submission without a plan also has.
+    /// The options that also apply when a change is submitted directly, without a plan.
     pub submit: SubmitOptions,
     /// Whether to read every object before planning, instead of only the objects that would change.
     pub refresh: bool,
@@ -199,7 +199,7 @@ impl Submission {
             // service.
             delegated: String::new(),
             in_full: false,
-            // Without an explicit timeout, the stack has no timeout.
+            // Zero tells the member not to assume a default timeout for a stack that sets none.
             usual_timeout_ms: 0,
             heat_groups: false,
             refresh: plan.refresh,

@@ -89,8 +89,9 @@ impl Client {
                 .await
             {
                 Ok(committed) => return Ok(committed.into_inner()),
-                // Resend only once. The parts staged by the first attempt stay in the log, so they
-                // cannot show whether a second attempt finished compiling.
+                // The log holds parts of the compiled change, so compilation did not crash the
+                // leader and resending is safe. Resend only once: those parts stay in the log, so
+                // the same check cannot show whether a second attempt finished compiling.
                 Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
                     may_resend = false
                 }

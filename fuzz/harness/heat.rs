@@ -49,7 +49,8 @@ async fn member(request: Request<tonic::body::Body>) -> Result<Response<Frames>,
         return Ok(Response::from_parts(parts, Frames(VecDeque::new())));
     }
     let message: &[u8] = match path.ends_with("/WhoAmI") {
-        // One grant without a namespace, which covers all projects.
+        // A gRPC frame that encodes a `WhoAmI` reply with one empty grant. A grant without a
+        // namespace covers all projects.
         true => &[0, 0, 0, 0, 2, 0x22, 0],
         false => &[0; 5],
     };

@@ -25,7 +25,8 @@ pub(super) fn derive_schema<Arguments: DeserializeOwned>() -> Type {
         let _ = Arguments::deserialize(SchemaProbe::Fields(&fields));
         property.kind = kind.get().into();
     }
-    // Serde reports only the first missing field, so add required fields until no field is missing.
+    // Find the required fields. Serde reports only the first missing field, so mark that field as
+    // required, supply a placeholder for it, and repeat until no field is missing.
     loop {
         let required = schema.properties.iter().filter(|field| field.required);
         let fields: Vec<_> = required
@@ -56,8 +57,8 @@ enum SchemaProbe<'a> {
     Placeholder,
 }
 
-/// The error that ends a probe. This is usually not a failure: most probes stop deliberately once
-/// they have recorded their result.
+/// The error with which a `SchemaProbe` aborts deserialization. This is usually not a failure: most
+/// probes abort deliberately once they have recorded their part of the schema.
 #[derive(Debug)]
 enum ProbeStop {
     Done,
@@ -110,7 +111,8 @@ impl SchemaProbe<'_> {
     }
 }
 
-/// Defines `Deserializer` methods, each from a closure that receives the probe and serde's sink.
+/// Defines `Deserializer` methods. Each body is written as a closure that receives the
+/// `SchemaProbe` and serde's `Visitor`.
 macro_rules! methods {
     ($($method:ident($($name:tt: $type:ty),*) = |$probe:tt, $sink:tt| $body:expr;)*) => {
         $(fn $method<V: Visitor<'de>>(self, $($name: $type,)* $sink: V) -> Result<V::Value, ProbeStop> {

@@ -27,8 +27,9 @@ use super::{
 
 /// Maximum number of calls whose results are cached for deduplication.
 const MAX_CACHED_CALLS: usize = 10_000;
-/// Lease duration assumed when a call arrives without a valid lease. The message that grants a new
-/// lease may arrive just after the first call.
+/// Lease duration that the worker assumes if a call arrives while the worker has no valid lease.
+/// Calls run only under a lease, but the message that grants a new lease may arrive just after the
+/// first call.
 const PROVISIONAL_LEASE: Duration = Duration::from_secs(2);
 /// Name of the attribute that holds a step's entire result. The result's fields become the other
 /// attributes.
@@ -172,16 +173,19 @@ impl CallExecutor {
                 ..failure
             });
         }
-        // If the step has a `read` function, report the effect as unknown, so that the cluster
-        // reads the object to find out.
+        // The failed call may have changed the object. If the step has a `read` function, report
+        // the effect as unknown, so that the cluster reads the object to find out.
         match step.read {
             Some(_) => failure(failed, Effect::Unknown),
             None => failure(failed, Effect::None),
         }
     }
 
-    /// Reads the current state of an object. If the read follows a call whose result the cluster
-    /// never received, and this worker ran that call, `previous` holds it.
+    /// Reads the current state of an object.
+    ///
+    /// The cluster also requests a read if the result of an earlier call never arrived. If this
+    /// worker ran that call, `previous` is the cached call, and its result is returned unless the
+    /// call failed.
     async fn read(
         self: Arc<Self>,
         call: proto::Call,

@@ -26,7 +26,8 @@ impl Failed {
     }
 
     /// Reports that the step has had no effect, and is waiting for an external condition. The step
-    /// is called again after `interval`, without using an attempt or occupying a worker meanwhile.
+    /// is called again after `interval`. Waiting does not count as a failed attempt and does not
+    /// occupy a worker.
     pub fn pending(reason: impl fmt::Display, interval: Duration) -> Self {
         Self {
             is_pending: true,

@@ -177,7 +177,8 @@ impl Session {
                         answer: Some(answer.await),
                     };
                     in_flight.remove(id);
-                    // If the stream is lost, the cluster requests the result again.
+                    // Ignore send errors: if the stream is lost, the cluster requests the result
+                    // again.
                     let _ = outbound.send(FromWorker {
                         message: Some(Message::Answer(answer)),
                     });

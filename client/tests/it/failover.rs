@@ -131,7 +131,8 @@ async fn unavailable_is_distinguished_from_unknown_outcome() {
 
     let frozen = FrozenEndpoint::start().await;
     let mut unknown = None;
-    // On a busy machine, the shortest deadline may pass before the request is sent.
+    // Try increasing deadlines, because on a busy machine a short deadline may pass before the
+    // request is sent.
     for deadline in [300, 3_000, 30_000].map(Duration::from_millis) {
         let client = client_with_deadline(&frozen.address, deadline);
         if let Err(Error::OutcomeUnknown { request_id, .. }) = client.pause(&id, &web()).await {

@@ -146,7 +146,8 @@ async fn follow_survives_member_loss_and_ignores_earlier_snapshots() {
 
 #[tokio::test]
 async fn follow_returns_last_snapshot_at_deadline() {
-    // On a busy machine, the shortest deadline may pass before the first snapshot arrives.
+    // Try increasing deadlines, because on a busy machine a short deadline may pass before the
+    // first snapshot arrives.
     for deadline in [500, 5_000, 50_000].map(Duration::from_millis) {
         let member = member(vec![vec![snapshot(9, "converging"), WatchStep::Hang]]).await;
         let client = Client::connect(&member.address).unwrap();

@@ -19,8 +19,9 @@ use crate::{
 
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// The servers that may receive the token of a login. A cluster id would not be a safe key,
-/// because any server could claim the id.
+/// Identifies the cluster of a saved login by its endpoints and CA. The login's token is sent only
+/// to these servers. Looking up logins by cluster id would be unsafe, because any server could
+/// claim the id and receive the token.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Cluster {
     endpoints: BTreeSet<String>,
@@ -92,7 +93,8 @@ impl LoginCache {
     }
 
     async fn renew(&self, cluster: &Cluster) -> Result<Option<Tokens>, Error> {
-        // Providers end a login whose refresh token is used twice, so read again under the lock.
+        // Read the login again under the lock, because another process may have just renewed it.
+        // Identity providers invalidate a login if its refresh token is used twice.
         let _lock = self.lock().await?;
         let Some(mut login) = self.find(cluster) else {
             return Ok(None);
@@ -116,7 +118,8 @@ impl LoginCache {
             .find(|login| login.cluster.covers(cluster))
     }
 
-    /// Skips unreadable files and copies, which must not break commands that need no login.
+    /// Returns all saved logins. Skips unreadable files, and files whose name does not match their
+    /// cluster, such as copies. Stray files must not break commands that need no login.
     fn logins(&self) -> Vec<SavedLogin> {
         let entries = fs::read_dir(&self.directory)
             .into_iter()

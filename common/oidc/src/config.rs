@@ -30,7 +30,8 @@ const ISSUER_KEYS: &[&str] = &[
     "rule",
 ];
 
-/// Validates a role of a rule, and returns the reason if the role is invalid.
+/// A function that validates a role name in the configuration, and returns the reason if the role
+/// is invalid.
 type RoleCheck = fn(&str) -> Result<(), String>;
 
 /// The issuers that a member trusts.
@@ -43,7 +44,7 @@ pub struct Config {
 pub(crate) struct IssuerConfig {
     pub(crate) name: String,
     pub(crate) provider: Provider,
-    /// Never empty. Includes the client id.
+    /// The accepted values of a token's `aud` claim. Never empty. Includes the client id.
     pub(crate) audiences: Vec<String>,
     /// `None` for an issuer without an interactive login, such as a CI system.
     pub(crate) registration: Option<Registration>,
@@ -119,7 +120,7 @@ fn parse_issuer(
         .transpose()
         .map_err(|reason| section.problem("ca-file", &reason))?;
     let ca_pem = ca_pem.unwrap_or_default();
-    // Members publish this file to clients.
+    // Reject private keys, because members send the contents of the CA file to clients.
     if ca_pem.contains("PRIVATE KEY") {
         return Err(section.problem("ca-file", "the file must not contain a private key"));
     }
@@ -173,7 +174,8 @@ fn parse_registration(
 
 fn parse_rule(table: &Table, check_role: RoleCheck) -> Result<Rule, Problem> {
     let section = Section::new(table, &["claims", "roles"])?;
-    // Anyone can obtain a token for any audience from a public CI service.
+    // Every rule needs a condition on the claims. Checking the audience is not enough, because
+    // anyone can obtain a token for any audience from a public CI service.
     let claims = table.get("claims").and_then(Item::as_table_like);
     let claims = claims.filter(|claims| !claims.is_empty()).ok_or_else(|| {
         section.problem(
@@ -206,7 +208,7 @@ fn parse_rule(table: &Table, check_role: RoleCheck) -> Result<Rule, Problem> {
     })
 }
 
-/// A table without unknown keys.
+/// A TOML table that has been checked to contain only known keys.
 struct Section<'a>(&'a Table);
 
 impl<'a> Section<'a> {

@@ -1,4 +1,5 @@
-//! Connects `jsonwebtoken` to `ring`, which already serves TLS, instead of a second crypto library.
+//! Implements the crypto backend of `jsonwebtoken` with `ring`. TLS already uses `ring`, so this
+//! avoids a second crypto library.
 
 use std::sync::Once;
 
@@ -38,7 +39,9 @@ enum Scheme {
     Curve(&'static dyn VerificationAlgorithm),
 }
 
-/// HMAC is absent on purpose: with a published key, anyone could sign.
+/// Returns the `ring` signature scheme for `algorithm`, or `None` if unsupported. HMAC is
+/// deliberately unsupported: its verification key also signs, so anyone could forge tokens with an
+/// issuer's published key.
 fn scheme(algorithm: Algorithm) -> Option<Scheme> {
     Some(match algorithm {
         Algorithm::RS256 => Scheme::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
@@ -99,7 +102,8 @@ mod tests {
 
     use super::*;
 
-    /// A public key, and empty tokens that the npm package `jose` signed with its private key.
+    /// A test vector: a public key, and empty tokens signed with the matching private key. The
+    /// tokens were generated with the npm package `jose`.
     #[derive(serde::Deserialize)]
     struct Sample {
         key: Jwk,

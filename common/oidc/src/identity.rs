@@ -4,10 +4,12 @@ use std::fmt;
 
 use crate::crypto::sha256;
 
-/// Limits in characters, which keep a displayed identity within the 255 characters of an author.
+/// Maximum displayed lengths of the name and the subject. A displayed identity is recorded as the
+/// author of a change, and authors are limited to 255 characters.
 const MAX_NAME_CHARACTERS: usize = 60;
 const MAX_SUBJECT_CHARACTERS: usize = 100;
-/// Length of the digest that distinguishes subjects which cannot be displayed in full.
+/// Length of the hash that is appended to a truncated or sanitized subject, so that different
+/// subjects still display differently.
 const DIGEST_CHARACTERS: usize = 16;
 
 /// A user or workload whose token was verified. Displays as `NAME [ISSUER_NAME:SUBJECT]`.
@@ -29,7 +31,8 @@ impl Identity {
         format!("{}#{}", self.issuer_url, self.subject)
     }
 
-    /// Whether this token extends `older`: the same subject has all of its roles for a longer time.
+    /// Returns whether this identity comes from a renewal of the token of `older`: the issuer and
+    /// subject are the same, no role was lost, and the expiry time is later.
     pub fn renews(&self, older: &Self) -> bool {
         self.expires_ms > older.expires_ms
             && self.id() == older.id()
@@ -59,7 +62,8 @@ impl fmt::Display for Identity {
     }
 }
 
-/// Replaces invisible characters, and the brackets with which a name could imitate another identity.
+/// Truncates `text` to `limit` characters, and replaces invisible characters and brackets with `_`.
+/// With brackets, a name could imitate the `[ISSUER_NAME:SUBJECT]` part of another identity.
 fn sanitize(text: &str, limit: usize) -> String {
     let is_safe =
         |c: char| c.is_alphanumeric() || c == ' ' || (c.is_ascii_graphic() && !"[]()".contains(c));

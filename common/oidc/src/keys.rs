@@ -1,5 +1,7 @@
-//! Caches the signing keys of an issuer. A single task downloads the keys, so callers can neither
-//! multiply nor cancel the requests to the provider.
+//! Caches the signing keys of an issuer.
+//!
+//! A single background task downloads the keys. Concurrent callers therefore cause no extra
+//! requests to the identity provider, and a cancelled caller does not abort a download.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +21,8 @@ use crate::{
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Interval between downloads while the provider is unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// Minimum pause between downloads. Unauthenticated callers can request a download.
+/// Minimum pause between downloads. This rate limit is needed because unauthenticated callers can
+/// trigger a download, by sending a token that matches no cached key.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a caller waits for a download.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);

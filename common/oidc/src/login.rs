@@ -1,7 +1,8 @@
 //! The flows of a public OAuth client: authorization code with PKCE (RFC 7636), device
 //! authorization (RFC 8628), refresh and revocation (RFC 7009).
 //!
-//! Tokens arrive directly from the provider, so only the member verifies their signatures.
+//! This module does not verify token signatures, because the tokens come directly from the identity
+//! provider. A cluster member verifies each token that the client presents.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ use crate::{
 
 /// How long a user may take to sign in.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// The default polling interval of the device flow, and its increase after `slow_down`.
+/// The default polling interval of the device flow. The interval also grows by this amount when the
+/// provider responds with `slow_down`.
 const POLL_STEP: Duration = Duration::from_secs(5);
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
@@ -113,7 +115,8 @@ impl LoginClient {
         if redirect["state"] != pending.state {
             return Err(mismatch("state"));
         }
-        // RFC 9207: never send the code of an issuer to another issuer.
+        // Reject a redirect that names a different issuer (RFC 9207). Otherwise, that issuer's
+        // authorization code would be sent to the wrong server.
         if redirect
             .get("iss")
             .is_some_and(|issuer| *issuer != self.registration.url)
@@ -136,7 +139,8 @@ impl LoginClient {
 
     /// Starts the device flow.
     pub async fn begin_device(&self) -> Result<DeviceLogin, Error> {
-        // Providers that enforce PKCE for a client may do so in this flow too. Others ignore PKCE.
+        // Use PKCE in the device flow too, because providers that enforce PKCE for a client may
+        // also require it here. Other providers ignore the parameters.
         let code_verifier = random_secret();
         let form = [
             ("code_challenge_method", "S256"),

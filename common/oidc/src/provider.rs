@@ -14,7 +14,8 @@ use crate::{
     error::{Error, quoted},
 };
 
-/// Timeout for a whole request. Shorter than the web UI's timeout for a call that awaits a renewal.
+/// Timeout for a whole request. A call from the web UI may have to wait for a token renewal, so
+/// this timeout is shorter than the web UI's own call timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum size of a response, in bytes. Key sets with certificate chains reach tens of kilobytes.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;

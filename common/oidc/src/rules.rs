@@ -34,7 +34,8 @@ pub(crate) fn roles(rules: &[Rule], claims: &Value) -> Vec<String> {
 
 impl Condition {
     fn holds(&self, claims: &Value) -> bool {
-        // Many providers let users enter any address.
+        // Match an email address only if the provider has verified it, because many providers let
+        // users enter any address.
         let verified = &claims["email_verified"];
         if self.claim == "email" && *verified != true && *verified != "true" {
             return false;

@@ -16,8 +16,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Session {
     client: LoginClient,
     tokens: watch::Sender<Tokens>,
-    /// Earliest time of the next renewal. Locked during a renewal, because providers end a login
-    /// whose refresh token is used twice.
+    /// Earliest time of the next renewal. The lock is held during a renewal to prevent concurrent
+    /// renewals, because providers invalidate a login if its refresh token is used twice.
     next_attempt: Arc<Mutex<Instant>>,
 }
 
@@ -37,7 +37,8 @@ impl Session {
             && *next_attempt <= Instant::now()
             && self.tokens.borrow().needs_renewal()
         {
-            // In a separate task, so that a cancelled request cannot lose a rotated refresh token.
+            // Renew in a separate task. The provider may replace the refresh token, and the new
+            // token would be lost if cancelling this request also cancelled the renewal.
             let session = Arc::clone(self);
             tokio::spawn(async move { session.renew(&mut next_attempt).await });
         }

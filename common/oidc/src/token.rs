@@ -15,7 +15,8 @@ pub(crate) fn unverified_claims(token: &str) -> Option<Value> {
     jsonwebtoken::dangerous::insecure_decode_claims(token).ok()
 }
 
-/// Whether `token` is a JWT that names an issuer. Keystone's JWS tokens name no issuer.
+/// Returns whether `token` is a JWT with an issuer (`iss`) claim. The claim distinguishes OIDC
+/// tokens from OpenStack Keystone's JWS tokens, which have no issuer.
 pub fn is_oidc_token(token: &str) -> bool {
     unverified_claims(token).is_some_and(|claims| claims["iss"].is_string())
 }

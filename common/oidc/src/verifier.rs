@@ -169,7 +169,8 @@ impl Issuer {
         validation.set_audience(&self.config.audiences);
         validation.leeway = CLOCK_SKEW_SECONDS;
         validation.validate_nbf = true;
-        // `identify` checks the expiry time without leeway.
+        // Skip the library's expiry check, which would apply the leeway. `identify` checks the
+        // exact expiry time instead.
         validation.validate_exp = false;
         validation
     }

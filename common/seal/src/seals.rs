@@ -69,8 +69,9 @@ impl Seals {
                 (keys, master_changed)
             }
         };
-        // Copy the keys from the other key files in the directory. The processes that wrote those
-        // files may be gone, and would then never rewrap them with a new master key.
+        // Copy the data keys from the key files of other processes in this directory. A process
+        // that has exited never re-encrypts its key file, so its keys would otherwise become
+        // unreadable after the master key is rotated.
         for file in sibling_key_files(path) {
             let sibling_keys = masters
                 .iter()

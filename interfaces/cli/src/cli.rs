@@ -123,7 +123,8 @@ pub(crate) enum OutputChoice {
     TerraformJson,
 }
 
-/// The `--timeout` flag of commands that send requests and have no stack timeout.
+/// The `--timeout` flag for commands in which the flag limits each request. In other commands,
+/// `--timeout` limits the time that a stack may take to converge.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RequestTimeout {
     /// Timeout for each request [default: 10s]. Does not apply to streams, submissions or --wait

@@ -58,16 +58,16 @@ pub(crate) fn with_sources(error: Error, sources: &Sources) -> Failure {
 /// Maximum number of problems that a rejection includes.
 const MAX_LISTED_PROBLEMS: usize = 100;
 
-/// Returns the number of errors omitted from a rejection.
+/// Returns the number of errors that a member left out of a rejection's problem list.
 ///
-/// Members report this number only as an "(and N more)" suffix of the message. The suffix is
-/// trusted only if the problem list is full, because it could otherwise be text from the template
-/// itself.
+/// Current members report this number in the last problem. Older members report it only as an "(and
+/// N more)" suffix of the message. The suffix is trusted only if the problem list is full, because
+/// it could otherwise be text from the template itself.
 fn unlisted(error: &Error) -> usize {
     if let Some(last) = error.problems().last().filter(|last| !last.code.is_empty()) {
         return usize::try_from(last.omitted).unwrap_or(usize::MAX);
     }
-    // FROZEN: members before 0.2.0 send no codes, and give the count only in this text.
+    // FROZEN: members before 0.2.0 send no problem codes, and give the count only in the message.
     if error.problems().len() < MAX_LISTED_PROBLEMS {
         return 0;
     }
@@ -116,8 +116,9 @@ fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
 }
 
 fn unavailable(attempts: &[Attempt]) -> Failure {
-    // Never suggest `anneal serve`, which would bootstrap a separate cluster. Members without a
-    // quorum may be too slow to say so, and then look the same as stopped members.
+    // Never suggest `anneal serve`, which would bootstrap a separate cluster. Even if no member
+    // responded, the members may be running: without a quorum, they can respond so slowly that they
+    // appear to be stopped.
     let hint = match lacks_quorum(attempts) {
         true => NO_QUORUM_HINT,
         false => {

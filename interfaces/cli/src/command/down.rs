@@ -82,9 +82,9 @@ impl Down {
             // Accept `anneal down stack.yaml` as the counterpart of `anneal up stack.yaml`.
             (Some(name), _) => existing_stack_name(ctx, client, name.clone()).await,
             (None, Some(file)) => default_stack_name(Path::new(file)),
-            // A remote cluster may hold other users' stacks, so derive the name from the default
-            // template. In an embedded cluster, a sole stack can be assumed to belong to this
-            // directory.
+            // No stack was specified. A remote cluster may hold other users' stacks, so derive the
+            // name from the default template. Local state belongs to this directory, so in that
+            // case the next arm can safely select the only stack.
             (None, None) if ctx.has_endpoints() && Path::new(DEFAULT_TEMPLATE).exists() => {
                 default_stack_name(Path::new(DEFAULT_TEMPLATE))
             }
@@ -99,8 +99,10 @@ impl Down {
     }
 }
 
-/// Fails for the stack of a Terraform configuration, because `down` shows no plan and does not know
-/// the workspace. If the stack cannot be read, the deletion reports the error.
+/// Fails if `stack` was created from a Terraform configuration. Such a stack needs `anneal
+/// destroy`, because `down` shows no plan and does not know the Terraform workspace.
+///
+/// A failure to read the stack is ignored here, because the delete request reports the error.
 async fn reject_configuration(session: &Session, stack: &StackName) -> Outcome {
     match session.client.show_stack(stack, Read::default()).await {
         Ok(shown) if !shown.language.is_empty() => Err(Failure::with_hint(

@@ -1,7 +1,9 @@
-//! Guards for the cases in which a command would act on a guess.
+//! Safety checks for commands that may have selected the wrong stack or template, for example
+//! because the stack name was derived from a file name.
 //!
-//! `plan` and `apply` add a warning to the plan. On a terminal, `up` and `down` ask.
-//! Elsewhere they only warn, because scripts written for earlier releases must keep working.
+//! `plan` and `apply` add a warning to the plan. `up` and `down` ask for confirmation on a
+//! terminal. Without a terminal they only warn, because scripts written for earlier releases must
+//! keep working.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +17,9 @@ use crate::context::{CliContext, Session};
 use crate::exit::Outcome;
 use crate::output::{self, text};
 
-/// Maximum size of a template that is compared with the existing stack, in bytes. Parsing a larger
-/// template a second time would slow down every `up`.
+/// Maximum size, in bytes, of a template whose resource names are compared with those of the
+/// existing stack. The comparison parses the template a second time, which would slow down every
+/// `up` of a larger template.
 const MAX_COMPARED_TEMPLATE_BYTES: usize = 8 << 20;
 
 /// A sign that a template was not meant for the stack to which it is submitted.
@@ -28,7 +31,8 @@ enum Mismatch {
     Unrelated,
 }
 
-/// Confirms the deletion of a cluster's only stack, which the operator did not name.
+/// Asks for confirmation before deleting a stack that the operator did not name. The stack was
+/// selected because the cluster has no other stack.
 pub(super) async fn confirm_only_stack(
     session: &Session,
     confirmation: Confirmation,
@@ -51,8 +55,11 @@ pub(super) async fn confirm_only_stack(
     }
 }
 
-/// Confirms a template that would empty its stack or, if the stack name was derived from the file
-/// name, that seems to belong to another project. A confirmed plan is pinned in `request`.
+/// Asks for confirmation if the template may have been submitted by mistake. This is the case if
+/// the template would remove every resource, or if the stack name was derived from the file name
+/// and most resource names differ.
+///
+/// After confirmation, stores the plan's id in `request`, so that exactly that plan is applied.
 pub(super) async fn confirm_template(
     ctx: &CliContext,
     session: &Session,
@@ -66,7 +73,8 @@ pub(super) async fn confirm_template(
     else {
         return Ok(());
     };
-    // Only the plan can tell a renamed resource from a removed resource.
+    // Request a plan to check whether any resource would really be deleted. Comparing names cannot
+    // distinguish a renamed resource from a removed resource.
     let fetched = session.unless_interrupted(request.fetch(&session.client));
     let plan = match fetched.await? {
         Ok(plan) if plan.summary.delete > 0 => plan,
@@ -88,8 +96,9 @@ pub(super) async fn confirm_template(
     Ok(())
 }
 
-/// Warns if a plan that deletes `deleted` resources results from a template that would empty its
-/// stack, or that seems to belong to another project.
+/// Warns if the template would remove every resource of the stack, or seems to belong to another
+/// project. `deleted` is the number of resources that the plan deletes. If that number is 0, no
+/// warning is printed.
 pub(super) async fn warn_about_template(
     ctx: &CliContext,
     session: &Session,
@@ -137,7 +146,7 @@ async fn find_mismatch(
     if template.len() > MAX_COMPARED_TEMPLATE_BYTES {
         return None;
     }
-    // The first page is a large enough sample.
+    // Compare only the first page of the stack's resources, which is a large enough sample.
     let mut pages = client.list_resources(request.stack(), Read::default(), true);
     let page = pages.next().await.ok()??;
     let names = page.iter().filter(|resource| resource.phase != "unwanted");
@@ -153,6 +162,7 @@ async fn find_mismatch(
     let kept = existing.iter().filter(|name| declared.contains_key(**name));
     let kept = kept.count();
     let is_unrelated = kept * 2 < existing.len() && kept * 2 < declared.len();
-    // An explicit stack name is not a guess.
+    // Report an unrelated template only if the stack name was derived from the file name. An
+    // operator who named the stack chose it deliberately.
     (is_unrelated && request.named_after.is_some()).then_some(Mismatch::Unrelated)
 }

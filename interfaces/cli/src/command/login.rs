@@ -122,7 +122,8 @@ impl Login {
     }
 }
 
-/// Does not wait for the opener, which may run until the browser exits.
+/// Starts the program that opens `url` in a browser. Does not wait for that program, which may run
+/// until the browser exits.
 fn open_browser(url: &str) {
     let mut opener = Command::new(OPENER);
     opener

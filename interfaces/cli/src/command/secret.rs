@@ -16,8 +16,8 @@ use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{self, Out, text};
 
-/// Bounds the read of an endless input. Members reject far smaller values, so a truncated value is
-/// never stored.
+/// Maximum number of bytes read from standard input, in case the input never ends. The members'
+/// size limit for a secret is far lower, so a value that is truncated here is rejected, not stored.
 const MAX_INPUT_BYTES: u64 = 1 << 20;
 
 /// Subcommands of `anneal secret`.

@@ -129,7 +129,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration_or_never)]
     raise_level_after: DurationOrNever,
 
-    /// For tests only: whenever this file appears, skip the number of milliseconds that it contains
+    /// For tests only: whenever this file appears, advance the clock by the number of milliseconds
+    /// in the file
     #[arg(long, value_name = "FILE", hide = true, conflicts_with_all = ["join", "advertise", "insecure"])]
     test_clock: Option<PathBuf>,
 

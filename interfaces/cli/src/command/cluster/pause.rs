@@ -65,8 +65,8 @@ struct PendingAction {
     resource: String,
     action: &'static str,
     because: String,
-    /// Whether the action may create a duplicate, because the lost cluster may already have created
-    /// an object that this cluster cannot find.
+    /// Whether the action may create a duplicate object. After a restore, the original cluster may
+    /// already have created an object that the restored cluster cannot find.
     may_duplicate: bool,
 }
 
@@ -235,7 +235,8 @@ async fn pending_actions_in_stack(
             add(resource.name, action, because);
         }
     }
-    // The remaining resources could not be read, but were settled when last observed.
+    // Also list the remaining resources whose refresh failed. No action is predicted for them,
+    // because they were up to date when last read.
     for (resource, reason) in read_failures {
         add(resource, "none", reason);
     }

@@ -45,7 +45,8 @@ struct VariableFlags {
 pub(crate) struct Variables(pub(super) Vec<VariableOption>);
 
 impl Variables {
-    /// Adds the values of the `ephemeral` variables to the variables of a saved plan.
+    /// Adds the values of the variables named in `ephemeral` to `saved`, the variables of a saved
+    /// plan. Plan files omit ephemeral values, so the operator must supply them again.
     pub(crate) fn add_ephemeral(
         &self,
         saved: &mut Vec<v1::VariableSource>,
@@ -61,7 +62,8 @@ impl Variables {
         }
     }
 
-    /// Fails if any variable was given, for a command that operates on a template.
+    /// Fails if `--var` or `--var-file` was given. Call this when the command operates on a
+    /// template, because these flags apply only to `.tf` files.
     pub(crate) fn reject_for_template(&self) -> Outcome {
         match self.0.first() {
             None => Ok(()),
@@ -98,7 +100,7 @@ impl Args for Variables {
     }
 }
 
-/// The flags for a configuration whose objects Terraform has managed so far.
+/// Flags that control whether a new stack imports the objects of an existing Terraform state.
 #[derive(Debug, Default, Args)]
 pub(crate) struct StateFlags {
     /// Import the objects of a Terraform state file into a new stack, or `-` for standard input
@@ -109,13 +111,15 @@ pub(crate) struct StateFlags {
     #[arg(long, requires = "import_state", help_heading = HEADING)]
     pub(crate) accept_changes: bool,
 
-    /// Create a new stack although the directory has a Terraform state, a backend or local state
+    /// Create a new, empty stack even if the directory has a Terraform state, a backend or local
+    /// state
     #[arg(long, conflicts_with = "import_state", help_heading = HEADING)]
     pub(crate) start_empty: bool,
 }
 
 impl StateFlags {
-    /// Fails if any of the flags was given, for the plan of a template.
+    /// Fails if any of these flags was given. Call this when planning a template, because the flags
+    /// apply only to `.tf` files.
     pub(crate) fn reject_for_template(&self) -> Outcome {
         match (&self.import_state, self.start_empty) {
             (Some(_), _) => Err(needs_configuration("--import-state")),
@@ -151,7 +155,8 @@ impl PlanFlags {
         !self.targets.is_empty() || !self.variables.0.is_empty()
     }
 
-    /// Fails if any of the flags was given, for the plan of a template.
+    /// Fails if `--target`, `--var` or `--var-file` was given. Call this when planning a template,
+    /// because these flags apply only to `.tf` files.
     pub(crate) fn reject_for_template(&self) -> Outcome {
         match self.targets.is_empty() {
             true => self.variables.reject_for_template(),

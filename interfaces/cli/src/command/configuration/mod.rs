@@ -48,7 +48,7 @@ pub(crate) struct Init {
     #[arg(long, value_name = "MODE", value_parser = ["readonly"], hide_possible_values = true)]
     lockfile: Option<String>,
 
-    // These flags have no effect, because Anneal uses no backend.
+    // Terraform's backend flags are accepted but ignored, because Anneal uses no state backend.
     #[arg(long, hide = true, num_args = 0..=1, require_equals = true)]
     backend: Option<Option<bool>>,
     #[arg(long, hide = true)]

@@ -1,7 +1,7 @@
 //! Decides whether the arguments of a command refer to a Terraform configuration.
 //!
-//! Arguments that refer to a template or to the stack of a template keep that meaning, even if a
-//! directory of `.tf` files also matches.
+//! Templates take precedence. If the arguments match a template file, or a stack that was created
+//! from a template, a directory of `.tf` files that also matches is ignored.
 
 use std::path::{Path, PathBuf};
 
@@ -47,7 +47,8 @@ pub(crate) async fn select(
     Ok((!is_stack).then(|| directory.into()))
 }
 
-/// Fails if `argument` names nothing, and is probably meant to be a directory of `.tf` files.
+/// Fails if `argument` looks like a mistyped directory of `.tf` files: the path does not exist, and
+/// either ends with `/` or resembles the name of such a directory.
 pub(crate) async fn reject_missing(ctx: &CliContext, argument: &str) -> Outcome {
     let (path, may_be_stack) = (Path::new(argument), could_be_stack_name(argument));
     if path.exists() || (may_be_stack && Path::new(DEFAULT_TEMPLATE).exists()) {
@@ -61,7 +62,8 @@ pub(crate) async fn reject_missing(ctx: &CliContext, argument: &str) -> Outcome 
     }
 }
 
-/// Explains why `path` is not a configuration, if `path` is a directory or a single `.tf` file.
+/// Returns the error message for a `path` that was mistaken for a Terraform configuration: a
+/// directory without `.tf` files, or a single `.tf` file. Returns `None` for other paths.
 pub(crate) fn wrong_path(path: &Path) -> Option<String> {
     if path.is_dir() {
         return Some(no_configuration(path));

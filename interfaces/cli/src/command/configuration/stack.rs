@@ -10,8 +10,8 @@ use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 
-/// Identifies a configuration. Without a cluster, also changes to the configuration's directory,
-/// which holds the local state.
+/// Returns the identity of the Terraform configuration in `directory`. If no cluster endpoints are
+/// set, also makes `directory` the working directory, because the local state is stored there.
 pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome<Identity> {
     let entered = Identity::of(directory).and_then(|identity| match ctx.has_endpoints() {
         true => Ok(identity),
@@ -36,8 +36,8 @@ pub(crate) async fn find_stack(client: &Client, name: &StackName) -> Outcome<Opt
     }
 }
 
-/// Returns the stack of a directory, whose `name` was derived from that directory. Fails if a stack
-/// of that name was created from another directory.
+/// Returns the stack that belongs to the directory `identity`, if any. `name` is the stack name
+/// derived from that directory. Fails if a stack of that name was created from another directory.
 pub(crate) async fn stack_of_directory(
     session: &Session,
     name: &StackName,
@@ -68,7 +68,9 @@ pub(crate) async fn stack_of_directory(
     }
 }
 
-/// Finds the stack in local state after its directory has been renamed.
+/// Returns the stack that has `tag`, and fails if several stacks do. This finds a stack in local
+/// state after its directory was renamed, when the name derived from the directory no longer
+/// matches.
 async fn only_stack_with_tag(
     client: &Client,
     namespace: &str,
@@ -87,8 +89,9 @@ async fn only_stack_with_tag(
     ))
 }
 
-/// Returns `true` if the stack `name` exists and has a template. Without a name, returns `true` if
-/// the namespace has stacks and all of them have templates.
+/// Returns `true` if the stack `name` exists and was created from a template rather than from `.tf`
+/// files. Without a name, returns `true` if the namespace has stacks and all of them were created
+/// from templates.
 pub(crate) async fn selects_template(ctx: &CliContext, name: Option<&str>) -> Outcome<bool> {
     if !ctx.has_endpoints() && !Embedded::exists() {
         return Ok(false);
@@ -103,7 +106,8 @@ pub(crate) async fn selects_template(ctx: &CliContext, name: Option<&str>) -> Ou
                 Vec::from_iter(stacks.map_err(failure)?.into_iter().map(|it| it.name))
             }
         };
-        // A listing does not include the language.
+        // Fetch each stack, because a listing omits the `language` field. The field is empty for a
+        // stack that was created from a template.
         for name in &names {
             let stack = find_stack(client, &ctx.stack(name)).await?;
             if stack.is_none_or(|stack| !stack.language.is_empty()) {

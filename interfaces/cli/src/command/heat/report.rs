@@ -28,7 +28,8 @@ pub(super) struct Report {
     blockers: Vec<String>,
     warnings: Vec<String>,
     error: Option<String>,
-    /// The file from which the next command resumes a failed move.
+    /// The backup of the stack's export. If the move failed, running the command again resumes from
+    /// this file.
     backup_file: Option<String>,
 }
 

@@ -81,8 +81,9 @@ impl Apply {
 
     /// Returns the path of the saved plan, unless the argument is a template or a stack name.
     ///
-    /// A missing plan file is never read as a stack name, because the command would then apply the
-    /// default template without the review that the saved plan had.
+    /// A path that does not exist is an error, and is not treated as a stack name. Otherwise,
+    /// mistyping the name of a reviewed plan would apply the default template, which nobody
+    /// reviewed.
     fn plan_path(&self) -> Outcome<Option<&Path>> {
         let Some(source) = &self.source else {
             return Ok(None);
@@ -110,7 +111,8 @@ impl Apply {
         let (change, flags) = (&self.change, &self.configuration);
         let saved = file::read(path)?;
         let request = saved.template_request();
-        // The saved plan of a configuration takes the values of its ephemeral variables again.
+        // Allow `--var` and `--var-file` if the plan is for a Terraform configuration (`request` is
+        // `None`). Ephemeral variables are not saved, so they must be passed again.
         let has_flags = !flags.targets.is_empty() || (request.is_some() && flags.has_inputs());
         if change.has_inputs() || has_flags {
             return Err(Failure::Usage(
@@ -267,8 +269,8 @@ impl Execution {
         outcome
     }
 
-    /// Shows `plan`, and applies the plan if the operator confirms. An embedded member executes no
-    /// action before then.
+    /// Shows `plan`, and applies the plan if the operator confirms. With local state, the member
+    /// that runs inside this process starts no action before the confirmation.
     async fn review(
         &self,
         ctx: &CliContext,

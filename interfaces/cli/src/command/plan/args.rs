@@ -99,7 +99,9 @@ impl Selection {
         if directory.is_none() || argument.is_some() || file.is_some() {
             return Ok(directory);
         }
-        // Without arguments, a deletion selects the only stack in local state.
+        // The current directory has `.tf` files, but the command may still refer to a stack that
+        // was created from a template. Either `--stack` names that stack, or the command is a
+        // deletion, which defaults to the only stack in local state.
         let may_select_stack =
             stack.is_some() || (is_deletion && !ctx.has_endpoints() && Embedded::exists());
         let is_template = may_select_stack && configuration::selects_template(ctx, stack).await?;
@@ -175,7 +177,8 @@ impl Selection {
                 Ok((name, file))
             }
             (None, Some(file)) => Ok((target::default_stack_name(file)?, Some(file.into()))),
-            // A sole stack in local state belongs to this directory, unlike one in a cluster.
+            // Default to the only stack in local state, which belongs to this directory. The same
+            // cannot be assumed for the only stack in a remote cluster.
             (None, None) if session.is_embedded() => {
                 Ok((target::only_stack_name(ctx, client).await?, None))
             }
@@ -188,7 +191,7 @@ impl Selection {
 }
 
 impl ChangeArgs {
-    /// Returns `true` if any flag adjusts the change, other than by selecting a stack or inputs.
+    /// Returns `true` if the flags force a replacement, import objects or set a stack option.
     fn adjusts_change(&self) -> bool {
         !self.replace.is_empty()
             || self.imports != Imports::default()

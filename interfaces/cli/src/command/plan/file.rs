@@ -21,8 +21,10 @@ use crate::exit::{Failure, Outcome};
 
 const FORMAT: &str = "1";
 
-/// A plan and its inputs, bound to the cluster that computed the plan. Field numbers are part of the
-/// format. Fields 3 and 4 belong to a template, and fields from 6 to a Terraform configuration.
+/// A plan and its inputs. Only the cluster that computed the plan can apply it.
+///
+/// Field numbers are part of the file format. Fields 3 and 4 are used only for a template, and
+/// fields 6 and above only for a Terraform configuration.
 #[derive(Message)]
 pub(super) struct SavedPlan {
     #[prost(string, tag = "1")]
@@ -44,7 +46,8 @@ pub(super) struct SavedPlan {
     pub(super) text: Bytes,
     #[prost(bytes = "bytes", tag = "9")]
     record: Bytes,
-    /// Describes another state whose objects the plan would duplicate.
+    /// Description of an existing Terraform state or local state that was not imported. Applying
+    /// the plan would create duplicates of the objects in that state.
     #[prost(string, optional, tag = "10")]
     pub(super) unused_state: Option<String>,
     /// The variables whose values are not saved.
@@ -181,7 +184,8 @@ impl SavedPlan {
         }
     }
 
-    /// Returns `None` for the plan of a configuration.
+    /// Rebuilds the request from which a template's plan was computed. Returns `None` if the plan
+    /// is for a Terraform configuration.
     pub(super) fn template_request(&self) -> Option<PlanRequest> {
         let (template, header) = (self.template.as_ref()?, self.header.clone());
         let stack = StackName::within(&header.namespace, &header.name);

@@ -105,7 +105,8 @@ async fn request_review(
     request: &PlanRequest,
     expiry: review::Expiry,
 ) -> Outcome<bool> {
-    // Only the client knows the resources that the template file protects.
+    // Compute the plan first, which fails if the plan deletes a resource that the local template
+    // file protects. The cluster cannot check this, because a deletion does not send that file.
     if request.protected.is_some() {
         request.compute(session).await?;
     }
@@ -134,7 +135,8 @@ async fn save_and_print(
     warn_about_template(ctx, session, request, deleted).await;
     warn_about_other_stacks(session, request.stack()).await;
     match printed {
-        // A reader that closes the pipe early must not turn exit code 2 into 0.
+        // A closed output pipe is a failure with exit code 0. Ignore that failure, so that
+        // `--detailed-exitcode` still exits with 2 if the plan has changes.
         Err(failure) if failure.code() != 0 => Err(failure),
         _ => Ok(has_changes),
     }

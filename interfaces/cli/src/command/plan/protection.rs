@@ -1,5 +1,6 @@
-//! Honours `protect: true` in the template file of a deletion, as Terraform honours
-//! `prevent_destroy`. The cluster knows only the protection that has been applied.
+//! Refuses to delete a stack if the local template file sets `protect: true` on one of its
+//! resources, like Terraform's `prevent_destroy`. The client checks this because the cluster does
+//! not know about a `protect` setting that has not been applied yet.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,7 +20,8 @@ pub(super) struct ProtectedResources {
 }
 
 impl ProtectedResources {
-    /// Reads `path`. Fails if the file cannot be parsed, because the file may protect a resource.
+    /// Reads the protected resources from the template at `path`. A template that cannot be parsed
+    /// is an error, because ignoring the file could allow a protected resource to be deleted.
     pub(super) fn read(path: &Path, limits: &Limits) -> Outcome<Self> {
         let file = path.display().to_string();
         let document = read_document(path, limits)?;

@@ -29,7 +29,7 @@ pub(crate) struct PlanRequest {
 #[derive(Debug)]
 pub(crate) struct ComputedPlan {
     pub(crate) stack: StackName,
-    /// Describes the origin of a derived stack name.
+    /// If the stack name was derived from a template's path, text that tells the user so.
     name_origin: Option<String>,
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
@@ -63,16 +63,18 @@ impl PlanRequest {
         sources
     }
 
-    /// Decides whether the plan reads every object. Without an explicit `choice`, the plan does so
-    /// unless a member checks the stack for drift in the background.
+    /// Decides whether to refresh every object before planning. `choice` is the value of
+    /// `--refresh`. By default, objects are refreshed unless a member already checks the stack for
+    /// drift in the background.
     pub(crate) async fn choose_refresh(&mut self, session: &Session, choice: Option<bool>) {
         self.options.refresh = match choice {
             Some(refresh) => refresh,
-            // A deletion affects every object, whatever the object's state.
+            // A deletion needs no refresh, because every object is deleted regardless of drift.
             None if self.destroys_stack() => false,
             None if session.is_embedded() => true,
             None => {
-                // If the cluster is unavailable, the request for the plan reports the error.
+                // Ignore errors here. If the cluster is unavailable, the plan request that follows
+                // reports the error.
                 let stack = session.client.show_stack(self.stack(), Read::default());
                 let options = stack.await.ok().and_then(|stack| stack.options);
                 options.is_some_and(|options| options.observe_interval_ms == Some(0))
@@ -157,7 +159,7 @@ impl PlanRequest {
             },
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // A refresh could start repairs that the plan did not list.
+        // Do not refresh external objects: that could start repairs that the plan did not list.
         change.refresh_external = false;
         finish_with_goal(ctx, session, change, goal, wait_mode).await
     }

@@ -1,4 +1,5 @@
-//! `anneal review`: plans that a second identity approves before they are applied.
+//! `anneal review`: manages plans that someone other than their author must approve before they are
+//! applied.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -62,7 +63,7 @@ pub(crate) enum Review {
         #[arg(long)]
         sources: bool,
     },
-    /// Show the plan of another identity, ask for confirmation, and approve the plan
+    /// Show another user's plan, ask for confirmation, and approve the plan
     Approve {
         #[command(flatten)]
         decision: Decision,
@@ -97,7 +98,7 @@ pub(crate) struct Target {
 pub(crate) struct Decision {
     #[command(flatten)]
     target: Target,
-    /// Explain the decision to the planner
+    /// Explain the decision to the plan's author
     #[arg(long, value_name = "TEXT")]
     comment: Option<String>,
 }
@@ -170,7 +171,8 @@ impl Review {
                 confirmation,
             } => {
                 let details = decision.target.fetch(ctx, session, false).await?;
-                // Otherwise the member explains why the plan cannot be approved.
+                // If the review has no plan to show, skip the prompt and send the request anyway.
+                // The member's rejection explains why the plan cannot be approved.
                 if details.plan.is_some() {
                     if !details.cannot_approve.is_empty() {
                         return Err(Failure::new(details.cannot_approve));
@@ -296,7 +298,7 @@ async fn apply(
         (false, revision) => Goal::Converged { revision },
     };
     let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-    // A refresh could start repairs that the plan did not list.
+    // Do not refresh external objects: that could start repairs that the plan did not list.
     change.refresh_external = false;
     finish_with_goal(ctx, session, change, goal, wait.mode()).await?;
     let summary = details.plan.and_then(|it| it.summary);

@@ -58,7 +58,7 @@ pub(super) struct PolicyFlags {
     #[arg(long, value_name = "USER")]
     user: Option<String>,
 
-    /// The plans that a second identity must approve
+    /// Which plans need approval from someone other than their author
     #[arg(long, value_name = "PLANS")]
     require_approval: Option<ReviewedPlans>,
 
@@ -139,7 +139,8 @@ impl PolicyFlags {
         denied: &[String],
     ) -> Option<AllowList> {
         let mut patterns = match current {
-            // The member adds the patterns of the preset.
+            // With `--preset`, start from an empty list. The member that receives the request adds
+            // the preset's patterns.
             _ if self.preset.is_some() => Vec::new(),
             Some(list) => list.patterns,
             None if !allowed.is_empty() => Vec::new(),

@@ -28,7 +28,8 @@ pub(super) fn namespace(format: OutputFormat, info: &NamespaceInfo) -> Outcome {
     out.finish()
 }
 
-/// Prints the result of a request. `headline` describes a request that changes the policy.
+/// Prints the result of a request to change a policy. In table output, the first line is `headline`
+/// if the policy changed, and "No changes." otherwise.
 pub(super) fn change(format: OutputFormat, reply: PolicyChangeReply, headline: &str) -> Outcome {
     let (info, mut out) = (reply.namespace.unwrap_or_default(), Out::new());
     if matches!(format, OutputFormat::Json) {

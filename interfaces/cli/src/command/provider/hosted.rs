@@ -41,8 +41,8 @@ impl LocalProvider {
         let installed = places()?.sources().map_err(install_error)?;
         let is_default_source =
             |source: &Address| (source.host(), source.namespace()) == DEFAULT_SOURCE;
-        // Type names start with the provider's name. Variants such as `google-beta` share that
-        // prefix.
+        // A type name starts with its provider's name, so `google_x` suggests the provider
+        // `google`. Also consider variants such as `google-beta`, whose types have the same prefix.
         let suffix_of = |source: &Address| source.kind().strip_prefix(prefix).map(str::to_owned);
         let mut candidates: Vec<_> = installed
             .iter()

@@ -118,7 +118,7 @@ impl Logs {
             match self.fetch(ctx, client, after).await {
                 Ok(reply) => return Ok(Some(reply)),
                 Err(Error::Unavailable(_)) => output::note("no member is reachable; retrying"),
-                // The replacement instance has not produced output yet.
+                // The resource was replaced, and its new instance has no output yet. Keep polling.
                 Err(Error::NotFound(rejection)) if rejection.reason == "no_logs" => {}
                 Err(Error::NotFound(_)) => return Ok(None),
                 Err(error) => return Err(failure(error)),

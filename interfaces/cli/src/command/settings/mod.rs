@@ -52,7 +52,8 @@ pub(crate) fn merge_into_arguments(
     let keys = ConfigKeys::load();
     let (plain, off) = keys.normalize_switches(&arguments);
     let lenient = Cli::command().mut_subcommand(COMMAND, |serve| serve.mut_args(keys::optional));
-    // The final parse reports invalid arguments and handles `--help`.
+    // If parsing fails, return the arguments without merging. The caller parses them again, and
+    // then reports the error or prints `--help`.
     let Ok(parsed) = lenient.try_get_matches_from(&plain) else {
         return Ok(plain);
     };

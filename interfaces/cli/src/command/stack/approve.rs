@@ -76,7 +76,8 @@ impl Approve {
         self.confirmation.require(session, &question).await?;
 
         let wait_mode = match self.wait.mode() {
-            // With local state, actions run only while a command is running.
+            // With local state, wait even without `--wait`, because the approved actions run only
+            // while this command is running.
             WaitMode::UntilCommitted if session.is_embedded() => WaitMode::Unlimited,
             wait_mode => wait_mode,
         };
@@ -86,7 +87,7 @@ impl Approve {
             output::note("note: the actions are no longer held, so nothing was approved");
         }
         let mut change = CommittedChange::from_reply(&stack, reply, "approved");
-        // A refresh could start repairs that the operator has not seen.
+        // Do not refresh external objects: that could start repairs that the operator has not seen.
         change.refresh_external = false;
         finish_resource_change(ctx, session, change, deletion, wait_mode).await
     }

@@ -50,7 +50,8 @@ impl Rollback {
         if !self.preview && self.plan.plan.is_none() {
             return self.run_without_plan(ctx).await;
         }
-        // Both the preview and the verification of a plan read objects, which needs an engine.
+        // Open a session with an engine in both cases. Previewing a plan and verifying `--plan`
+        // both read the actual objects, which only an engine can do.
         let purpose = match self.preview {
             true => Purpose::ReadObjects,
             false => Purpose::ChangeThenExecute,

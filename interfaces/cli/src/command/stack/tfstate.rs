@@ -1,7 +1,8 @@
 //! `anneal stack import STACK --tfstate FILE`: imports all objects in a Terraform state file and
 //! generates an equivalent template.
 //!
-//! The template is previewed repeatedly, and corrected wherever a provider plans a change.
+//! The generated template should leave the objects unchanged. The command therefore previews the
+//! template, corrects it wherever a provider plans a change, and repeats.
 
 use std::path::{Path, PathBuf};
 
@@ -89,8 +90,9 @@ impl TfstateImport<'_> {
                 output::note(&format!("wrote {}", file.display()));
             }
             output::note(match has_deposed(&state) {
-                // Warn about deposed objects: `terraform state rm` would drop them from the state
-                // too, so they would never be deleted.
+                // Warn about deposed objects, which Terraform has replaced but not yet deleted.
+                // `terraform state rm` would drop them from the state too, so they would never be
+                // deleted.
                 true => {
                     "note: Terraform still manages these objects, and has deposed objects to \
                      delete. Run `terraform apply` before you remove the objects from its \
@@ -149,7 +151,8 @@ impl TfstateImport<'_> {
         }
     }
 
-    /// The configuration is in `--configuration`, or else next to the state file.
+    /// Returns the options for converting the state to a template. The `.tf` files are read from
+    /// the `--configuration` directory, or by default from the state file's directory.
     fn options(&self, ctx: &CliContext) -> ConversionOptions {
         let beside = self.file.parent().filter(|it| *it != Path::new(""));
         let directory = self.configuration.or(beside).unwrap_or(Path::new("."));
@@ -191,8 +194,9 @@ impl TfstateImport<'_> {
                     return Ok((generated, previewed));
                 }
                 Err(error) if may_retry && conversion.correct_problems(error.problems()) => {}
-                // If the last correction caused the error, the previous preview shows the
-                // underlying problem.
+                // The last correction may have made the template invalid. In that case, return the
+                // previous template and its preview, which shows the change that could not be
+                // corrected.
                 Err(error) => {
                     return last
                         .filter(|_| !error.problems().is_empty())

@@ -1,4 +1,7 @@
-//! Applies the plan of a configuration, and then the blocks that the plan deferred.
+//! Applies the plan of a Terraform configuration, and then plans and applies any deferred blocks.
+//!
+//! A block is deferred if its `count`, `for_each` or provider configuration depends on values that
+//! are known only after an apply.
 
 use std::path::Path;
 
@@ -20,11 +23,13 @@ use crate::follow::{
 };
 use crate::output::{self, Out};
 
-/// Maximum number of plans that `--yes` computes while other changes keep making them stale.
+/// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
+/// concurrent change to the stack makes the plan stale.
 const MAX_ATTEMPTS: usize = 5;
 
-/// Maximum number of further plans for deferred blocks. Each plan resolves one level of blocks that
-/// depend on other deferred blocks, and real configurations have two or three.
+/// Maximum number of follow-up plans for deferred blocks. A deferred block may depend on another
+/// deferred block, and each level of such a chain needs its own plan. Real configurations have two
+/// or three levels.
 const MAX_DEFERRED_ROUNDS: usize = 20;
 
 /// The settings with which plans are shown, confirmed and applied.
@@ -102,7 +107,8 @@ pub(in crate::command::plan) async fn apply_saved(
     outcome
 }
 
-/// Fails if a new stack would create the objects of another state again.
+/// Fails if `unused_state` is set. The value describes an existing Terraform state or local state
+/// that was not imported, so a new stack would create duplicates of its objects.
 pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
     let Some(state) = unused_state else {
         return Ok(());
@@ -230,7 +236,8 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Like [`Self::review`], but `--yes` covers only creations, because nobody has seen the plan.
+    /// Like [`Self::review`], for the follow-up plan of deferred blocks. With `--yes`, fails if the
+    /// plan updates, replaces or deletes an object, because the operator has not seen this plan.
     async fn review_deferred(
         &self,
         request: &ConfigurationRequest,
@@ -282,8 +289,8 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Submits `plan` and waits for the result. A plan without changes is submitted too, because
-    /// the stack stores the sources, the credentials and the lifecycle settings.
+    /// Submits `plan` and waits for the result. A plan that changes no object is submitted too, to
+    /// update the source files, credentials and lifecycle settings that the stack stores.
     async fn submit(
         &self,
         request: &ConfigurationRequest,
@@ -307,7 +314,7 @@ impl<'a> Applier<'a> {
             }
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // A refresh could start repairs that the plan did not list.
+        // Do not refresh external objects: that could start repairs that the plan did not list.
         change.refresh_external = false;
         let goal = match destroys_stack(request) {
             true => Goal::Deleted,
@@ -319,7 +326,8 @@ impl<'a> Applier<'a> {
         if is_last || ctx.format() == OutputFormat::Table {
             finish_with_goal(ctx, session, change, goal, wait_mode).await?;
         } else {
-            // Scripts expect a single JSON object.
+            // Another plan follows, so wait without printing a result. Scripts expect the command
+            // to print a single JSON object.
             session.start_executing();
             wait_quietly(ctx, session, change, goal, wait_mode).await?;
         }

@@ -25,14 +25,15 @@ pub(super) struct Change {
     is_name_derived: bool,
     /// The arguments of `--tag`, if any.
     tags: Option<Vec<String>>,
-    /// Describes a Terraform state or local state whose objects a new stack would duplicate.
+    /// Description of an existing Terraform state or local state in the directory, for messages. A
+    /// new stack would create duplicates of the objects in that state.
     other_state: Option<String>,
     pub(super) stack_exists: bool,
 }
 
 impl Change {
-    /// Loads the configuration. Without a cluster, also changes to the configuration's directory,
-    /// which holds the local state.
+    /// Loads the Terraform configuration. If no cluster endpoints are set, also makes the
+    /// configuration's directory the working directory, because the local state is stored there.
     pub(super) fn load(
         ctx: &CliContext,
         directory: &Path,
@@ -67,7 +68,8 @@ impl Change {
         request.terraform_state = state;
         request.header.options = Some(args.options.clone().into());
         request.header.replace.clone_from(&args.replace);
-        // No member checks local state for drift between commands.
+        // Refresh by default when using local state, because no member runs between commands to
+        // check for drift.
         request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
         let has_local_state = ctx.has_endpoints() && Embedded::exists_in(directory);
         let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
@@ -106,7 +108,9 @@ impl Change {
         Ok(())
     }
 
-    /// Describes the state that the plan ignores, unless the stack has replaced that state.
+    /// Describes the existing Terraform state or local state whose objects this plan would
+    /// duplicate. Returns `None` if the stack already exists, because the stack then supersedes
+    /// that state.
     pub(super) fn unused_state(&self) -> Option<&str> {
         self.other_state.as_deref().filter(|_| !self.stack_exists)
     }
@@ -114,7 +118,8 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state().map(str::to_owned);
-        // The JSON shows secrets, so `apply` must not print it.
+        // `apply` prints the saved text, but a plan in Terraform's JSON format contains secrets.
+        // Save a one-line summary instead.
         if has_setting(&self.request, |it| it.terraform_json) {
             let (counts, replaced) = (&plan.summary, plan.summary.replace);
             let (added, deleted) = (counts.create + replaced, counts.delete + replaced);
@@ -155,7 +160,7 @@ fn check_flags(args: &ChangeArgs) -> Outcome {
     Err(Failure::Usage(problem.into()))
 }
 
-/// Returns whether `request` sets a flag of the configuration.
+/// Returns whether `request` has configuration settings and they satisfy `is_set`.
 pub(super) fn has_setting(
     request: &ConfigurationRequest,
     is_set: impl FnOnce(&v1::Configuration) -> bool,

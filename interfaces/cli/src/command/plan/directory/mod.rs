@@ -24,7 +24,8 @@ use crate::exit::{Failure, Outcome};
 const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
     empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
 
-/// Explains a positional argument that is neither a template, a stack name nor a configuration.
+/// Returns an error message if `argument` is neither a template, a stack name nor a directory of
+/// `.tf` files.
 fn wrong_argument(argument: &str) -> Option<String> {
     let path = Path::new(argument);
     if could_be_stack_name(argument) {
@@ -115,7 +116,8 @@ impl Plan {
             _ => Ok(()),
         });
         match printed {
-            // A reader that closes the pipe early must not turn exit code 2 into 0.
+            // A closed output pipe is a failure with exit code 0. Ignore that failure, so that
+            // `--detailed-exitcode` still exits with 2 if the plan has changes.
             Err(failure) if failure.code() != 0 => Err(failure),
             _ => Ok(plan.summary.has_changes),
         }
@@ -142,7 +144,8 @@ async fn plan_on_member(
     outcome
 }
 
-/// Plans in this process, which needs no member and writes no local state.
+/// Computes the plan for a stack that does not exist yet. Planning runs in this process, so no
+/// member is needed and no local state is written.
 fn plan_without_stack(ctx: &CliContext, change: &Change) -> Outcome<ConfigurationPlan> {
     let (request, limits) = (&change.request, ctx.template_limits());
     let state = request.terraform_state.as_ref().map(|it| &it.data[..]);

@@ -8,7 +8,8 @@ use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::problems::{self, Sources};
 use crate::output::{self, Out};
 
-/// The parameters of the escape sequences that color a plan. No other sequence reaches the terminal.
+/// The ANSI style codes that a plan may use, such as `31` for red. No other escape sequence is
+/// passed to the terminal.
 const STYLES: [&str; 7] = ["0", "1", "2", "31", "32", "33", "36"];
 
 const UNUSED_STATE: &str = "Existing objects appear as new, and no deletions are shown. To plan \
@@ -27,7 +28,8 @@ pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {
     } else {
         let has_color = has_setting(&change.request, |it| it.color);
         write_text(&mut out, &plan.document, has_color)?;
-        // The note is part of the text, because pipelines publish only standard output.
+        // Print the note with the plan instead of on standard error, because CI pipelines publish
+        // only standard output.
         note.map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
     }
     out.finish()?;
@@ -54,7 +56,8 @@ pub(super) fn write_text(out: &mut Out, document: &[u8], has_color: bool) -> Out
     Ok(())
 }
 
-/// Prints the warnings. They follow the plan, where a long plan does not push them off the screen.
+/// Prints the plan's warnings. Call this after printing the plan, so that a long plan does not push
+/// the warnings off the screen.
 pub(super) fn warnings(plan: &ConfigurationPlan) {
     if !plan.summary.warnings.is_empty() {
         output::note("");
@@ -62,7 +65,8 @@ pub(super) fn warnings(plan: &ConfigurationPlan) {
     }
 }
 
-/// Fails if the configuration uses a feature that Anneal can only plan.
+/// Fails if the plan has no id, which means that the configuration uses a feature that Anneal can
+/// plan but cannot apply.
 pub(super) fn require_applicable(plan: &ConfigurationPlan) -> Outcome {
     if !plan.summary.plan_id.is_empty() {
         return Ok(());
