@@ -6,8 +6,8 @@
 
 pub mod codes;
 
-/// The signal id that is reported when a scaling policy ignores a signal because the stack is
-/// suspended.
+/// The id given to a signal that reaches a scaling policy while its stack is suspended. Scaling
+/// ignores signals with this id.
 pub const SUSPENDED_SIGNAL_ID: &str = "ignored-while-suspended";
 
 /// The client API, `anneal.v1`.
