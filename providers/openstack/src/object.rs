@@ -340,7 +340,8 @@ pub(crate) trait ResourceType: Send + Sync {
         false
     }
 
-    /// Lists the objects that a lost cluster may have created for these properties.
+    /// Lists the candidates for adoption: objects that an earlier cluster, whose state is lost, may
+    /// have created for these properties.
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
         let descriptor = self.descriptor();
         if let TagLocation::UniqueFields(_) = descriptor.tag {
@@ -422,7 +423,8 @@ pub(crate) async fn update_fields<T: ResourceType + ?Sized>(
 /// deletion. The value is persisted as [`ObjectRecord::own`].
 pub(crate) const TYPE_DATA: &str = "anneal:own";
 
-/// The result of searching for an object that a lost cluster left behind.
+/// The result of searching for an object that was created by an earlier cluster whose state is
+/// lost.
 pub(crate) enum Leftovers {
     /// The properties identify the object uniquely. Holds its ID, or `None` if it does not exist.
     Identified(Option<String>),

@@ -109,7 +109,8 @@ impl<'a> Operation<'a> {
         Ok(objection.is_some())
     }
 
-    /// Stores the location, and sets the reference ID of a type that is referenced by an attribute.
+    /// Stores the location in `made`. If `get_resource` returns an attribute for this type, also
+    /// copies that attribute to `reference_id`.
     fn annotate(&self, made: &mut ObjectState) {
         self.location.store(made);
         if let Reference::Attribute(name) = &self.call.schema.reference {

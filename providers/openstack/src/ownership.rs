@@ -52,8 +52,8 @@ pub(crate) async fn objection(
         let reason = || format!("its `{field}` differs, so it is another object with the same id");
         return Ok((was.trim() != is.trim()).then(reason));
     }
-    // An import cannot retag an object that is not modifiable, so also accept the tag that was last
-    // reported.
+    // Also accept the tag that the object had when this instance last reported its state. An
+    // imported object keeps its previous owner's tag if the object cannot be modified.
     let reported_owner = owner(descriptor, reported);
     Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
@@ -65,10 +65,11 @@ pub(crate) async fn objection(
     })
 }
 
-/// Fails if another instance has imported `object` since this instance last reported the object.
+/// Fails if `object` has a new ownership tag, which means that another instance has imported the
+/// object.
 ///
-/// An update would revert the new owner's changes. The update would also report the new owner's
-/// tag, after which [`objection`] would allow a delete.
+/// An update would revert the new owner's changes. The update would also store the new owner's tag
+/// as the last reported tag, and [`objection`] would then allow this instance to delete the object.
 pub(crate) fn require_not_imported(
     call: &Call<'_>,
     descriptor: &TypeDescriptor,
@@ -77,7 +78,8 @@ pub(crate) fn require_not_imported(
 ) -> Result<(), Failure> {
     let reported = last_reported(prior).and_then(|it| owner(descriptor, it));
     let is_other = |owner: &&str| *owner != call.ctx.instance_id && Some(*owner) != reported;
-    // An interrupted restore leaves a volume with the tag of the backup's volume.
+    // Allow another instance's tag on a volume that is restored from a backup. The restore copies
+    // the original volume's tag, which remains if the call is interrupted.
     let is_set = |name| properties.get(name).is_some_and(|it| *it != "");
     let may_be_restored = descriptor.collection.service == Service::Volume
         && (is_set("backup_id") || is_set("restore"));

@@ -96,7 +96,8 @@ impl OpenStackProvider {
     /// Applies defaults and aliases to `given`, and drops the engine's `suspended` flag.
     fn normalized(&self, type_name: &str, given: &Values) -> Values {
         let mut properties = self.types.complete(type_name, given);
-        // The catalog lists only Heat's properties, and drops all others.
+        // Add `restore` back. `complete` dropped the property, because `types.json` lists only
+        // Heat's properties.
         if let Some(request) = given.get(restore::PROPERTY).filter(|it| it.is_object()) {
             properties.insert(restore::PROPERTY.to_owned(), request.clone());
         }
@@ -260,8 +261,8 @@ impl Provider for OpenStackProvider {
             ApplyRequest::Delete { prior, .. } => {
                 operation.require_same_location().await?;
                 if operation.is_foreign().await? {
-                    // Return `Deleted` instead of `Gone`, because the engine would discard the
-                    // warning for `Gone`.
+                    // The object belongs to another owner, so leave it in place. Return `Deleted`,
+                    // because with `Gone` the engine would discard the warning from `is_foreign`.
                     return Ok(Applied::Deleted);
                 }
                 let before = complete(prior);
@@ -337,8 +338,8 @@ impl Provider for OpenStackProvider {
     }
 
     fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
-        // There is no risk: every object can be found by its tag, its name or the objects it links,
-        // and an ambiguous match is an error.
+        // Adoption cannot create a duplicate: every object can be found by its tag, its name or the
+        // objects it links, and an ambiguous match is an error.
         None
     }
 

@@ -231,8 +231,8 @@ fn properties(known: &BTreeMap<String, Property>) -> Vec<PropertySchema> {
         if let Some(newer) = &property.stands_for {
             converted.description = format!("Deprecated alias of `{newer}`.");
         }
-        // A required property may be set through its alias, so `validate` checks it instead of the
-        // schema.
+        // A required property may be set under its deprecated alias instead. Mark such a property
+        // as optional in the schema, and let `validate` check both names.
         converted.required = property.required && !newer.contains(&name);
         converted.default = property.default.clone();
         converted.null = property.null.clone();

@@ -173,8 +173,9 @@ async fn create_container(
     created.ok_or_else(|| lost(format!("container `{name}` is not visible yet")))
 }
 
-/// Sets the first headers of a container that this call created. If Swift rejects the headers, the
-/// container is deleted, because the next attempt could not recognize it.
+/// Sets the ownership tag and the other headers on a container that this call created. If Swift
+/// rejects the headers, deletes the container, because the next attempt could not recognize an
+/// untagged container as its own.
 async fn tag_new_container(
     call: &Call<'_>,
     name: &str,

@@ -84,8 +84,9 @@ pub trait Progress: Send + Sync {
     fn remark(&self, _remark: &str) {}
 
     /// Returns `true` if the call may destroy the object with this [`CallContext::instance_id`] as
-    /// a side effect: the object is stateless, neither protected nor retained, and managed by the
-    /// call's own stack, which recreates the object if needed.
+    /// a side effect, for example a file inside a deleted directory. The object must be stateless,
+    /// and neither protected nor retained. It must also belong to the call's own stack, which
+    /// recreates the object if needed.
     fn is_disposable(&self, _instance_id: &str) -> bool {
         false
     }

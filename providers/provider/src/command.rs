@@ -245,7 +245,8 @@ impl Provider for CommandProvider {
             ReadOutcome::Exists(printed) => {
                 Some(physical_id_of(&printed).unwrap_or_else(|| physical_name(ctx)))
             }
-            // Some `read` commands only work after `create` has run.
+            // Treat an inconclusive result as absent, because some `read` commands only work after
+            // `create` has run.
             ReadOutcome::Absent | ReadOutcome::Inconclusive(_) => None,
         })
     }
@@ -253,7 +254,8 @@ impl Provider for CommandProvider {
     fn duplicate_risk(&self, _type_name: &str, properties: &Values) -> Option<String> {
         let can_read = match CommandSpec::parse(properties) {
             Ok(spec) => spec.effective_read().is_some(),
-            // Parsing fails while some property values are still unknown.
+            // Parsing fails while some property values are still unknown, so only check that `read`
+            // is set.
             Err(_) => properties.contains_key("read"),
         };
         (!can_read).then(|| "it has no `read` command, so `create` will run again".to_owned())

@@ -103,7 +103,8 @@ impl HostRecord {
             if displaced == expected {
                 return Ok(());
             }
-            // The exchange displaced a concurrent write. Swap the newer record back in.
+            // Another writer replaced the record before the swap, so its newer record is now in the
+            // temporary file. Swap again to put that record back.
             expected = std::mem::replace(&mut installed, displaced);
         }
     }

@@ -120,8 +120,8 @@ impl HttpSpec {
         response: Option<&ApiResponse>,
         before: Option<&Values>,
     ) -> ObjectState {
-        // The response to an update may omit fields, but a read-only resource always gets a
-        // complete response.
+        // Start from the previous attributes, because the response to an update may omit fields. A
+        // read-only resource (no `create`) always gets a complete response, which replaces them.
         let before = before.filter(|_| self.create.is_some() || response.is_none());
         let mut attributes = before.cloned().unwrap_or_default();
         if let Some(response) = response {

@@ -123,7 +123,8 @@ fn copy_within(source: Option<&Value>, target: &mut Value, path: &[String]) {
     }
 }
 
-/// A request to accept the values that an object currently has at the ignored paths.
+/// A request to read an object's current values at the `ignore_changes` paths, so that these values
+/// can be treated as already applied.
 #[derive(Clone, Copy, Debug)]
 pub struct AcceptRequest<'a> {
     /// The resource type.
@@ -143,7 +144,8 @@ impl<'a> AcceptRequest<'a> {
     }
 }
 
-/// The state that an instance would have if the accepted values had been applied.
+/// The response to an `AcceptRequest`: the instance's state, rewritten as if the object's current
+/// values at the ignored paths had been applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Accepted {
     /// The [applied](AcceptRequest::applied) properties, with current values at the ignored paths.

@@ -274,7 +274,8 @@ impl ProcessProvider {
         record: &ProcessRecord,
         spec: &ProcessSpec,
     ) -> Result<SupervisorState, Failure> {
-        // Do not stop a process that could not be started again.
+        // Fail early if the namespace's Unix user is unavailable. Otherwise, a running process
+        // could be stopped and then fail to start again.
         Sandbox::current().user()?;
         if has_supervisor(record)? {
             if matches_spec(record, spec)? {

@@ -297,7 +297,8 @@ impl ResourceType for KeyPair {
             return Ok(None);
         }
         if text(properties, "public_key").is_empty() {
-            // The generated private key was lost with the create's result, so the pair is unusable.
+            // The provider generated this pair, and the private key was lost with the result of the
+            // create. Delete the unusable pair and report it as absent.
             self.delete(call, &id, None).await?;
             return Ok(None);
         }

@@ -257,7 +257,7 @@ async fn ensure_implicit_port(
     let port = call
         .send(ServiceRequest::post(Service::Network, "ports", &body))
         .await?;
-    // The server's `addresses` attribute needs the port.
+    // Cache the port, which is needed again to build the server's `addresses` attribute.
     call.cloud.cache_object(&PORTS, &port["port"]);
     id(&port["port"]).map(str::to_owned)
 }

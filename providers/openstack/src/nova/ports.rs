@@ -86,8 +86,9 @@ impl Previous<'_> {
         match (self.names.iter().position(is_match), self.imported(port)) {
             (Some(index), _) => self.entries[index].get(EXTRA).cloned().unwrap_or_default(),
             (None, Some(extra)) => extra.clone(),
-            // The previous properties are unknown. Assume that the most important properties were
-            // set, so that they are cleared if no longer declared.
+            // The port's previous `port_extra_properties` are unknown. Assume that the two most
+            // important keys were set, so that the update clears them if they are no longer
+            // declared.
             (None, None) => json!({ "allowed_address_pairs": [], "qos_policy": "" }),
         }
     }

@@ -91,8 +91,8 @@ impl ResourceType for ServerGroup {
         if let Err(failure) = &created
             && failure.verdict == FailureEffect::Unknown
         {
-            // If exactly one matching group appeared in the meantime, assume that our request
-            // created it.
+            // The create may have succeeded. If exactly one matching group has appeared since the
+            // request was sent, assume that the request created that group.
             let now = candidate_ids(call, properties).await?;
             if let [only] = &now
                 .iter()

@@ -24,7 +24,8 @@ const IMAGE_ID_VERSION: &str = "2.45";
 const SERVER_IMAGE: TypeDescriptor = TypeDescriptor {
     type_name: "OS::Nova::ServerImage",
     collection: Collection::plain(Service::Image, "images", "", "images"),
-    // A tag in the image's metadata would be inherited by the images of servers that boot from it.
+    // Keep the ownership tag out of the image's metadata. If a server boots from this image, any
+    // image taken of that server would inherit the tag.
     tag: TagLocation::Name,
     status: Some(Status {
         field: "status",
@@ -53,8 +54,8 @@ impl ResourceType for ServerImage {
         let server = server_id(properties);
         let existing = call.cloud.read(&SERVERS, &server).await?;
         if existing.is_some_and(|existing| !existing["image"].is_object()) {
-            // Nova would create volume snapshots, which outlive the image and block the deletion of
-            // their volumes.
+            // For a server that boots from a volume, Nova would create volume snapshots. These
+            // outlive the image and block the deletion of their volumes.
             return Err(Failure::refused(format!(
                 "server {server} boots from a volume: back up the volume with OS::Cinder::Backup"
             )));

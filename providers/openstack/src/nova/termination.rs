@@ -46,8 +46,9 @@ pub(super) fn declared(properties: &Values) -> Vec<DeclaredVolume> {
     disks(properties).filter_map(volume).collect()
 }
 
-/// Builds [`ObjectRecord::own`] for a server that is being created. The volumes are recorded here
-/// because the engine stores no properties for a tainted instance.
+/// Builds [`ObjectRecord::own`] for a server that is being created, with the list of its
+/// pre-existing volumes. If the create fails, the engine stores no properties, so the delete relies
+/// on this list to protect the volumes.
 pub(super) fn record(properties: &Values) -> Value {
     json!({ KEY: declared(properties) })
 }
@@ -97,8 +98,8 @@ pub(super) async fn preserve(
             continue;
         };
         let is_named = |it: &Value| id.as_ref().is_some_and(|id| it["id"] == *id);
-        // If no attached volume has the declared name, the volume may have been renamed, so any
-        // attachment could be the declared volume.
+        // If no attached volume has the declared name, the volume may have been renamed. Any
+        // attachment could then be that volume, so protect all attachments.
         let is_unknown = !is_uuid(&volume.reference) && !attached.iter().any(is_named);
         let is_deleted = |it: &Value| {
             as_boolean(&it["delete_on_termination"]).unwrap_or(volume.delete_on_termination)

@@ -107,7 +107,7 @@ pub(crate) fn satisfies(field: &str, desired: &Value, found: &Value) -> bool {
         (Value::Object(desired), found) => desired
             .iter()
             .all(|(key, value)| satisfies(key, value, &found[key])),
-        // An empty list lets Neutron choose.
+        // For these fields, an empty list lets Neutron choose the addresses, so any value matches.
         (Value::Array(desired), _)
             if desired.is_empty() && matches!(field, "fixed_ips" | "allocation_pools") =>
         {

@@ -1,8 +1,9 @@
 //! The `restore` property, through which a stack snapshot restores a volume or a server.
 //!
-//! The property requests a single action instead of describing the object, so removing the property
-//! changes nothing. If a restore edited `image` or `backup_id`, as in Heat, an update with the
-//! original template would discard the restored data.
+//! The property requests a one-time action instead of describing the object, so removing the
+//! property changes nothing. Heat restores by changing `image` or `backup_id` instead. With that
+//! approach, the next update with the original template would change the value back and discard the
+//! restored data.
 
 use anneal_provider::{Kind, Nested, PropertySchema, Values};
 use serde_json::Value;
@@ -11,8 +12,9 @@ use super::ObjectRecord;
 
 pub(crate) const PROPERTY: &str = "restore";
 
-/// Maximum number of requests that a record remembers. A rollback can declare an earlier request
-/// again, but only from a revision that is still retained.
+/// Maximum number of completed restore requests in an `ObjectRecord`. They are remembered so that
+/// rolling back to a revision with an old request does not repeat the restore. Only retained
+/// revisions can be rolled back to, so the list can be bounded.
 const MAX_REMEMBERED: usize = 32;
 
 /// Returns the property's schema. `copy` names the kind of object that holds the data.
@@ -46,7 +48,8 @@ pub(crate) fn pending<'a>(
     (!is_performed).then_some(request)
 }
 
-/// Returns the value of [`ObjectRecord::restores`] for an object that matches `properties`.
+/// Returns the new value of [`ObjectRecord::restores`] after `properties` were applied: the earlier
+/// restore requests, plus any new request in `properties`.
 pub(crate) fn performed(properties: &Values, before: Option<&ObjectRecord>) -> Vec<String> {
     let mut requests = before.map(|it| it.restores.clone()).unwrap_or_default();
     requests.extend(pending(properties, before).map(str::to_owned));

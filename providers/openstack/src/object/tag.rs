@@ -146,11 +146,12 @@ pub(crate) async fn find<T: ResourceType + ?Sized>(
     find_owned(kind, call, properties, &objects).await
 }
 
-/// Returns the narrowest filter for the instance's object, and whether the object is certain to
-/// match the filter.
+/// Returns the most selective listing query with which to search for the object of an interrupted
+/// create. The flag is `true` if the query cannot miss the object.
 ///
-/// A name or a declared description is not certain to match, because the resource may have been
-/// renamed since the request was lost, or the value may derive from a resource that was recreated.
+/// A query by name or by declared description can miss the object, because the expected value may
+/// have changed since the create. The resource may have been renamed, or the value may come from
+/// another resource that was recreated.
 fn probe_query(
     descriptor: &TypeDescriptor,
     call: &Call<'_>,
@@ -181,7 +182,8 @@ fn probe_query(
             "metadata",
             &json!({ KEY: call.ctx.instance_id }).to_string(),
         ),
-        // Nova cannot filter by metadata, but the suffix of a generated name survives a rename.
+        // Nova cannot filter by metadata, which holds the ownership tag. Filter by the suffix of
+        // the generated name instead, which stays the same even if the resource is renamed.
         (Service::Compute, "servers", _) if is_undeclared("name") => {
             let suffix = generated.rsplit('-').next().unwrap_or_default();
             certain("name", &format!("-{suffix}$"))

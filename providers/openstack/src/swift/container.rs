@@ -27,8 +27,8 @@ const CONTAINER_META: &str = "X-Container-Meta";
 const ACCOUNT_META: &str = "X-Account-Meta";
 const PURGE: &str = "PurgeOnDelete";
 
-/// Key of the type data that holds the tag which the container received from this instance, or from
-/// the cluster that this cluster was restored from.
+/// Key in `ObjectRecord::own` that stores the container's ownership tag. The tag is normally this
+/// instance's ID, but after a cluster restore it may be the ID from the original cluster.
 const OWNER: &str = "owner";
 
 pub(super) struct Container;
@@ -116,7 +116,8 @@ impl ResourceType for Container {
         _properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        // `complete` writes the headers, because only the previous record lists removed keys.
+        // Leave the update to `complete`. That method receives the previous record, which is needed
+        // to find the metadata keys to remove.
         Ok(UpdateOutcome::Applied)
     }
 
@@ -141,7 +142,8 @@ impl ResourceType for Container {
             headers.push((acl.to_owned(), value.unwrap_or_default()));
         }
         if changed.contains(CONTAINER_META) {
-            // A later header with the same name replaces the removal.
+            // Add a removal (an empty header) for every previous key, then add the declared
+            // headers. For a key that is still declared, the later header overrides the removal.
             let previous = string_set(before.map(|before| &before.own[CONTAINER_META]));
             let removal = |key: &String| (header_name(CONTAINER_META, key), String::new());
             headers.extend(previous.iter().map(removal));
@@ -193,7 +195,7 @@ impl ResourceType for Container {
             return Ok(None);
         };
         let account = super::send(call, Method::HEAD, "", &[]).await?;
-        // An ACL can give access to a container without access to its account.
+        // Tolerate a 403, because an ACL can give access to a container but not to its account.
         if !account.status.is_success() && account.status != StatusCode::FORBIDDEN {
             return Err(account.failure());
         }

@@ -71,8 +71,9 @@ impl SignalReader {
         let object = &self.location.object;
         let entries = super::list(call, &super::segment(&self.location.container)?).await?;
         let current = entries.iter().find(|it| it["name"] == *object).cloned();
-        // Swift copies the current object to a version before it accepts the next upload, so both
-        // can be listed at once. The name of a version ends with the time of its upload.
+        // Avoid counting the latest upload twice. Swift archives the current object as a version
+        // before it accepts the next upload, so a listing can contain both. A version's name ends
+        // with its upload time, which identifies the duplicate.
         let uploaded_at = current.as_ref().and_then(|current| {
             let time = humantime::parse_rfc3339_weak(current["last_modified"].as_str()?).ok()?;
             Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs_f64())
@@ -220,7 +221,8 @@ impl ResourceType for Signal {
         _call: &Call<'_>,
         _properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        // An interrupted wait starts again, and finds the earlier signals in Swift.
+        // Report no object, so that an interrupted wait starts again. The new wait finds the
+        // earlier signals in Swift.
         Ok(None)
     }
 

@@ -113,7 +113,8 @@ impl ResourceType for SignalHandle {
         _properties: &Values,
         before: Option<&ObjectRecord>,
     ) -> Value {
-        // Guests already have the recorded URL, even if the account's URL has changed since.
+        // Keep the recorded signal URL even if the account's URL has changed, because guests
+        // already use the recorded URL.
         let recorded = before.map(|it| &it.own).filter(|own| !own.is_null());
         recorded.unwrap_or(&object[TYPE_DATA]).clone()
     }

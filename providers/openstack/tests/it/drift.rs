@@ -119,7 +119,8 @@ async fn externally_attached_interface_is_reported_but_not_detached() {
     let mut more = server();
     more["networks"] = json!([{ "network": "private" }, { "port": port.physical_id }]);
     done(cloud.update("other", SERVER, &other, &more).await);
-    // A manual change would not have replaced the ownership tag.
+    // The import as `other` replaced the ownership tag, which a real manual change would not do.
+    // Import again to restore the tag.
     import_as(&cloud, "server", SERVER, &made.physical_id).await;
     let server_of_port = async || {
         let read = found(cloud.read("port", PORT, &port).await);

@@ -114,7 +114,8 @@ async fn wrong_project_is_refused_even_if_other_settings_changed() {
         return;
     };
     let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
-    // The configuration did not change the project, only the region's spelling.
+    // Use a session in another project, but edit the stored digests so that the only apparent
+    // configuration change is how the region is specified.
     let other = engine.as_user("admin", "admin");
     let mut asked = other.config["auth"]
         .as_object()
@@ -176,7 +177,8 @@ async fn adding_or_removing_an_endpoint_override_changes_nothing() {
         let url = format!("{}/volume/v3/%(project_id)s", front.url);
         config["volumev3_endpoint_override"] = url.into();
         config["interface"] = "internalURL".into();
-        // A respelled `auth_url` would permit a replacement if the location differed.
+        // Also change `auth_url`. If the provider mistook the override for a new location, this
+        // change would make the provider plan a replacement.
         config["auth"]["auth_url"] = format!("{}/identity", front.url).into();
     });
     let volume = direct.create("data", VOLUME, json!({ "size": 1 })).await;

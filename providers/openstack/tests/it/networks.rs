@@ -23,7 +23,8 @@ async fn update_out_of_band(
 ) {
     let known = ObjectState {
         physical_id: made.physical_id.clone(),
-        // The reported ownership tag allows the update.
+        // The attributes include the object's ownership tag. Without that tag, the provider would
+        // refuse to update another instance's object.
         attributes: made.attributes.clone(),
         ..ObjectState::default()
     };

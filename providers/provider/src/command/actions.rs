@@ -284,15 +284,17 @@ impl CommandProvider {
                 "cannot delete the object: its `delete` command is not known",
             ));
         };
-        // The first release tainted any object found after a failed create without checking
-        // ownership. Do not delete such an object.
+        // Skip `delete` for a tainted object that Anneal's first release recorded (`spec.ours` is
+        // unset). That release claimed any object that it found after a failed create, so the
+        // object may have another owner.
         let not_ours = tainted && !prior.private.is_empty() && spec.ours.is_none();
         let Some(program) = spec.delete.as_ref().filter(|_| !not_ours) else {
             release_ownership(ctx, &spec, prior.physical_id);
             RECORDS.remove(ctx);
             return Ok(Applied::Deleted);
         };
-        // Commands such as `rm -f` also succeed if the new credentials cannot see the object.
+        // If the credentials have changed, first check that `read` still works. A `delete` such as
+        // `rm -f` would report success even if the new credentials cannot see the object.
         if spec.has_new_credentials() && spec.effective_read().is_some() {
             let found = self.read_attributes(ctx, &spec, prior).await;
             found.map_err(|failure| Failure::nothing_done(failure.class, failure.message))?;
@@ -310,7 +312,8 @@ impl CommandProvider {
             RECORDS.remove(ctx);
             return Ok(Applied::Deleted);
         }
-        // Many `delete` commands fail if the object is already gone.
+        // Many `delete` commands fail if the object is already gone. Treat the failure as success
+        // if `read` confirms the absence.
         if spec.effective_read().is_some()
             && matches!(
                 self.run_read(ctx, &spec, prior).await,
@@ -450,7 +453,8 @@ fn command_failure(
         Some(left) => format!("{message}\n{left}"),
         None => message,
     };
-    // The guard has killed the command's processes, so the command can have no further effect.
+    // Never report an unknown outcome here. The guard has killed the command's processes, so the
+    // command can have no further effect.
     match object {
         Some(object) => Failure::left_behind(FailureClass::Transient, object, message),
         None => Failure::nothing_done(FailureClass::Transient, message),

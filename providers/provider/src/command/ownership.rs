@@ -165,8 +165,8 @@ pub(super) fn determine_ownership(
     let attempt = RECORDS.load::<CommandSpec>(ctx)?;
     Ok(match attempt.map(|attempt| attempt.ours) {
         _ if spec.adopt => ObjectOwnership::Ours,
-        // The first release did not record ownership and claimed any object found after a lost
-        // create.
+        // `Some(None)` is a record from Anneal's first release, which did not record ownership.
+        // Claim the object, as that release did after a lost create.
         Some(None | Some(true)) => ObjectOwnership::Ours,
         // Without a record on this host, the `create` command never started.
         None if ctx.host_bound => ObjectOwnership::Foreign,
@@ -202,7 +202,8 @@ fn last_object_key(ctx: &CallContext, spec: &CommandSpec) -> String {
     let identity = (cluster, &*ctx.stack, &*ctx.resource, &spec.read);
     let key = format!("last {}", digest(&to_private(&identity)));
     match Sandbox::current().identity() {
-        // Another team may use the same names and the same command for its own object.
+        // Include the namespace's Unix user in the key. Another team may use the same stack name,
+        // resource name and command for a different object.
         Some(RunIdentity::User { uid, .. }) => format!("{key} {uid}"),
         _ => key,
     }
@@ -217,8 +218,8 @@ fn last_object(ctx: &CallContext, spec: &CommandSpec) -> Result<Option<LastObjec
 pub(super) fn record_owner(ctx: &CallContext, spec: &CommandSpec, physical_id: &str) {
     if spec.effective_read().is_some() {
         let physical_id = Some(physical_id.to_owned());
-        // If the write fails, the next instance reports a conflict, whose message explains how to
-        // proceed.
+        // Ignore a write error. Without the record, the resource's next instance does not recognize
+        // the object and reports a conflict, whose message explains how to proceed.
         let _ = RECORDS.save_as(
             ctx,
             &last_object_key(ctx, spec),
@@ -243,6 +244,7 @@ pub(super) fn release_ownership(ctx: &CallContext, spec: &CommandSpec, physical_
     if spec.delete.is_some() {
         return RECORDS.remove_as(ctx, &name);
     }
-    // If the write fails, the next instance reports a conflict.
+    // Without a `delete` command the object still exists, so record that the resource's next
+    // instance may reuse it. If this write fails, that instance reports a conflict instead.
     let _ = RECORDS.save_as(ctx, &name, &LastObject { physical_id: None });
 }

@@ -10,7 +10,8 @@ use crate::identity::{IdScope, IdScopeRequest};
 
 impl CommandSpec {
     pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        // Without `delete`, the resource can harm another resource's object only by adopting it.
+        // Derive the scope from `delete`, or else from `read` if `adopt` is set. A resource that
+        // neither deletes nor adopts cannot harm another resource's object, so its id is private.
         let adopts_by = self.read.as_ref().filter(|_| self.adopt);
         let Some(program) = self.delete.as_ref().or(adopts_by) else {
             return IdScope::Instance;
@@ -31,7 +32,8 @@ impl CommandSpec {
                 .attributes
                 .filter(|_| uses("ANNEAL_ATTRIBUTES")),
         ]);
-        // The programs that `delete` starts may read any variable, such as PGHOST.
+        // Also include the variables that the command does not mention. A program that `delete`
+        // starts may still read them, as `psql` reads `PGHOST`.
         let account = json!([other, self.working_directory]);
         let (location, account) = (location.to_string(), account.to_string());
         match self.adopt {

@@ -43,15 +43,16 @@ pub(super) struct CommandSpec {
     /// The identity of the last command that created or found the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) identity: Option<RunIdentity>,
-    /// The version of the secrets that the same command received.
+    /// The version of the namespace's secrets when a command last created or found the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) secrets_version: Option<u64>,
-    /// The home of the user who created the object. Relative paths start in this directory even
-    /// after the namespace's user changes, because elsewhere they would name other files.
+    /// The home directory of the Unix user who created the object. Relative paths are resolved
+    /// against this directory even after the namespace's user changes, so that they keep naming the
+    /// same files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) home: Option<PathBuf>,
-    /// The attributes that have contained a secret of the namespace, which may since have been
-    /// rotated.
+    /// Names of the attributes that have ever contained a secret of the namespace. The names are
+    /// stored because the secret may since have been rotated.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) secret_attributes: BTreeSet<String>,
 }
@@ -79,7 +80,8 @@ impl CommandSpec {
         })
     }
 
-    /// Carries over the fields of the instance's stored spec that no property determines.
+    /// Copies the fields that do not come from properties, such as `identity` and `home`, from the
+    /// spec stored in `prior`.
     pub(super) fn succeeding(mut self, prior: Prior<'_>) -> Self {
         if let Some(previous) = from_private::<Self>(prior.private) {
             self.identity = previous.identity;

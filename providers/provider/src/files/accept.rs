@@ -1,5 +1,6 @@
-//! Accepts the content, permissions and owner that a file or directory has at the paths in
-//! `ignore_changes`, so that an update of another property does not revert them.
+//! Implements `ignore_changes` for files and directories. Reads the current value of each ignored
+//! property (content, permissions or owner), so that an update of another property does not revert
+//! that value.
 
 use std::io::Read;
 use std::path::Path;
@@ -14,7 +15,8 @@ use crate::failure::Failure;
 use crate::ignore::IgnoredPaths;
 use crate::request::{PropertyDifference, Values};
 
-/// Maximum size of the content that is kept. The content becomes part of the stored properties.
+/// Maximum size of a file whose content `ignore_changes` can preserve. The content becomes part of
+/// the stored properties.
 const MAX_CONTENT_BYTES: u64 = 8 << 20;
 
 /// Returns `applied` with the object's current values at the ignored paths. `differences` is the
@@ -30,7 +32,7 @@ pub(super) fn current_properties(
         let value = match name {
             _ if !ignored.touches(name) => continue,
             "mode" | "owner" | "group" => difference.found,
-            // The difference holds only an excerpt of the content.
+            // Read the file again, because `differences` holds only an excerpt of the content.
             "content" => read_content(path)?,
             _ => continue,
         };

@@ -61,7 +61,8 @@ fn check_entry(
         Ok(TagOwner::Other(owner)) if !is_copy(ctx, path, &owner) => owner,
         Ok(_) => return Ok(kind.is_dir()),
         Err(error) if is_unreachable(&error) => return Ok(false),
-        // Reading a tag requires read permission, which other users' files may not grant.
+        // Treat an unreadable file as untagged. Reading an ownership tag requires read permission,
+        // which other users' files may not grant.
         Err(error) if kind.is_file() && error.kind() == io::ErrorKind::PermissionDenied => {
             return Ok(false);
         }

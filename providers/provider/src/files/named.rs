@@ -192,8 +192,8 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         let applied = from_private::<T>(prior.private);
         let expected = match (intended, prior.properties) {
             (Some(intended), _) => Some(parse_for_call(ctx, intended, applied.as_ref())?),
-            // Prefer the full properties if they match the private data, because the private data
-            // omits the file content.
+            // Rebuild the expected state from the last applied properties, because the private data
+            // omits the file's content. Fall back to the private data if the two disagree.
             (None, Some(properties)) => {
                 let parsed = parse_for_call::<T>(ctx, properties, applied.as_ref()).ok();
                 let parsed = parsed.filter(|parsed| to_private(parsed) == prior.private);
@@ -439,8 +439,9 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
     Ok(Applied::Done(to_object_state(&wanted)))
 }
 
-/// Records the inode identity of a tagged object, provided that the engine's user owns it. No other
-/// user could have created such an object, so this is safe even after a lost call.
+/// Records the inode identity of `existing`, a tagged object, in `wanted`. Does so only if the
+/// engine's Unix user owns the object. Another user could copy the tag but could not create such an
+/// object, so this is safe even after an interrupted call.
 pub(super) fn record_identity<T: FsObject>(wanted: &mut T, existing: &OpenedObject) {
     if existing.owner_ids.0 == geteuid().as_raw() {
         wanted.placement_mut().object = Some(existing.identity);

@@ -8,11 +8,11 @@ use super::tag::{OwnershipTags, TagOwner};
 use crate::call::CallContext;
 use crate::identity::Occupant;
 
-/// Describes the object that a create at this path would claim. Returns `None` if the calling
-/// instance already owns it.
+/// Describes the object that a create at this path would overwrite or adopt. Returns `None` if the
+/// calling instance already owns the object.
 ///
-/// The path is reported even if it is empty or untagged, because another instance may be about to
-/// repair a file that was deleted or rewritten by an editor.
+/// An occupant is returned even if the file is missing or untagged. Another instance may manage the
+/// path, and be about to repair a file that was deleted or that an editor rewrote.
 pub(super) fn occupant_at(ctx: &CallContext, place: &Placement) -> Option<Occupant> {
     let tagged_by = match OwnershipTags::new(ctx).owner(&place.path, &ctx.instance_id) {
         Ok(TagOwner::Ours) => return None,

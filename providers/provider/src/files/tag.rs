@@ -103,7 +103,8 @@ impl<'a> OwnershipTags<'a> {
 
     fn write_record(&self, object: &File, path: &Path, instance_id: &str) -> io::Result<()> {
         let metadata = object.metadata()?;
-        // The member writes the record, so the kernel does not stop a claim on a foreign object.
+        // Refuse to tag an object that the namespace's user does not own. The record is written
+        // with the member's permissions, so the kernel does not enforce this restriction.
         if is_switched() && metadata.uid() != rustix::process::geteuid().as_raw() {
             return Err(Errno::PERM.into());
         }

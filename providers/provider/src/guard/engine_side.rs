@@ -93,7 +93,8 @@ pub(crate) async fn run(
         sandbox: Sandbox::current().process()?,
     };
     let mut guard = Command::new(&companion.program);
-    // For a namespace's user, the guard starts a session, which a group leader cannot do.
+    // Give the guard its own process group, unless the command runs as a namespace's Unix user. In
+    // that case the guard starts a new session, which a process group leader cannot do.
     if request.sandbox.user.is_none() {
         guard.process_group(0);
     }

@@ -20,7 +20,8 @@ struct TailBuffer {
 
 impl Tail {
     /// Reads `stream` to the end, retaining the last `max` bytes and copying all output to `log`.
-    /// Only the log is masked, because the retained output may contain the id of an object.
+    /// Secrets are masked only in the log. The retained bytes stay intact, because they may contain
+    /// the id of an object.
     pub(super) fn follow(
         &self,
         stream: impl Read,

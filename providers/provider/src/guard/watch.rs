@@ -280,7 +280,8 @@ fn take_lock(
 fn check_runnable(request: &GuardRequest) -> Result<(), String> {
     let program = request.program.first().ok_or("no program specified")?;
     if request.sandbox != ProcessSandbox::default() {
-        // The guard's permissions and `PATH` are not the command's. The shim reports these errors.
+        // Skip the checks for a sandboxed command, whose permissions and `PATH` differ from the
+        // guard's. The shim that starts the command reports these errors instead.
         return Ok(());
     }
     if let Some(directory) = &request.working_directory

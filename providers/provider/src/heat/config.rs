@@ -55,8 +55,9 @@ fn group() -> PropertySchema {
 fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> TypeSchema {
     let mut schema = TypeSchema::new(name, description);
     schema.properties = properties;
-    // Declare which property the config text is computed from. The text escapes or encodes that
-    // property, so searching the text for secret values would miss them.
+    // Declare which property the config text is computed from, so that secrets in that property can
+    // be traced to the text. Searching the text would miss them, because they are escaped or
+    // encoded.
     let source = match name {
         CLOUD => "cloud_config",
         PARTS => "parts",

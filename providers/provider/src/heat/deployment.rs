@@ -88,7 +88,8 @@ impl DeploymentProvider {
         schema.unwrap_or(&self.schemas[0])
     }
 
-    /// Completes the run for `CREATE` or `UPDATE`, and then suspends or resumes the deployment.
+    /// Runs or continues the `CREATE` or `UPDATE` deployment. Once the servers have completed it,
+    /// suspends or resumes the deployment as the properties request.
     fn update(
         &self,
         ctx: &CallContext,

@@ -207,7 +207,8 @@ impl WaitState {
                 made: object,
                 longest: deadline.map(|deadline| deadline.saturating_sub(now)),
             }),
-            // Store the phase, so that a late signal cannot complete an automatic retry.
+            // Return the state with the failure, so that `TimedOut` is stored. Otherwise, a signal
+            // that arrives after the timeout could complete the wait during an automatic retry.
             Phase::TimedOut => {
                 let name = self.signal.unwrap_or_default();
                 let message = format!("timed out waiting for signal {name:?}");
@@ -278,7 +279,8 @@ impl InternalProvider for WaitProvider {
             _ if has_changed("signal") || has_changed("after") => true,
             Phase::Complete => false,
             Phase::Waiting => ["seconds", "until", "cursor"].into_iter().any(has_changed),
-            // Only an explicit retry arrives without the received signals.
+            // Restart a timed-out wait if a property changed or the operator requested a retry.
+            // Unlike an automatic retry, the operator's retry has `received` set to `None`.
             Phase::TimedOut => received.is_none() || !changed.is_empty(),
         };
         if restarts {

@@ -1,6 +1,6 @@
-//! Accepts the values that a remote object has at the paths in `ignore_changes`, so that an update
-//! sends these values back unchanged. Omitting them would not suffice, because PUT replaces the
-//! whole object.
+//! Implements `ignore_changes` for `Anneal::Http`. Reads the remote object's current values at the
+//! ignored paths, so that an update sends these values back unchanged. Omitting them would not
+//! suffice, because PUT replaces the whole object.
 
 use serde_json::Value;
 
@@ -41,7 +41,8 @@ impl HttpProvider {
         if !read.expects(response.status) {
             return Err(response.failure("read"));
         }
-        // A server that has never returned a declared field may not respond with JSON at all.
+        // Require valid JSON only if the server has returned a declared field before. Other servers
+        // may not respond with JSON at all.
         let mut found = match stored.seen_fields.is_empty() {
             true => response.json(),
             false => response.parsed("read")?,

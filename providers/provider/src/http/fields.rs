@@ -56,7 +56,8 @@ pub(super) fn has_changed_as_declared(
     let mut is_confirmed = true;
     visit_leaves(after, &mut String::new(), &mut |pointer, wanted| {
         let old = before.pointer(pointer);
-        // Matching ignores extra keys, so a value that also matches the old value proves nothing.
+        // The actual value must match the new value and must not match the old value.
+        // `values_match` ignores extra keys, so an unchanged value could match both.
         let is_new = |actual: &Value| {
             values_match(wanted, actual) && !old.is_some_and(|old| values_match(old, actual))
         };
@@ -69,8 +70,8 @@ pub(super) fn has_changed_as_declared(
     is_confirmed
 }
 
-/// Returns the body that describes the object `found` as it is now: the object's fields, plus the
-/// declared placeholders and the declared fields that the server has never returned, such as
+/// Builds a request body from the current state of the remote object, `found`. Two kinds of
+/// declared values are kept: placeholders, and fields that the server has never returned, such as
 /// passwords. Returns `None` if the server has removed the value at `pointer`.
 pub(super) fn current_body(
     declared: &Value,

@@ -1,5 +1,5 @@
-//! Recognizes a template change that only accepts drift. An object that already has the new values
-//! needs no replacement, even if the resource has no `update` request.
+//! Detects that a template was edited to match a change already made to the remote object. Such an
+//! object needs no replacement, even if the resource has no `update` request.
 
 use serde_json::Value;
 
@@ -55,7 +55,8 @@ impl HttpProvider {
             Ok(response) => response.failure("read"),
             Err(failure) => failure,
         };
-        // An outage must not decide on a replacement, but a missing object must not block one.
+        // After a permanent failure, such as a missing object, let the replacement proceed. Return
+        // any other failure, so that a temporary outage does not cause a replacement.
         match failure.class {
             FailureClass::Permanent => Ok(false),
             _ => Err(without_effect(failure)),

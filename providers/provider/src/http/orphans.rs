@@ -44,7 +44,8 @@ impl HttpSpec {
 /// Returns the reason why [`HttpProvider::orphan`] may miss the object of a resource with these
 /// properties.
 pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
-    // The result does not depend on the URL, which may not be known yet.
+    // Substitute a dummy URL so that parsing succeeds. The real URL may not be known yet, and does
+    // not affect the result.
     let mut properties = properties.clone();
     properties.insert("url".to_owned(), "http://unknown.invalid".into());
     let Ok(spec) = HttpSpec::parse(&properties) else {

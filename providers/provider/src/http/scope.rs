@@ -29,7 +29,8 @@ impl HttpSpec {
         };
         let location = match action.body.as_ref().filter(|_| !self.is_addressed_by_url()) {
             Some(body) if contains_tag_placeholder(&body.to_string()) => return IdScope::Instance,
-            // An RPC endpoint serves all collections at one URL, and the body selects among them.
+            // Include the body in the location. An RPC-style API serves all collections at one URL,
+            // and the body selects the collection.
             Some(body) => json!([location, body]).to_string(),
             None => location,
         };
@@ -38,8 +39,8 @@ impl HttpSpec {
             .filter(|(name, _)| !TRANSPORT_HEADERS.contains(&name.as_str()))
             .collect();
         headers.sort();
-        // `adopt` claims any visible object, so different credentials do not imply a different
-        // object.
+        // With `adopt`, leave the account empty so that it matches every account. `adopt` claims
+        // any visible object, so resources with different credentials may have the same object.
         let account = match self.adopt || (headers.is_empty() && user.is_empty()) {
             true => String::new(),
             false => json!([user, headers]).to_string(),

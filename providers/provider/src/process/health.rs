@@ -154,8 +154,9 @@ pub(super) fn validate_health(properties: &Values, unknown: &[PropertyPath]) -> 
     Some(Diagnostic { path, message })
 }
 
-/// Fails if a health command may have failed only because the policy changed after the process
-/// started. Reporting drift would restart a healthy process.
+/// Checks that a failed health check can be trusted. Returns an error if the check is a command,
+/// and the namespace's Unix user or environment has changed since the process started. That change
+/// alone could make the command fail, and reporting drift would restart a healthy process.
 pub(super) fn confirm_unhealthy(
     record: &ProcessRecord,
     spec: &ProcessSpec,

@@ -274,7 +274,8 @@ async fn an_imported_rule_is_removed_when_it_leaves_the_template() {
     assert_eq!(open_ports(&group).await, BTreeSet::from([80, 443]));
     assert_eq!(group.drift().await, NO_DRIFT);
 
-    // The previous owner, which has seen the new tag, deletes the remaining imported rule.
+    // Cause drift by deleting the remaining imported rule through the previous owner. Copy the
+    // attributes first, so that its ownership check accepts the new tag.
     original.made.attributes.clone_from(&group.made.attributes);
     original.declared["rules"] = rules(&[80]);
     original.update().await;

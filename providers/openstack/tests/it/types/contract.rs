@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::{Lifecycle, with};
 use crate::support::{Cloud, Resource, done, format_differences, found, values};
 
-/// Prefixes of the types that these checks cover instead of the catalog in `imports`.
+/// Type name prefixes of the services that a cloud may lack. These types are tested here instead of
+/// by the `Catalog` in the `imports` tests.
 pub(crate) const OPTIONAL_SERVICES: [&str; 7] = [
     "OS::Aodh::",
     "OS::Barbican::",
@@ -109,7 +110,8 @@ impl Lifecycle {
         let before = cloud.probe("lost", type_name, properties).await;
         assert!(matches!(before, Observed::Absent { .. }), "{type_name}");
         if !lose_create(cloud, service, type_name, properties).await {
-            // The probe does not depend on how the response was lost.
+            // A real cloud cannot drop a response. Create normally and discard the result, which
+            // looks the same to the probe.
             cloud.create("lost", type_name, properties).await;
         }
         let other = cloud.probe("other", type_name, properties).await;
@@ -141,7 +143,8 @@ impl Lifecycle {
             let refused = conflicting.try_import(heat_id).await;
             refused.expect_err("an immutable property differs");
         }
-        // Barbican's containers cannot record their new owner.
+        // The previous owner must not be able to delete the adopted object. Skip Barbican
+        // containers, which have no ownership tag to record the new owner.
         if !(type_name.starts_with("OS::Barbican") && type_name.ends_with("Container")) {
             original.delete().await;
             assert!(is_present(cloud, type_name, &state).await, "{type_name}");

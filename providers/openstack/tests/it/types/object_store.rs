@@ -111,7 +111,8 @@ async fn container_that_appears_during_a_create_is_never_claimed() {
     let owner = Resource::create(&cloud, "owner", CONTAINER, json!({ "name": "logs" })).await;
     let declared = json!({ "name": "logs", "PurgeOnDelete": true });
     for is_response_lost in [false, true] {
-        // The check finds no container, as if the owner created it just afterwards.
+        // Make the existence check before the create return 404, as if the owner had created the
+        // container just after that check.
         let check = Fault::on("object-store", "HEAD", "logs");
         cloud.fault(check.responds(404, Value::Null).times(1));
         if is_response_lost {

@@ -101,7 +101,8 @@ impl DeploymentSpec {
         let mut body = config.remove("config").unwrap_or_else(|| "".into());
         let is_component = config.get("group").is_some_and(|it| it == "component");
         let component_actions = is_component.then(|| complete_component(&mut body));
-        // A config with an id comes from the deployments API, whose client chooses the action.
+        // A software component normally determines the actions on which it runs. A config with an
+        // `id` is an exception: it comes from the deployments API, whose client chooses the action.
         let component_actions = component_actions.filter(|_| !config.contains_key("id"));
         let actions = component_actions.unwrap_or_else(|| {
             parse_actions(given(properties, "actions").unwrap_or(&default_actions()))
@@ -127,9 +128,11 @@ impl DeploymentSpec {
         Ok(spec)
     }
 
-    /// Fails if the body refers to an input that is neither declared, given nor standard.
+    /// Fails if the config's body refers to an unknown input. An input is known if the config
+    /// declares it, the deployment gives it a value, or it is a standard `deploy_*` input.
     fn require_known_inputs(&self, ctx: &CallContext) -> Result<(), Failure> {
-        // The names of the inputs are the same for every action and server.
+        // Pass dummy arguments. Only the input names matter here, and those are the same for every
+        // action and server.
         let inputs = self.all_inputs(ctx, DeployAction::Create, ("", ""), ("", &Value::Null));
         match self.substituted_body(&inputs).1.first() {
             Some(name) => Err(Failure::refused(format!("the input {name} has no value"))),
@@ -269,7 +272,8 @@ pub(super) fn has_replacing_input(properties: &Values, published: &Value) -> boo
     let inputs = take_inputs(&mut config_of(properties), properties);
     let replaces = |input: &&Value| as_boolean(&input["replace_on_change"]) == Some(true);
     inputs.iter().filter(replaces).any(|input| {
-        // Earlier releases published a default without converting the default to a string.
+        // Also compare the old value as a string. Earlier releases published defaults unconverted,
+        // and a change from `1` to `"1"` must not force a replacement.
         let differs = |old: &Value| *old != input["value"] && as_string(old) != input["value"];
         let mut previous = previous.clone();
         previous.any(|old| old["name"] == input["name"] && differs(&old["value"]))
@@ -303,7 +307,8 @@ fn take_inputs(config: &mut Map<String, Value>, properties: &Values) -> Vec<Valu
     let mut all: Vec<Value> = declared.into_iter().chain(undeclared).collect();
     for input in &mut all {
         let given = values.get(&name_of(input)).or(input.get("value"));
-        // The script hook passes inputs as environment variables, and crashes on a number.
+        // Convert the default of a `String` input to a string. The agent's script hook passes
+        // inputs as environment variables, and crashes on a number.
         let value = match given {
             Some(value) => value.clone(),
             None if input["type"] == "String" => as_string(&input["default"]),

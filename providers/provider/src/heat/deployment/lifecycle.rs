@@ -41,13 +41,14 @@ fn start(
     });
 }
 
-/// The suspension that an update asks for.
+/// The arguments for suspending or resuming a deployment during an update.
 pub(super) struct SuspensionRequest<'a> {
     pub(super) is_suspended: bool,
-    /// Whether the server is certain to be running until a `SUSPEND` run completes.
+    /// Whether the server is guaranteed to keep running until its agent has run the `SUSPEND`
+    /// config. If not, that config is skipped.
     pub(super) is_ordered: bool,
-    /// The signals received so far. `None` if the deployment is not waiting, so that an unfinished
-    /// run must start again.
+    /// The signals received so far, or `None` if the deployment was not waiting for signals. With
+    /// `None`, an unfinished `SUSPEND` or `RESUME` run starts again.
     pub(super) signals: Option<&'a [Signal]>,
     pub(super) is_group: bool,
 }
@@ -93,7 +94,8 @@ pub(super) fn start_delete(ctx: &CallContext, prior: Prior<'_>) -> Applied {
     start(ctx, &mut state, &spec, DeployAction::Delete);
     Applied::Waits {
         made: state.to_object(id_of(ctx, Some(prior)), Values::new()),
-        // The next call checks that the server exists.
+        // End the wait immediately, so that `continue_delete` checks whether the server still
+        // exists.
         longest: Some(Duration::ZERO),
     }
 }

@@ -88,8 +88,11 @@ impl DeploymentState {
         })
     }
 
-    /// Returns the digests to compare `declared` with. Earlier releases gave a deployment in a nested
-    /// template only the text of its config, and receiving the full config is not a change.
+    /// Returns the digests of the last applied properties, adjusted for comparison with `declared`.
+    ///
+    /// In earlier releases, a deployment in a nested template received only the text of its config
+    /// instead of the full config. If the stored digest matches that text, the digest of the full
+    /// config is substituted, so that the upgrade does not count as a change.
     pub(super) fn applied_for(&self, declared: &Values) -> PropertyDigests {
         let mut applied = self.applied.clone();
         if let Some(text) = given(declared, "config").and_then(config_text) {
