@@ -12,7 +12,8 @@ use crate::function::{Function, Param};
 use crate::host::{FileKind, Host};
 use crate::output::{self, quote, string_function};
 
-/// Steps for a call to the file system, excluding the bytes that are read.
+/// Steps charged to the evaluation budget for each file system call, in addition to the charge for
+/// the bytes read.
 const STEPS_PER_ACCESS: usize = 50;
 
 pub(crate) fn functions() -> Vec<Function> {

@@ -15,8 +15,9 @@ type TypeRule = Box<dyn Fn(&[Value]) -> Result<Type> + Send + Sync>;
 
 /// A parameter of a [`Function`].
 ///
-/// By default, the body only sees an argument that is converted to `ty`, not null, not unknown as a
-/// whole, and free of marks. Parts of the argument may still be null or unknown.
+/// By default, the function's body receives the argument converted to `ty` and without marks. The
+/// body is not called if the argument itself is null or unknown, but the argument's elements may
+/// still be null or unknown.
 #[derive(Clone, Debug)]
 pub struct Param {
     /// The name in error messages.
@@ -71,16 +72,16 @@ impl Param {
         self
     }
 
-    /// Accepts a value of type [`Type::Dynamic`] (an untyped unknown or null) instead of returning
-    /// an unknown result of unknown type.
+    /// Accepts an unknown or null of type [`Type::Dynamic`]. By default, such an argument makes the
+    /// call return an unknown value of unknown type.
     #[must_use]
     pub fn allow_dynamic(mut self) -> Self {
         self.allow_dynamic = true;
         self
     }
 
-    /// Passes marks to the body, which must then propagate them, instead of moving them to the
-    /// result.
+    /// Passes the argument to the body with its marks, which the body must then propagate. By
+    /// default, marks are removed from the argument and added to the result.
     #[must_use]
     pub fn allow_marked(mut self) -> Self {
         self.allow_marked = true;
@@ -144,7 +145,8 @@ impl Function {
         self
     }
 
-    /// Stops refining unknown results as not null.
+    /// Declares that the function may return null. By default, an unknown result is recorded as
+    /// non-null.
     #[must_use]
     pub fn nullable(mut self) -> Self {
         self.nullable = true;

@@ -17,7 +17,7 @@ use flate2::bufread::MultiGzDecoder;
 use crate::error::{Error, Result};
 use crate::output;
 
-/// Deflate, without flags or a modification time, from an unknown operating system.
+/// The gzip header: deflate compression, no flags, no modification time and an unknown OS.
 const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 /// Bytes to decompress between two checks of the limits.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -26,7 +26,8 @@ pub(crate) fn compress(input: &[u8]) -> Result<Vec<u8>> {
     budget::spend(input.len())?;
     let mut writer = block::Writer::new(HEADER.to_vec());
     matcher::for_each_block(input, |tokens, source| writer.block(tokens, source));
-    // OpenTofu flushes the stream before closing it, and each step adds an empty block.
+    // Append two empty blocks to match OpenTofu, which writes an empty block when it flushes the
+    // stream and another when it closes the stream.
     writer.stored(&[], false);
     writer.stored(&[], true);
     let mut out = writer.into_bytes();

@@ -108,8 +108,8 @@ fn power(base: f64, exponent: f64) -> f64 {
     }
 }
 
-/// Computes `e^x` by Shibata's method, whose last bit agrees with OpenTofu on x86-64: a Taylor
-/// series for a sixteenth of the reduced argument, squared four times.
+/// Computes `e^x` by Shibata's method, which matches OpenTofu on x86-64 to the last bit. After
+/// range reduction to `r`, a Taylor series yields `e^(r/16)`, which is then squared four times.
 fn exp(x: f64) -> f64 {
     /// The natural logarithm of two, split so that multiples of the first part are exact.
     const LN_2: [f64; 2] = [0.693_147_180_559_663, 2.823_529_056_303_157_7e-13];

@@ -9,12 +9,12 @@ use crate::function::{Function, Param};
 
 /// Maximum size of a string that a function returns. Allows the base64 form of a 150 MiB file.
 pub(crate) const MAX_STRING_BYTES: usize = 256 << 20;
-/// Results of at least this size stay charged as memory. Smaller results are mostly temporary, and
-/// the step limit bounds their total size.
+/// Results of at least this size count against the budget's memory limit. Smaller results do not,
+/// because they are mostly temporary and the step limit already bounds their total size.
 const RETAINED_BYTES: usize = 16 << 10;
 /// Estimated memory of a value, excluding the bytes of a string.
 const VALUE_BYTES: usize = 128;
-/// Bytes that code which inspects each character handles in one step.
+/// Character-by-character processing costs one budget step per this many bytes.
 const PARSED_BYTES_PER_STEP: usize = 16;
 
 /// Fails if a string of `bytes` would be too large. Call this before building a string that can be

@@ -18,18 +18,20 @@ use crate::output;
 
 /// Maximum size of a compiled pattern. Allows `\pL{1,255}`.
 const MAX_COMPILED_BYTES: usize = 16 << 20;
-/// Maximum total weight of the patterns in a thread's cache.
+/// Maximum total weight of the patterns in a thread's cache. A pattern's weight estimates its
+/// compiled size.
 const MAX_CACHED_WEIGHT: usize = 100_000;
-/// Weight that each compiled pattern has in addition to that of its parts.
+/// Fixed overhead that is added to the weight (estimated compiled size) of every pattern.
 const BASE_WEIGHT: usize = 100;
 /// Steps for compiling a pattern, per unit of weight.
 const COMPILE_STEPS: usize = 10;
-/// A search takes at worst time proportional to the pattern's weight times the text's length. This
-/// much of that product counts as a step.
+/// A search costs `pattern weight * text length / SEARCH_WORK_PER_STEP` budget steps, because its
+/// worst-case time is proportional to that product.
 const SEARCH_WORK_PER_STEP: usize = 256;
 
 thread_local! {
-    /// Configurations apply few patterns to many instances, and compiling costs more than matching.
+    /// Compiled patterns. A configuration typically applies a few patterns to many instances, and
+    /// compiling costs more than matching.
     static CACHE: RefCell<Cache> = RefCell::default();
 }
 

@@ -53,7 +53,8 @@ pub struct Plan {
     /// Replaced objects whose deletion is still pending. The caller adds them for display.
     pub deposed: Vec<DeposedObject>,
     pub coverage: Coverage,
-    /// Empty unless [`Options::omitted`](crate::Options::omitted) is set.
+    /// The part of each module that an incremental plan can skip. Empty unless
+    /// [`Options::omitted`](crate::Options::omitted) is set.
     pub interiors: BTreeMap<ModulePath, Interior>,
 }
 
@@ -61,27 +62,30 @@ pub struct Plan {
 #[derive(Clone, Debug)]
 pub struct DeposedObject {
     pub address: InstanceAddress,
-    /// Distinguishes the objects of an address.
+    /// Distinguishes multiple deposed objects at the same address.
     pub key: String,
 }
 
 impl Plan {
-    /// Returns whether the plan decides about any instance of a block, which may be undeclared. A
-    /// deferred or untargeted block is not covered.
+    /// Returns whether any instance of `block` is within the scope of the plan, meaning that the
+    /// block is neither deferred nor excluded by `-target`. The configuration need not declare the
+    /// block.
     pub fn covers(&self, block: &ConfigResource) -> bool {
         !self.deferred.contains_key(block) && self.coverage.includes(block)
     }
 
-    /// Like [`Self::covers`], for a declared or stored instance. Targets may select only some
-    /// instances of a block, and an object does not move to a deferred block.
+    /// Like [`Self::covers`], but for a single instance in the configuration or the state. An
+    /// instance is also excluded if the targets select only other instances of its block, or if the
+    /// instance would move to a deferred block.
     pub fn covers_instance(&self, address: &InstanceAddress) -> bool {
         !self.deferred.contains_key(&address.config_resource())
             && self.coverage.includes_instance(address)
     }
 
-    /// Defers a block and its transitive dependents, and removes their changes. Deletions of the
-    /// removed blocks that their stored objects depend on are deferred too. The caller is
-    /// responsible for `outputs`.
+    /// Defers a block and its transitive dependents, and removes their changes from the plan.
+    ///
+    /// If their stored objects depend on a block that was removed from the configuration, that
+    /// block's deletion is deferred too. The caller must update `outputs`.
     pub fn defer(&mut self, block: ConfigResource, reason: DeferralReason) {
         let mut pending = vec![(block, reason)];
         while let Some((block, reason)) = pending.pop() {

@@ -20,7 +20,8 @@ pub enum DeferralReason {
     UnknownValue,
     /// The block depends on this deferred block.
     Dependency(ConfigResource),
-    /// The block is removed, but an object of this deferred block still depends on its objects.
+    /// The block was removed from the configuration, but its objects cannot be deleted yet. An
+    /// object of the given deferred block still depends on them.
     Dependent(ConfigResource),
 }
 
@@ -43,7 +44,8 @@ impl fmt::Display for DeferralReason {
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
     pub(crate) targets: Vec<Target>,
-    /// The blocks that are planned as a whole because of their relation to a target.
+    /// The blocks that are planned in full although they are not targeted: the dependencies of a
+    /// target or, in a destroy plan, its dependents.
     pub(crate) related: BTreeSet<ConfigResource>,
     /// The stored addresses of the objects whose move is deferred.
     pub(crate) unmoved: BTreeSet<InstanceAddress>,
@@ -65,8 +67,8 @@ impl Coverage {
     }
 }
 
-/// Defers the deletion of the removed blocks on which the `objects` of deferred blocks depend,
-/// because an object must outlive its dependents.
+/// Defers the deletion of a removed block if an object of a deferred block still depends on that
+/// block. An object must not be deleted before its dependents.
 pub(crate) fn keep_dependencies<'a>(
     deferred: &mut BTreeMap<ConfigResource, DeferralReason>,
     objects: impl Iterator<Item = (&'a InstanceAddress, &'a StateObject)>,

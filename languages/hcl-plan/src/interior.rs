@@ -12,8 +12,9 @@ use anneal_hcl_config::address::{
 };
 use anneal_hcl_value::Value;
 
-/// The interiors that are neither evaluated nor part of the prior state. The caller must discard
-/// the plan unless each of them proves to be unchanged.
+/// The module interiors that a plan skips. They are not evaluated, and their objects are absent
+/// from the prior state. The caller must verify afterwards that all of them are unchanged, or else
+/// discard the plan.
 #[derive(Clone, Debug, Default)]
 pub struct Omitted {
     pub modules: BTreeSet<ModuleInstance>,
@@ -23,7 +24,8 @@ pub struct Omitted {
     pub instances: usize,
 }
 
-/// The interior of a module that has at least one interior resource.
+/// The part of a module that an incremental plan can skip, as defined in the module documentation.
+/// Contains at least one resource.
 #[derive(Clone, Debug, Default)]
 pub struct Interior {
     /// The resource blocks, with their providers.

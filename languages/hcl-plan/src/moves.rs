@@ -22,7 +22,8 @@ pub(crate) struct Refactorings<'a> {
     config: &'a Config,
     /// Blocks of inner modules come first.
     moved: Vec<(&'a ModulePath, &'a Moved)>,
-    /// The endpoints of `moved` blocks, for which no move is implied.
+    /// The blocks that appear as `from` or `to` in a `moved` block. They get no implicit move when
+    /// `count` is added or removed.
     mentioned: BTreeSet<Declaration>,
     removed: BTreeMap<Declaration, &'a Removed>,
 }
@@ -89,7 +90,7 @@ impl<'a> Refactorings<'a> {
         let managed = (state.resources.iter())
             .filter(|(address, _)| address.resource.mode == ResourceMode::Managed);
         let mut routes: Vec<_> = managed.map(|it| (self.destination(it.0), it)).collect();
-        // The object that is nearest to a contested address receives the address.
+        // If several objects end up at the same address, the object with the fewest moves wins.
         routes.sort_by_key(|((_, hops), _)| *hops);
         let mut objects = BTreeMap::new();
         for ((destination, _), (address, object)) in routes {

@@ -40,18 +40,20 @@ pub struct Options {
     /// Defers the blocks whose instances or providers are unknown until other changes are applied.
     /// See [`Plan::deferred`](crate::Plan::deferred).
     pub allow_deferral: bool,
-    /// Identifies the instances that are planned as unchanged without any provider call, and the
-    /// objects whose deletion is planned without a refresh.
+    /// Reports which stored objects are known to be up to date. If such an object's configuration
+    /// is unchanged, the plan makes no provider call. Its deletion is planned without a refresh.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
-    /// If set, the plan omits these interiors, and fills in
-    /// [`Plan::interiors`](crate::Plan::interiors). Not valid with `targets`, `replace` or `destroy`.
+    /// Enables incremental planning. The plan skips these parts of module instances, and fills in
+    /// [`Plan::interiors`](crate::Plan::interiors). Not valid with `targets`, `replace` or
+    /// `destroy`.
     pub omitted: Option<Omitted>,
 }
 
 /// The configurations with which the stored objects were last applied.
 pub trait AppliedConfigs: Send + Sync {
-    /// Returns whether the object at `address` in the prior state is known to match that state, and
-    /// was applied with this provider configuration and the current provider version.
+    /// Returns whether the object at `address` is current: the real object is known to match the
+    /// prior state, and was applied with this provider configuration and the current provider
+    /// version.
     fn is_current(
         &self,
         address: &InstanceAddress,

@@ -13,7 +13,8 @@ const MAX_DIAGNOSTICS: usize = 100;
 const MAX_REPEATS: usize = 5;
 /// Shorter secrets are not masked in messages, because they would match ordinary words.
 const MIN_MASKED_BYTES: usize = 3;
-/// Stands for a secret during masking. Too short to match another secret.
+/// Temporary placeholder for a masked secret. The placeholder is shorter than any masked secret, so
+/// masking further secrets cannot alter it.
 const MASK: &str = "\0";
 
 /// The severity, the source location and the summary of a diagnostic.
@@ -52,7 +53,8 @@ impl Report {
                 diagnostic.summary.to_string(),
             ))
             .or_default();
-        // An error without an address applies to every instance.
+        // Skip the diagnostic if it was already reported, either identically or without an address.
+        // A diagnostic without an address already covers every instance.
         let covers = |position: &usize| {
             let earlier = &diagnostics[*position];
             earlier.address.is_none() && earlier.detail == diagnostic.detail
@@ -111,7 +113,7 @@ pub(crate) fn mask(mut message: String, value: &Value) -> String {
             pending.extend(part.children().map(|child| (child, is_marked)));
         }
     }
-    // A secret may contain a shorter secret.
+    // Mask the longest secrets first, because a secret may contain a shorter secret.
     secrets.sort_by_key(|secret| (Reverse(secret.len()), *secret));
     secrets.dedup();
     for secret in secrets {

@@ -42,7 +42,7 @@ fn validate_graph(
 
 /// Validates a configuration, then plans its changes. The plan is `None` if there are errors.
 ///
-/// The work is charged to the current budget, which is credited for each instance.
+/// The work is charged to the thread's evaluation budget, whose allowance grows with each instance.
 pub fn plan(context: Context<'_>, options: &Options, prior: &State) -> (Option<Plan>, Diagnostics) {
     let report = Report::default();
     let plan = try_plan(context, options, prior, &report);

@@ -33,7 +33,7 @@ pub(crate) struct ExpandedModule {
     /// The calling instance. The root module is its own parent.
     pub(crate) parent: Site,
     pub(crate) item: Item,
-    /// Whether the walk skips the interior of this instance.
+    /// Whether an incremental plan skips this instance's interior. See the `interior` module.
     pub(crate) is_omitted: bool,
 }
 
@@ -41,8 +41,8 @@ pub(crate) struct ExpandedModule {
 pub(crate) struct Values {
     /// The instances of each module, grouped by their parent and sorted by key.
     pub(crate) instances: Vec<Vec<ExpandedModule>>,
-    /// For each module and each instance of its parent, the range of the instances that the call
-    /// creates, or `None` if the keys are unknown.
+    /// `calls[module][parent_instance]` is the range of `instances[module]` that the module call
+    /// creates, or `None` if the instance keys are unknown.
     pub(crate) calls: Vec<Vec<Option<Range<usize>>>>,
     /// The value of each node in each instance of its module. The value of a whole module call is
     /// indexed by the calling instance.
@@ -121,7 +121,8 @@ pub(crate) struct InstanceScope<'a> {
     pub(crate) graph: &'a Graph<'a>,
     pub(crate) values: &'a Values,
     pub(crate) site: Site,
-    /// Defines `count` and `each`. The graph has checked that the block has the right argument.
+    /// Supplies `count.index`, `each.key` and `each.value`. Building the graph has already verified
+    /// that a block uses these names only if the block has `count` or `for_each`.
     pub(crate) item: Option<&'a Item>,
     /// The value of `self`.
     pub(crate) own: Option<&'a Value>,

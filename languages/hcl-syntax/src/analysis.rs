@@ -79,8 +79,8 @@ impl Expr {
         Self::with_origin(kind, self.span().clone(), self.origin().clone())
     }
 
-    /// Returns the traversal if [`Expr::to_static`] yields nothing else. `null`, `true` and
-    /// `false` count as names.
+    /// Returns the expression as a traversal, if the result of [`Expr::to_static`] is a plain
+    /// traversal. `null`, `true` and `false` count as names.
     pub fn as_traversal(&self) -> Option<Traversal> {
         let expr = self.to_static().ok()?;
         let name = match expr.kind() {
@@ -170,7 +170,7 @@ fn collect_references<'a>(
             bound.truncate(outer);
         }
         kind => {
-            // The base is the first child, and only the base is followed by the accessors.
+            // Pass the accessors only to the first child, which is their base: `a` in `a[i].b`.
             let mut following: &[Accessor] = match kind {
                 ExprKind::Access { accessors, .. } => accessors,
                 _ => &[],

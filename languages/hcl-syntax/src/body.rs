@@ -343,7 +343,8 @@ fn expected_object(value: &Expr) -> Diagnostic {
         .at(value.span())
 }
 
-/// Collects the blocks in `value`, which has a level of objects for each of the `missing` labels.
+/// Collects the blocks in a JSON value. Each of the `missing` labels adds a level of nesting, as in
+/// `{"aws_vpc": {"main": {...}}}` for two labels.
 fn json_blocks(
     kind: &Ident,
     labels: &[Ident],

@@ -65,8 +65,9 @@ pub enum ExprKind {
     },
     For(Box<For>),
     Parens(Expr),
-    /// An error to report on evaluation: an ambiguous object key such as `a.b`, or a JSON string
-    /// that is not a valid template. Both are valid where they are only analysed statically.
+    /// An expression that fails when evaluated: an ambiguous object key such as `a.b`, or a JSON
+    /// string that is not a valid template. Parsing does not reject these forms, because both are
+    /// valid in places that are never evaluated.
     Invalid(Box<Diagnostic>),
 }
 

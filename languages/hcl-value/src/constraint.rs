@@ -225,7 +225,8 @@ impl Defaults {
             let value = match entries.remove(name).filter(|given| !given.is_null()) {
                 None => attribute.constraint.fill(default),
                 Some(given) if default.is_null() => given,
-                // An unknown value that turns out null will be replaced with the default.
+                // An unknown value cannot end up null here, because a null would be replaced with
+                // the default.
                 Some(given) => given.refine_not_null(),
             };
             entries.insert(name.clone(), value);

@@ -1,7 +1,7 @@
 //! Converts values to other types.
 //!
-//! Conversion first checks the types alone, so an empty or null value fails wherever a full value
-//! of the same type would fail.
+//! Conversion checks the types before the contents. If a list type does not convert to the target,
+//! then even an empty or null list of that type is rejected.
 
 mod check;
 mod unify;
@@ -21,7 +21,7 @@ pub use unify::unify;
 pub fn convert(value: &Value, target: &Type) -> Result<Value, Error> {
     let converted = check::check(value.ty(), target).and_then(|()| apply(value, target));
     converted.map_err(|mut error| {
-        // The keys of a marked value are as secret as its elements.
+        // Truncate the error's path at the first marked value, because its keys are secret too.
         let mut part = Some(value);
         let visible = error.path.0.iter().take_while(|step| {
             let is_marked = part.is_some_and(|part| !part.marks().is_empty());
@@ -62,7 +62,8 @@ fn apply(value: &Value, target: &Type) -> Result<Value, Error> {
             Value::tuple(elements.collect::<Result<Vec<_>, _>>()?)
         }
         (Data::Set(_), Type::List(_)) if value.known_length().is_none() => {
-            // OpenTofu keeps the element type of a set whose length is unknown.
+            // A set of unknown length becomes an unknown list. As in OpenTofu, the list has the
+            // set's element type instead of the target's.
             Value::unknown(Type::list(value.ty().element().unwrap_or(target).clone()))
         }
         _ => to_collection(value, target)?,
@@ -92,7 +93,8 @@ fn to_object(
     let mut converted = Entries::new();
     for (name, ty) in attributes.iter() {
         let attribute = match value.get(name) {
-            // The type check lets a map pass whose elements do not fit an optional attribute.
+            // Use `convert`, which checks the type again. For a map, the initial check does not
+            // verify that the elements fit the optional attributes.
             Some(present) if value.ty().is_collection() => {
                 convert(present, ty).map_err(|error| error.within(Step::Key(name.clone())))?
             }

@@ -21,7 +21,7 @@ const INTEGER_PRECISION: u32 = 64;
 /// Maximum magnitude of the binary exponent, about 4,900 decimal digits. Numbers are printed
 /// without an exponent, and printing takes quadratic time.
 const MAX_EXPONENT: i64 = 1 << 14;
-/// Conversion between binary and decimal takes a step for this much of the squared digit count.
+/// Converting between binary and decimal costs `digits^2 / SQUARED_DIGITS_PER_STEP` budget steps.
 const SQUARED_DIGITS_PER_STEP: u64 = 16 << 10;
 
 /// A binary floating-point number or an infinity, but never NaN.
@@ -67,7 +67,8 @@ impl Exact {
         self.mantissa.bits() as i64 + self.exponent
     }
 
-    /// Returns the mantissa for `exponent`. A larger exponent must only drop zero bits.
+    /// Returns the mantissa that represents the same value with the given `exponent`. The caller
+    /// must ensure that rescaling to a larger exponent drops only zero bits.
     fn scaled_to(&self, exponent: i64) -> BigInt {
         match self.exponent - exponent {
             shift @ 0.. => &self.mantissa << shift,
@@ -81,7 +82,8 @@ impl Exact {
         let dividend = &self.mantissa << shift;
         let quotient = &dividend / &divisor.mantissa;
         let inexact = &quotient * &divisor.mantissa != dividend;
-        // An extra low bit distinguishes a tie from a quotient that is slightly larger.
+        // Append a sticky bit that is set if the division has a remainder. Rounding can then
+        // distinguish an exact tie from a slightly larger quotient.
         let sticky = quotient.signum() * u8::from(inexact);
         Self {
             mantissa: (quotient << 1) + sticky,
@@ -308,9 +310,10 @@ macro_rules! from_integer {
 
 from_integer!(i32, i64, u32, u64, usize);
 
-/// Computes the factor between binary and decimal scaling, and charges the conversion that follows.
+/// Computes `5^exponent` for converting between binary and decimal (`10^n = 2^n * 5^n`), and
+/// charges the budget for that conversion.
 fn power_of_five(exponent: u64) -> BigUint {
-    // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+    // Ignoring the error is safe: the budget stays exhausted, so the caller's next charge fails.
     let _ = budget::spend((exponent * exponent / SQUARED_DIGITS_PER_STEP) as usize);
     BigUint::from(5u8).pow(exponent as u32)
 }

@@ -131,7 +131,7 @@ pub fn index(collection: &Value, key: &Value) -> Result<Value, Error> {
             Some(name) if ty.is_collection() => {
                 by_name(collection, name, key.contains_marks())?.with_marks(key.marks())
             }
-            // OpenTofu does not mark an attribute that is selected by a marked name.
+            // As in OpenTofu, the selected attribute does not inherit the marks of the key.
             Some(name) => by_name(collection, name, key.contains_marks())?,
             None => unknown_element(ty),
         },

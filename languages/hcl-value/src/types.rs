@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use anneal_definition::budget;
 
-/// Comparing larger types, unless they are the same allocation, is charged to the budget.
+/// Comparing types above this size is charged to the evaluation budget, unless both types are the
+/// same allocation.
 const MAX_UNCHARGED_SIZE: u32 = 1 << 16;
 
 /// An attribute name or map key. `BTreeMap<Name, _>` can be searched with a `&str`.
@@ -48,7 +49,8 @@ pub struct Composite<T> {
     pub(crate) optional: BTreeSet<Name>,
 }
 
-/// Properties of a whole type tree. Types share subtrees, so a traversal can take exponential time.
+/// Cached properties of a whole type tree. Types share subtrees, so computing these properties by
+/// traversal could take exponential time.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
     pub(crate) size: u32,
@@ -79,7 +81,8 @@ impl<T: PartialEq> PartialEq for Composite<T> {
             return false;
         }
         if self.summary.size > MAX_UNCHARGED_SIZE {
-            // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+            // Ignoring the error is safe: the budget stays exhausted, so the caller's next charge
+            // fails.
             let levels = usize::from(self.summary.depth).max(1);
             let _ = budget::spend(self.summary.size as usize / levels / budget::KEYS_PER_STEP);
         }

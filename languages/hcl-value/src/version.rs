@@ -17,7 +17,8 @@ struct Term {
     relation: Relation,
 }
 
-/// The variants are in the display order of terms that name the same version.
+/// The operator of a constraint. Constraints on the same version are displayed in the order of
+/// these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Relation {
     Greater,

@@ -185,7 +185,8 @@ fn parse_class(chars: &mut Chars<'_>) -> Option<Token> {
     (!ranges.is_empty()).then_some(Token::Class { negated, ranges })
 }
 
-/// Matches by tracking every length of a prefix of `name` that the tokens so far can cover.
+/// Returns whether `name` matches `tokens`. Instead of backtracking, tracks every position in
+/// `name` at which the tokens processed so far can end.
 fn matches(tokens: &[Token], name: &str) -> bool {
     let name: Vec<char> = name.chars().collect();
     let mut ends = vec![0];

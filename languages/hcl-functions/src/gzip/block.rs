@@ -1,4 +1,5 @@
-//! Writes deflate blocks (RFC 1951), each in the smallest of the three forms.
+//! Writes deflate blocks (RFC 1951). Each block uses the smallest of three encodings: stored, fixed
+//! Huffman codes or dynamic Huffman codes.
 
 use super::huffman::Code;
 use super::matcher::Token;
@@ -65,7 +66,7 @@ fn tally(symbols: impl Iterator<Item = Symbol>, alphabet: usize) -> (Vec<usize>,
     (counts, extra_bits)
 }
 
-/// The description of the codes of a dynamic block.
+/// The header of a dynamic block, which describes the block's Huffman codes.
 struct Header {
     runs: Vec<Symbol>,
     code: Code,

@@ -26,8 +26,9 @@ impl Code {
         Self { lengths, words }
     }
 
-    /// Builds an optimal code with the package-merge algorithm. Packages win ties against symbols,
-    /// and of two equally frequent symbols the higher gets the shorter word.
+    /// Builds an optimal code with the package-merge algorithm. If a package and a symbol have
+    /// equal weights, the package comes first. If two symbols are equally frequent, the
+    /// higher-numbered symbol gets the shorter code word.
     pub(super) fn optimal(counts: &[usize], max_length: usize) -> Self {
         let mut symbols: Vec<usize> = (0..counts.len())
             .filter(|symbol| counts[*symbol] > 0)

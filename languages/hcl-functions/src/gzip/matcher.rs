@@ -28,11 +28,14 @@ pub(super) struct Match {
 
 struct Matcher<'a> {
     input: &'a [u8],
-    /// The latest position with each hash, plus one.
+    /// For each hash, the latest input position with that hash. Stored plus one, so that 0 means
+    /// none.
     heads: Vec<usize>,
-    /// The previous position with the same hash, plus one, by position modulo the window.
+    /// For each position, the previous position with the same hash, stored plus one as in `heads`.
+    /// Indexed by the position modulo the window size.
     chain: Vec<usize>,
-    /// The first position that a streaming compressor with a buffer of two windows still holds.
+    /// The oldest input position that a streaming compressor would still hold in its buffer of two
+    /// windows. Tracked to reproduce the output of Go's compressor.
     buffer_start: usize,
 }
 

@@ -8,7 +8,7 @@
 const MAX_REPEAT: usize = 1000;
 /// Maximum length of a pattern.
 const MAX_SOURCE_BYTES: usize = 64 << 10;
-/// Maximum weight of a pattern.
+/// Maximum estimated size of a compiled pattern. See `Translation::weight`.
 const MAX_WEIGHT: usize = 1 << 20;
 /// Weight of a Unicode class, which compiles to hundreds of states.
 const UNICODE_CLASS_WEIGHT: usize = 200;

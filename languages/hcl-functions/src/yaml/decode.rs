@@ -104,7 +104,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Builds an object. Later keys win, also over and from the merge key `<<`.
+    /// Builds an object from alternating keys and values. If a key repeats, the last value wins,
+    /// whether that value is written directly or merged in with `<<`.
     fn mapping(&mut self, children: &[Value]) -> Result<Value> {
         let mut entries = Entries::new();
         for [key, value] in children.as_chunks().0 {

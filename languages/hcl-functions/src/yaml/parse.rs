@@ -43,8 +43,11 @@ pub(super) fn for_each_event(
     })
 }
 
-/// Parses a copy with a space between each possible tag and a following comma. If the tag is real,
-/// the copy has a tagged scalar without content.
+/// Rejects a tag that is directly followed by a comma, as in `[!a, b]`, which would make the parser
+/// panic.
+///
+/// A `!` may also be ordinary text, so this function parses a copy with a space before each suspect
+/// comma. In that copy, a real tag shows up as a tagged, empty scalar.
 fn reject_comma_after_tag(source: &str) -> Result<()> {
     let mut spaced = String::new();
     let mut in_tag = false;

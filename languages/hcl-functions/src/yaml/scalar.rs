@@ -31,7 +31,8 @@ pub(super) fn resolve(text: &str, style: ScalarStyle, tag: Option<&str>) -> Resu
         Some("null") => Ok(Value::null(Type::Dynamic)),
         None => match implied(text, true)? {
             Some(value) if style == ScalarStyle::Plain => Ok(value),
-            // OpenTofu also interprets a block scalar, and converts the result back to a string.
+            // Like OpenTofu, infer a type even for a block scalar, then convert the value back to a
+            // string.
             Some(value) => Ok(convert(&value, &Type::String)?),
             None => Ok(text.into()),
         },

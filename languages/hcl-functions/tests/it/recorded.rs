@@ -10,7 +10,8 @@ fn function_names_match_opentofu() {
     let expected: Vec<_> = include_str!("../recorded/names.txt")
         .split_whitespace()
         .collect();
-    // The removed functions `list` and `map` only fail with a hint at their replacements.
+    // Exclude `list` and `map`. They were removed from the language, and exist here only to return
+    // an error that names their replacements.
     let mut actual: Vec<_> = names()
         .filter(|name| !matches!(*name, "list" | "map"))
         .collect();

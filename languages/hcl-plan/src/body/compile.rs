@@ -91,7 +91,8 @@ fn unknown_member(name: &Ident, is_block: bool, schema: &Block) -> Diagnostic {
     unsupported(name, is_block, known.map(String::as_str))
 }
 
-/// Returns the schema for writing a list or set of objects as blocks.
+/// Returns a nested block schema for an attribute that is a list or set of objects, because such an
+/// attribute may also be written as repeated blocks. Returns `None` for other attributes.
 pub fn attribute_as_blocks(attribute: &Attribute) -> Option<NestedBlock> {
     let (nesting, element) = match &attribute.kind {
         AttributeKind::Value(Type::List(element)) => (Nesting::List, element),
@@ -111,7 +112,7 @@ pub fn attribute_as_blocks(attribute: &Attribute) -> Option<NestedBlock> {
     })
 }
 
-/// A member of a schema, with the blocks that a body has for the member.
+/// An attribute or block type of a schema, together with the body's nested blocks of that name.
 struct MemberSite<'a> {
     name: &'a Name,
     ty: &'a Type,

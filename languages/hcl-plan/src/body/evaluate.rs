@@ -1,4 +1,4 @@
-//! Evaluates a template, and expands its `dynamic` blocks.
+//! Evaluates a `Template` (a block body matched with its schema), and expands its `dynamic` blocks.
 
 use anneal_definition::budget;
 use anneal_hcl_eval::{Scope, evaluate_with};
@@ -9,10 +9,10 @@ use anneal_hcl_value::{Entries, Marks, Name, Type, Value, convert};
 use super::{Argument, BlockSource, Blocks, Dynamic, Member, Template};
 use crate::report::explain;
 
-/// Steps for planning and printing a part of a value.
+/// Budget steps charged per element or attribute of a value, for planning and printing the value.
 const STEPS_PER_PART: usize = 10;
 
-/// Whether the value of a body is recorded, which rules out ephemeral values.
+/// Whether the evaluated body will be stored. A stored body must not contain ephemeral values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Storage {
     Persistent,
@@ -78,8 +78,8 @@ impl Template {
     }
 }
 
-/// Charges for a value that is compared, encoded or printed. Parts may be shared, so a cheap
-/// expression can yield a huge value.
+/// Charges the budget for comparing, encoding or printing `value`. Values share their parts, so a
+/// value that was cheap to build can still be expensive to traverse.
 pub(crate) fn charge_traversal(value: &Value, span: &Span) -> Result<(), Diagnostic> {
     budget::spend(value.size().saturating_mul(STEPS_PER_PART)).map_err(|_| {
         Diagnostic::error("the plan is too large")
@@ -88,7 +88,7 @@ pub(crate) fn charge_traversal(value: &Value, span: &Span) -> Result<(), Diagnos
     })
 }
 
-/// A method that returns `None` has recorded an error.
+/// Evaluates a block body. A method that fails records its error and returns `None`.
 struct Evaluator<'a> {
     scope: &'a dyn Scope,
     storage: Storage,
@@ -115,7 +115,8 @@ impl<'a> Evaluator<'a> {
         evaluate_with(expr, self.scope, &self.iterators)
     }
 
-    /// `marks` are those of the collection that generated the block.
+    /// Evaluates a block to an object. For a `dynamic` block, `marks` are the marks of its
+    /// `for_each` collection.
     fn object(&mut self, template: &'a Template, marks: Marks) -> Option<Value> {
         let charge = budget::spend(1 + template.members.len() / budget::KEYS_PER_STEP);
         self.record(charge.map_err(|e| Diagnostic::error(e.to_string()).at(&template.span)))?;
@@ -231,7 +232,9 @@ impl Blocks {
     }
 
     fn collect(&self, name: &str, expanded: Expanded) -> Result<Value, String> {
-        // Like OpenTofu, keep the assumed block unless the schema declares a collection of blocks.
+        // If the number of `dynamic` blocks is unknown, a collection of blocks is unknown as a
+        // whole. A single block, or an attribute written as blocks, instead keeps the placeholder
+        // block with unknown arguments, as in OpenTofu.
         let is_single = matches!(self.nesting, Nesting::Single | Nesting::Group);
         if expanded.is_unknown && !is_single && !self.is_attribute {
             return Ok(Value::unknown(self.collection_type()));

@@ -39,7 +39,8 @@ pub(super) fn call(name: &str, arguments: &[Value]) -> Result<Value, String> {
     }
 }
 
-/// Errors give only the position, because the text may be sensitive.
+/// Parses `.tfvars` text into an object. An error reports only the position, because the text may
+/// be sensitive.
 fn decode_tfvars(text: &str) -> Result<Value, String> {
     let (body, mut errors) = parse_native(&Source::new("input", text));
     let mut values = Entries::new();

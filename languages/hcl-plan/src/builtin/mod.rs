@@ -117,7 +117,8 @@ impl Providers for WithBuiltin<'_> {
     }
 
     fn read(&self, requests: &[ReadRequest]) -> Vec<Response<Value>> {
-        // The built-in `terraform_remote_state` needs I/O, so the caller implements it.
+        // Forward all reads, even those of the built-in `terraform_remote_state`. That data source
+        // needs I/O, so the wrapped `Providers` implementation handles it.
         self.0.read(requests)
     }
 

@@ -123,8 +123,8 @@ pub fn provisioner_schema(type_name: &str) -> Option<Block> {
     })
 }
 
-/// No argument is required, because a provisioner's block is merged with the resource's block.
-/// Returns the arguments of a `connection` block.
+/// Returns the schema of a `connection` block. All arguments are optional, because a provisioner's
+/// `connection` block is merged with that of its resource.
 pub fn connection_schema() -> Block {
     let strings = CONNECTION_STRINGS.map(|name| (name, optional(Type::String)));
     let flags = ["agent", "https", "insecure", "use_ntlm"].map(|name| (name, optional(Type::Bool)));

@@ -11,7 +11,8 @@ use super::{Graph, NodeId, ROOT, ResourceNode};
 type Resources = Arc<BTreeSet<ConfigResource>>;
 
 impl Graph<'_> {
-    /// Returns for each node the resources that the node reaches without passing another resource.
+    /// Returns the resources that each node depends on, directly or through non-resource nodes such
+    /// as locals. The dependencies of those resources are not included.
     pub(crate) fn nearest_resources(&self) -> Vec<Resources> {
         let mut nearest = vec![Resources::default(); self.nodes.len()];
         for id in self.order() {
@@ -86,11 +87,12 @@ impl Graph<'_> {
         self.with_dependencies(start)
     }
 
-    /// Returns the managed resources and whole modules whose changes defer a data source.
+    /// Returns the managed resources and whole modules that a data source waits for. If any of them
+    /// has changes, the read is deferred until the apply.
     ///
-    /// A resource that the data source names counts by itself. Any other entry of `depends_on`, and
-    /// the `depends_on` of an enclosing module, count with all their dependencies. If the data
-    /// source has conditions, all its dependencies count.
+    /// A resource that the data source names is included without its dependencies. Other
+    /// `depends_on` entries, and those of enclosing module calls, are included with all their
+    /// dependencies. If the data source has conditions, all its dependencies are included.
     pub(crate) fn awaited_resources(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let is_resource = |id: &NodeId| self.nodes[*id].block().is_some();

@@ -34,8 +34,8 @@ impl Graph<'_> {
         closure
     }
 
-    /// Omits the dependencies of a managed resource, whose value is stored, and the dependencies
-    /// that only `depends_on` adds.
+    /// Returns the nodes that are needed to compute the value of `id`. Omits dependencies that come
+    /// only from `depends_on`, and those of a managed resource, whose value is read from the state.
     fn value_dependencies(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let module = &self.modules[node.module];

@@ -7,7 +7,8 @@ use super::{Graph, Node, NodeId, NodeKind, ROOT, ResourceNode};
 impl Graph<'_> {
     /// Returns for each node whether the node belongs to an interior.
     pub(crate) fn interior_nodes(&self) -> Vec<bool> {
-        // Whether a node is evaluated in every module instance.
+        // Whether each node is needed outside its module's interior, and therefore cannot be
+        // skipped.
         let mut is_needed = vec![false; self.nodes.len()];
         let mut precedes_resource = is_needed.clone();
         let mut is_interior = is_needed.clone();
@@ -15,7 +16,8 @@ impl Graph<'_> {
             let node = &self.nodes[id];
             let is_close = matches!(node.kind, NodeKind::Close);
             if is_close && !precedes_resource[id] {
-                // No resource waits for the module, so a reference needs only the outputs.
+                // No resource depends on the module as a whole. A reference to the module therefore
+                // needs only the module's outputs, not all its nodes.
                 for &output in self.modules[node.module].outputs.values() {
                     is_needed[output] |= is_needed[id];
                 }
@@ -33,7 +35,8 @@ impl Graph<'_> {
 
     /// Returns whether a node's result depends only on the values that the node references.
     fn is_self_contained(&self, node: &Node<'_>) -> bool {
-        // The calls in a JSON body cannot be listed without a schema.
+        // Exclude modules with JSON files. Without a schema, their function calls cannot be listed
+        // and checked for effects.
         let mut sources = self.modules[node.module].config.module.sources.iter();
         if node.module == ROOT || sources.any(|it| it.name().ends_with(".json")) {
             return false;
@@ -71,7 +74,8 @@ fn is_pure(expr: &Expr) -> bool {
     result
 }
 
-/// A template may call any function.
+/// Returns whether a function may use files, providers, the time or randomness. Template functions
+/// count, because a template may call any other function.
 fn has_effects(function: &str) -> bool {
     let name = function.strip_prefix("core::").unwrap_or(function);
     let prefixes = ["provider::", "file", "template"];

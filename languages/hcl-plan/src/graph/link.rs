@@ -19,7 +19,8 @@ struct Names {
     count: bool,
     each: bool,
     has_self: bool,
-    /// Whether the expression may name the object that contains the expression.
+    /// Whether the expression may refer to its own block without forming a cycle, as the validation
+    /// of a variable does.
     own: bool,
 }
 
@@ -67,7 +68,8 @@ impl Graph<'_> {
         }
     }
 
-    /// Returns the node that depends on `id` without a reference.
+    /// Returns the node that implicitly depends on `id`. For an `import` block, that is the target
+    /// resource. For most other nodes, that is the `Close` node of the enclosing module.
     fn implicit_dependent(&self, id: NodeId, report: &Report) -> Option<NodeId> {
         let module = &self.modules[self.nodes[id].module];
         match &self.nodes[id].kind {

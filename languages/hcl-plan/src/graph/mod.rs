@@ -41,11 +41,12 @@ pub(crate) struct Graph<'a> {
     pub(crate) modules: Vec<ModuleSymbols<'a>>,
     pub(crate) nodes: Vec<Node<'a>>,
     pub(crate) providers: BTreeMap<ProviderConfigAddress, NodeId>,
-    /// Every node, after its dependencies. Independent resources are adjacent.
+    /// All nodes in dependency order, grouped so that independent resources share a stage.
     pub(crate) stages: Vec<Stage>,
 }
 
-/// Nodes to evaluate in order, followed by resources that do not depend on each other.
+/// A step of the evaluation order. The `values` are evaluated first, in order. The `resources` do
+/// not depend on each other, and follow as a batch.
 #[derive(Default)]
 pub(crate) struct Stage {
     pub(crate) values: Vec<NodeId>,
@@ -86,7 +87,8 @@ pub(crate) enum NodeKind<'a> {
     Import(&'a Import),
     Provider(Box<ProviderNode<'a>>),
     Resource(Box<ResourceNode<'a>>),
-    /// A resource whose schema is not loaded, because of an error or for the console.
+    /// A resource without a schema, because loading the schema failed or the graph is for the
+    /// console.
     UntypedResource(&'a Resource),
 }
 
@@ -98,7 +100,8 @@ pub(crate) struct ProviderNode<'a> {
 
 pub(crate) enum ProviderBody {
     Written(Template),
-    /// The value of a missing or empty block, and the required arguments that are missing.
+    /// The `provider` block is missing or empty. Holds the resulting configuration, and the names
+    /// of the required arguments that are unset.
     Empty(Value, Vec<String>),
 }
 
@@ -109,7 +112,8 @@ pub(crate) struct ResourceNode<'a> {
     /// The bodies of the `provisioner` and `connection` blocks.
     pub(crate) provisioning: Vec<Template>,
     pub(crate) provider: NodeId,
-    /// The instance key in a `providers` argument, and the module that the call creates.
+    /// The key expression with which a module call's `providers` argument selects a provider
+    /// instance, and the called module.
     pub(crate) passed_key: Option<(&'a Expr, ModuleId)>,
     pub(crate) provider_meta: Option<Value>,
 }

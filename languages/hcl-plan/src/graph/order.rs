@@ -46,8 +46,8 @@ impl Graph<'_> {
         (done == count).then_some(stages)
     }
 
-    /// A node that is still waiting has a dependency that is waiting, so following such
-    /// dependencies leads to a cycle.
+    /// Reports the cycles among the nodes that could not be scheduled. Each such node has an
+    /// unscheduled dependency, so following those dependencies always leads to a cycle.
     fn report_cycles(&self, waiting: &[usize], report: &Report) {
         let mut visited = vec![false; self.nodes.len()];
         for start in (0..self.nodes.len()).filter(|id| waiting[*id] > 0) {

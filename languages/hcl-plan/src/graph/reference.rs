@@ -27,7 +27,7 @@ pub(crate) enum Referent {
     Applying,
 }
 
-/// A referent, and the number of steps after the root name that name the referent.
+/// The referenced object, and the number of steps consumed after the root name: 1 for `var.a`.
 type Lookup = Result<(Referent, usize), Diagnostic>;
 
 impl Graph<'_> {
@@ -102,7 +102,8 @@ impl Graph<'_> {
         ))
     }
 
-    /// Returns the output that a reference to a module call selects without a computed key.
+    /// Returns the output that a reference such as `module.a.out` or `module.a[0].out` selects.
+    /// Returns `None` if the output cannot be determined statically.
     pub(crate) fn selected_output(&self, child: ModuleId, traversal: &Traversal) -> Option<NodeId> {
         let symbols = &self.modules[child];
         let name = match symbols.caller?.1.repetition {
@@ -113,7 +114,8 @@ impl Graph<'_> {
         symbols.outputs.get(name).copied()
     }
 
-    /// Returns whether a reference continues past an object, an instance or a module output.
+    /// Returns whether a reference selects a part of an object, an instance or a module output:
+    /// `true` for `aws_vpc.a[0].id`, but `false` for `aws_vpc.a[0]`.
     pub(super) fn selects_part(&self, module: ModuleId, traversal: &Traversal) -> bool {
         let Ok((referent, consumed)) = self.lookup(module, traversal) else {
             return false;
@@ -163,7 +165,8 @@ impl Graph<'_> {
     }
 }
 
-/// Checks that the steps exist in a type. The error is a predicate and a hint.
+/// Checks that the steps exist in a type. The error holds the end of a sentence, such as "has no
+/// attribute `x`", and a hint.
 pub(super) fn check_steps<'s>(
     mut ty: &Type,
     steps: impl Iterator<Item = &'s StepKind>,

@@ -46,7 +46,8 @@ fn restore(config: &Value, prior: &Value, path: &[StepKind]) -> Value {
     let prior = &part.clone().with_marks(prior.marks());
     config.map_children(|position, child| {
         let restored = (position == step).then(|| restore(child, prior, rest));
-        // The elements of a collection must keep a common type.
+        // Restore an element of a collection only if its type is unchanged, because all elements
+        // must have the same type.
         let fits = |value: &Value| !config.ty().is_collection() || value.ty() == child.ty();
         restored.filter(fits).unwrap_or_else(|| child.clone())
     })

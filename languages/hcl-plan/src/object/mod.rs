@@ -91,8 +91,9 @@ impl Members<'_> {
         }
     }
 
-    /// Rebuilds an object. Where `replace` returns `None` for an attribute, and in nested blocks,
-    /// the same happens to the nested objects, unless their nesting is `skipped`.
+    /// Rebuilds an object, replacing each attribute for which `replace` returns a value. Recurses
+    /// into the other nested attributes and blocks, except collections with the nesting mode
+    /// `skipped`.
     fn rewrite(
         self,
         object: &Value,

@@ -121,7 +121,8 @@ impl Walk<'_> {
         instances.insert(result.address.clone(), result);
     }
 
-    /// Lists every selected block that has conditions, because a block may have no instances.
+    /// Adds an empty result for every selected block that has conditions, so that a block without
+    /// instances is still listed.
     pub(super) fn declare_checks(&mut self) {
         for id in (0..self.selected.len()).filter(|id| self.selected[*id]) {
             if let Some(block) = self.checked_block(id).filter(|_| self.mode == Mode::Plan) {
@@ -130,7 +131,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Removes a deferred block from the results, where the block would appear to have passed.
+    /// Removes a deferred block from the check results. Its empty result would otherwise count as a
+    /// pass.
     pub(super) fn omit_check(&mut self, id: NodeId) {
         if let Some(block) = self.checked_block(id) {
             self.checks.get_mut().0.remove(&block);

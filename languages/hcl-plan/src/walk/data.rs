@@ -69,7 +69,8 @@ impl<'a> Walk<'a> {
         awaited
     }
 
-    /// A resource in the same module delays a read only by changes in the same module instance.
+    /// Returns whether the changes of the resource `other` delay this data source's read. If both
+    /// are in the same module, only changes in the same module instance count.
     fn delays(&self, other: NodeId, task: &InstanceTask<'a>) -> bool {
         self.graph.nodes[other].module != task.detail.site.module
             || self.changed[other].contains(&task.address.module)

@@ -59,8 +59,9 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns whether the instances are unknown in any instance of `module`, and the apply may
-    /// change that. Errors are reported later, by the expansion itself.
+    /// Returns whether the block's `count`, `for_each` or `enabled` is unknown in any instance of
+    /// `module`, and may become known after the apply. Evaluation errors are ignored here, and are
+    /// reported when the block is expanded.
     fn is_expansion_pending(&self, id: NodeId, repetition: &Repetition, module: ModuleId) -> bool {
         let is_unknown = |site| {
             budget::credit_resource();
@@ -71,8 +72,9 @@ impl Walk<'_> {
             && self.awaits_changes(id)
     }
 
-    /// Returns whether a node depends on a managed resource that has changes. Otherwise, an unknown
-    /// value comes from a function such as `timestamp`, and is just as unknown in the next plan.
+    /// Returns whether a node depends on a managed resource that has changes. If not, deferring the
+    /// node would not help: an unknown value then comes from a function such as `timestamp`, and
+    /// will still be unknown in the next plan.
     fn awaits_changes(&self, id: NodeId) -> bool {
         let (mut visited, mut stack) = (BTreeSet::new(), vec![id]);
         while let Some(next) = stack.pop() {
@@ -88,7 +90,8 @@ impl Walk<'_> {
         false
     }
 
-    /// Defers the deletions that need a deferred provider, or that a deferred object must precede.
+    /// Defers the deletion of an object if its provider is deferred, or if a deferred object still
+    /// depends on the object.
     pub(super) fn defer_deletions(&mut self) {
         let is_declared = |block: &_| self.graph.find_resource(block).is_some();
         for (address, moved) in &self.unclaimed {

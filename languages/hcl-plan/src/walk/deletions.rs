@@ -21,7 +21,8 @@ use crate::state::StateObject;
 type Deletion<'a> = Task<'a, ()>;
 
 impl<'a> Walk<'a> {
-    /// Counts the deletions of a resource as its changes, which defer dependent data sources.
+    /// Marks a resource as changed if any of its instances will be deleted, so that dependent data
+    /// sources are read during the apply.
     pub(super) fn note_deletions(&mut self, id: NodeId) {
         let block = self.graph.config_resource(id);
         let stored = block.and_then(|block| self.stored.get(&block));
@@ -35,7 +36,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Counts the deletions of undeclared resources as changes of the nearest declared module.
+    /// For each resource that was removed from the configuration, marks the closest enclosing
+    /// module that still exists as changed.
     pub(super) fn note_undeclared(&mut self) {
         for (block, addresses) in &self.stored {
             let names = block.module.names();
@@ -77,7 +79,8 @@ impl<'a> Walk<'a> {
             .map(|task| self.removal(task, Action::Forget))
             .collect();
         for task in &mut tasks {
-            // The provider plans every deletion, because the provider may reject the deletion.
+            // Call the provider even for an object whose refresh was skipped, because the provider
+            // may reject the deletion.
             task.is_settled = false;
             if (task.resource).is_some_and(|it| it.block.lifecycle.prevent_destroy) {
                 self.report_for(task, [prevented_destroy("deletes")]);
@@ -152,8 +155,9 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Returns the provider of the resource block if the block still exists and needs no key, and
-    /// otherwise the provider that the state records.
+    /// Selects the provider for deleting an object. Uses the provider of the `resource` block if
+    /// that block still exists and the provider has no `for_each`. Otherwise, uses the provider
+    /// recorded in the state.
     fn stored_provider(
         &self,
         object: &StateObject,

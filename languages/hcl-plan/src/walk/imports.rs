@@ -15,7 +15,7 @@ use crate::providers::{ImportRequest, Providers};
 use crate::scope::{InstanceScope, Site};
 use crate::state::StateObject;
 
-/// An import that no resource instance has claimed yet.
+/// An `import` block's target that has not been matched with a resource instance yet.
 pub(super) struct PendingImport {
     pub(super) id: String,
     span: Span,

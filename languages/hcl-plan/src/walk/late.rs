@@ -1,4 +1,5 @@
-//! Evaluates only the nodes that a late input needs.
+//! Evaluates a late input, such as an ephemeral or write-only value that the plan could not store.
+//! Visits only the nodes that the value needs.
 
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey};
@@ -13,7 +14,7 @@ use crate::graph::{ModuleId, NodeId, NodeKind, ProviderBody};
 use crate::late::{LateError, LateRequest, LateTarget};
 use crate::scope::Site;
 
-/// Some members of the body of a provider or resource instance.
+/// Selected arguments and nested blocks of a provider or resource instance.
 struct Members<'a> {
     body: &'a Template,
     names: &'a [Name],
@@ -153,8 +154,9 @@ impl<'a> Walk<'a> {
         self.plan_resources(&batch);
     }
 
-    /// Returns whether `site` is in another instance of a module call that contains the target.
-    /// The dependencies of that instance may not exist yet, so nothing is read for the instance.
+    /// Returns whether `site` is within a sibling of the target's module instance, such as
+    /// `module.a[1]` for a target in `module.a[0]`. Nothing is read in a sibling, because its
+    /// dependencies may not exist yet.
     pub(super) fn is_beside_late_target(&self, site: Site) -> bool {
         self.late.is_some_and(|request| {
             let (target, own) = (request.target.module(), &self.values.module(site).address);

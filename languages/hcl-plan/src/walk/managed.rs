@@ -61,7 +61,8 @@ impl<'a> Walk<'a> {
         let mut reason = self.requested_replacement(task)?;
         if let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) {
             let prior = prior.value.unmark_deep().0;
-            // The legacy SDK may plan values that differ from the configuration that it received.
+            // Apply `ignore_changes` again to the planned value, because a provider with the legacy
+            // SDK may plan values that differ from the configuration it received.
             if planned.legacy_type_system {
                 value = match &block.lifecycle.ignore_changes {
                     IgnoreChanges::All => prior.clone(),
@@ -214,7 +215,8 @@ fn differs(before: &Value, after: &Value, path: &Path) -> bool {
     }
 }
 
-/// A change of sensitivity is an update, because the state records the marks.
+/// Returns whether both the values and their sensitive marks are equal. The state records the
+/// marks, so a change of sensitivity alone is an update.
 fn is_unchanged(before: &Value, after: &Value) -> bool {
     is_equal(before, after) && before.marked_paths() == after.marked_paths()
 }

@@ -52,7 +52,8 @@ pub(crate) enum Mode {
     /// Nothing is expanded, and variables, resources and module outputs are unknown.
     Validate,
     Plan,
-    /// Resources have the values of the refreshed state, which configure the providers.
+    /// Resources evaluate to their refreshed state, so that provider configurations can refer to
+    /// them.
     Destroy,
     /// Resources have the values of the stored state, and no provider is configured.
     Console,
@@ -69,7 +70,7 @@ pub(crate) struct Walk<'a> {
     values: Values,
     /// Whether the walk evaluates each node.
     selected: Vec<bool>,
-    /// Whether each node is skipped in the omitted module instances.
+    /// Whether each node is in its module's interior, the part that an incremental plan may skip.
     is_interior: Vec<bool>,
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
@@ -77,13 +78,15 @@ pub(crate) struct Walk<'a> {
     /// Number of resource and module instances so far.
     instance_count: Cell<usize>,
     providers: BTreeMap<(NodeId, InstanceKey), Arc<ProviderInstance>>,
-    /// The stored objects that no instance of the configuration has claimed.
+    /// The stored objects that have not been matched with an instance in the configuration.
     unclaimed: BTreeMap<InstanceAddress, MovedObject>,
-    /// The addresses that `unclaimed` initially has for each resource block.
+    /// The addresses of all stored objects by resource block, including the objects already
+    /// matched.
     stored: BTreeMap<ConfigResource, Vec<InstanceAddress>>,
     imports: BTreeMap<InstanceAddress, imports::PendingImport>,
-    /// For each node, the module instances in which the resource has changes. The node of a
-    /// whole module has the changes of the resources that the module no longer declares.
+    /// For each resource node, the module instances in which the resource has changes. A resource
+    /// that was removed from the configuration has no node, so its deletion is recorded on the
+    /// module's `Close` node.
     changed: Vec<BTreeSet<ModuleInstance>>,
     /// The positions of the updates and replacements in `plan.resources`.
     modified: BTreeMap<InstanceAddress, usize>,
@@ -138,13 +141,15 @@ impl<'a> Walk<'a> {
         self.values
     }
 
-    /// Evaluates every node, but leaves the provider's validation of `stored` blocks to the plan.
+    /// Evaluates every node, but does not ask providers to validate the `stored` blocks. The plan
+    /// that follows validates those blocks.
     pub(crate) fn evaluate_except(mut self, stored: impl Iterator<Item = ConfigResource>) {
         self.stored.extend(stored.map(|block| (block, Vec::new())));
         self.run();
     }
 
-    /// Plans the changes to `objects`. `providers` are the nodes that deletions need.
+    /// Plans the changes to `objects`. `providers` are the provider nodes that must be configured
+    /// in order to delete stored objects.
     pub(crate) fn plan(
         mut self,
         refactorings: &Refactorings<'_>,
@@ -236,7 +241,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// A plan skips the dependents of a failed node. Otherwise, the failed value is unknown.
+    /// Returns whether to evaluate a node, and marks the node as failed if not. When planning, the
+    /// dependents of a failed node are skipped. Validation and the console evaluate them, with an
+    /// unknown value for the failed node.
     fn is_ready(&mut self, id: NodeId) -> bool {
         let mut dependencies = self.graph.nodes[id].dependencies.iter();
         let is_planning = matches!(self.mode, Mode::Plan | Mode::Destroy | Mode::Late);
@@ -289,7 +296,7 @@ impl<'a> Walk<'a> {
         InstanceScope::new(self.graph, &self.values, site)
     }
 
-    /// Reports an error in the module instance of `scope`.
+    /// Returns the value of `result`, or reports its error for the module instance of `scope`.
     fn accept<T>(&self, scope: &InstanceScope<'_>, result: Result<T, Diagnostic>) -> Option<T> {
         let report = |error: Diagnostic| self.report.push(error.in_module(scope.module()));
         result.map_err(report).ok()

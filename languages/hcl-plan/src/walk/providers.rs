@@ -19,7 +19,8 @@ use crate::scope::InstanceScope;
 
 impl Walk<'_> {
     pub(super) fn provider(&mut self, id: NodeId, node: &ProviderNode<'_>) {
-        // A module that configures providers cannot be repeated.
+        // Use the module's only instance. A module with a `provider` block cannot have `count` or
+        // `for_each`.
         let Some(site) = self.values.sites(self.graph.nodes[id].module).next() else {
             return;
         };

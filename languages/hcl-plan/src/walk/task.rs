@@ -1,4 +1,4 @@
-//! A resource instance on its way through the steps of a batch.
+//! Tracks a resource instance while its batch is evaluated, refreshed and planned.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,11 +21,12 @@ use crate::report::mask;
 use crate::scope::Site;
 use crate::state::StateObject;
 
-/// Maximum number of requests in a call of the providers. Bounds the memory for requests, and the
-/// work that is done after too many errors.
+/// Maximum number of requests per call of a `Providers` method. Limits the memory for requests, and
+/// the work that is wasted after the error limit is reached.
 const REQUESTS_PER_CALL: usize = 1024;
 
-/// An instance with its provider. `D` holds the data of an instance that is declared.
+/// A resource instance with its provider. `D` is `Declared` for an instance in the configuration,
+/// and `()` for an object to delete.
 pub(super) struct Task<'a, D> {
     pub(super) address: InstanceAddress,
     pub(super) previous_address: Option<InstanceAddress>,
@@ -165,7 +166,8 @@ impl<'a> Walk<'a> {
                     let declared = task
                         .resource_type
                         .mark(&task.config, &task.resource_type.null);
-                    // An error may also quote the provider's credentials.
+                    // Mask the secrets of the provider configuration too, because an error may
+                    // quote credentials.
                     let provider = self.plan.provider_configs.get(&task.provider).cloned();
                     let own = [declared, task.prior_value().clone()];
                     Value::tuple(own.into_iter().chain(provider))

@@ -1,4 +1,4 @@
-//! Spares the provider calls for the objects that the caller knows to match their stored state.
+//! Skips provider calls for the objects that `AppliedConfigs` reports as up to date.
 
 use anneal_hcl_value::{Value, convert};
 
@@ -8,7 +8,8 @@ use crate::changes::{Action, ResourceChange};
 use crate::options::ConfiguredInstance;
 
 impl<'a> Walk<'a> {
-    /// Plans the unchanged instances. A destroy plan only needs their stored values.
+    /// Plans a no-op for each unchanged instance, without calling its provider. In a destroy plan,
+    /// only skips the refresh of up-to-date objects.
     pub(super) fn skip_unchanged(&self, tasks: &mut [InstanceTask<'a>]) {
         match self.mode {
             Mode::Plan => {}
@@ -32,7 +33,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Settles the tasks whose stored objects need neither an upgrade nor a refresh.
+    /// Skips the state upgrade and the refresh for the objects that are known to be up to date.
     pub(super) fn skip_refresh_of_current<D>(&self, tasks: &mut [Task<'a, D>]) {
         for task in tasks.iter_mut().filter(|task| !task.failed) {
             if let (Some(value), Some(prior)) = (self.current_value(task), &mut task.prior) {
@@ -61,7 +62,8 @@ impl<'a> Walk<'a> {
         (before.marked_paths() == after.marked_paths()).then_some(before)
     }
 
-    /// Returns the stored value with the schema's type and marks, if the object matches that value.
+    /// Returns the stored value with the schema's type and marks, if the real object is known to
+    /// match that value.
     fn current_value<D>(&self, task: &Task<'a, D>) -> Option<Value> {
         let applied = self.options.applied.as_ref()?;
         let (prior, resource_type) = (task.prior.as_ref()?, &task.resource_type);

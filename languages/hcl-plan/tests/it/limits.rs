@@ -51,7 +51,8 @@ fn each_instance_pays_for_indexing_another_instance() {
     "#;
     let module = "variable \"n\" {}\noutput \"o\" { value = var.n }";
     let setup = Setup::load(&[("main.tf", main), ("m/main.tf", module)], &[]);
-    // Only the constant credit of each instance is available, which quadratic work would exceed.
+    // With such a small base budget, the plan must fit in the fixed allowance per instance.
+    // Quadratic work would exceed that allowance.
     let limits = Limits {
         steps: 10_000,
         ..Limits::default()

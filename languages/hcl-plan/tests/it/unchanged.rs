@@ -8,7 +8,8 @@ use anneal_hcl_value::Value;
 
 use crate::harness::{Setup, actions};
 
-/// Declares `fake_server.a` current, and unchanged if its `name` is `same`.
+/// Reports that `fake_server.a` matches its stored state, and that its configuration is unchanged
+/// if `name` is `same`.
 struct SameName;
 
 impl AppliedConfigs for SameName {
@@ -54,7 +55,8 @@ fn deletion_of_a_current_object_is_planned_without_a_refresh() {
         let mut setup = Setup::new(source);
         setup.options.applied = Some(Arc::new(SameName));
         setup.options.destroy = destroy;
-        // A refresh finds either object gone, and then plans no deletion.
+        // Both objects are gone, which only a refresh would discover. A planned deletion therefore
+        // shows that the object was not refreshed.
         setup.fake.drift.insert("fake_server.a", None);
         setup.fake.drift.insert("fake_server.b", None);
         assert_eq!(actions(&setup.plan(&state)), ["fake_server.a delete"]);

@@ -30,8 +30,8 @@ impl ForHeader {
     }
 }
 
-/// Turns a bare name into a string. A longer traversal could be meant as either a reference or a
-/// name, so its evaluation fails.
+/// Converts an unquoted object key such as `a` to a string. A key such as `a.b` could be a
+/// reference or a literal name, so evaluating that key fails.
 fn object_key(written: Expr) -> Expr {
     let kind = match written.kind() {
         ExprKind::Null => ExprKind::String("null".into()),

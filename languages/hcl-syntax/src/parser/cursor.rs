@@ -14,8 +14,8 @@ pub(super) struct Parser<'a> {
     source: &'a Source,
     /// The text being parsed: the whole source, or the decoded text of a JSON string.
     pub(super) text: &'a str,
-    /// Bytes of the source that `text` came from. Escapes in a JSON string shift the spans within
-    /// that string.
+    /// The byte range of the source that `text` came from. If `text` was decoded from a JSON string
+    /// with escapes, spans within this range are approximate.
     window: (usize, usize),
     pub(super) at: usize,
     pub(super) depth: usize,
@@ -222,7 +222,8 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Rejects a tree that is too high. A chain of operators grows a tree without any nesting.
+/// Rejects an expression tree that is too deep. Limiting nesting is not enough, because a flat
+/// chain such as `a + b + c` also deepens the tree.
 pub(super) fn within_limit(expr: Expr) -> Parsed<Expr> {
     if expr.height() > MAX_DEPTH {
         return Err(too_deep(expr.span()));

@@ -46,7 +46,8 @@ impl Parser<'_> {
                     break;
                 }
                 if !errors.is_empty() {
-                    // Recovery has probably skipped the opening brace.
+                    // Ignore this stray `}`. Recovery from an earlier error probably skipped the
+                    // matching `{`.
                     self.at += 1;
                     continue;
                 }
@@ -95,7 +96,8 @@ impl Parser<'_> {
             }
             let reported = errors.len();
             let items = parser.items(errors);
-            // After another error, the brace has probably been skipped by recovery.
+            // Report a missing `}` only if the block had no other error, because error recovery may
+            // have skipped the brace.
             if !parser.eat("}") && errors.len() == reported {
                 errors.push(unclosed(&kind, &span));
             }
@@ -145,8 +147,8 @@ impl Parser<'_> {
         Err(self.error(start, start + 1, summary, hint))
     }
 
-    /// Moves from an error to the line where the item that began at `start` has probably ended.
-    /// Brackets are often unbalanced after an error, so indentation is the better guide.
+    /// After a syntax error, skips to the probable end of the item that began at `start`. Uses
+    /// indentation to find the end, because brackets are often unbalanced after an error.
     fn recover(&mut self, start: usize) {
         let line_start = self.text[..start].rfind('\n').map_or(0, |at| at + 1);
         let own = indentation(&self.text[line_start..]);

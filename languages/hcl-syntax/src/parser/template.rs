@@ -1,4 +1,5 @@
-//! Splits quoted strings, heredocs and template files into literal text and sequences.
+//! Splits quoted strings, heredocs and template files into literal text, `${...}` interpolations
+//! and `%{...}` directives.
 
 use super::{
     cursor::{Parsed, Parser, leading_name},

@@ -11,7 +11,8 @@ use crate::types::Type;
 
 /// Returns the type that all `types` convert to, if any, as for the arms of a conditional.
 ///
-/// The result is [`Type::Dynamic`] if `types` has both a dynamic type and a kind of structure.
+/// The result is [`Type::Dynamic`] if `types` mixes a dynamic type with non-primitive types of a
+/// single kind, such as lists.
 pub fn unify(types: &[Type]) -> Option<Type> {
     let first = types.first()?;
     if types.iter().all(|ty| ty == first) {

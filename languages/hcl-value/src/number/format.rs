@@ -27,14 +27,16 @@ impl Decimal {
 
     /// Finds the fewest digits that are within half a unit in the last place of a nonzero number.
     fn shortest(exact: &Exact, precision: u32) -> Self {
-        // A decimal digit needs less than four bits, so no digit of a short expansion can be dropped.
+        // Fast path: if the exact decimal digits fit within the precision, at under four bits per
+        // digit, then every digit is significant and the exact form is the shortest.
         let digit_limit = exact.mantissa.bits() + exact.exponent.unsigned_abs();
         if digit_limit * 4 < u64::from(precision) {
             return Self::exact(exact.mantissa.magnitude(), exact.exponent);
         }
         let exponent = exact.magnitude() - i64::from(precision) - 1;
         let middle = exact.scaled_to(exponent).into_parts().1;
-        // The bounds themselves round to this number only if its mantissa is even.
+        // The bounds lie halfway to the neighboring numbers. Ties round to even, so the bounds
+        // identify this number only if its mantissa is even.
         let inclusive = !middle.bit(1);
         let lower = Self::exact(&(&middle - 1u8), exponent);
         let upper = Self::exact(&(&middle + 1u8), exponent);

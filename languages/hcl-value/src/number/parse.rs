@@ -33,7 +33,8 @@ impl Number {
         if exponent.unsigned_abs() > MAX_LENGTH as u64 {
             return None;
         }
-        // The exponent after `p` is a power of two. A power of ten is also a power of five.
+        // Compute `digits * 2^twos * 5^fives`. A decimal exponent (`e`) contributes to both powers,
+        // whereas a binary exponent (`p`) contributes only to `twos`.
         let twos = exponent - fraction.len() as i64;
         let fives = twos
             - if text.contains(['p', 'P']) {

@@ -15,7 +15,7 @@ impl PartialEq for Value {
         match (self.data(), other.data()) {
             _ if Arc::ptr_eq(&self.node, &other.node) => true,
             (Data::Number(a), Data::Number(b)) => a.is_equivalent(b),
-            // The types of tuples and objects follow from their children.
+            // Skip comparing the types: tuples or objects with equal children have equal types.
             (a @ (Data::Tuple(_) | Data::Object(_)), b) => a == b,
             (a, b) => self.ty() == other.ty() && a == b,
         }
@@ -38,7 +38,8 @@ impl Value {
         }
         let steps = self.size().min(other.size()) / budget::KEYS_PER_STEP;
         if steps > 0 && !Arc::ptr_eq(&self.node, &other.node) {
-            // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+            // Ignoring the error is safe: the budget stays exhausted, so the caller's next charge
+            // fails.
             let _ = budget::spend(steps);
         }
         let (a, b) = (self.ty(), other.ty());
@@ -51,7 +52,8 @@ impl Value {
         }
     }
 
-    /// Compares two values if either is null or unknown.
+    /// Compares two values if either is null or unknown, and returns `None` otherwise. `Some(None)`
+    /// means that the result of the comparison is unknown.
     fn equals_as_null_or_unknown(&self, other: &Self) -> Option<Option<bool>> {
         Some(match (self.data(), other.data()) {
             (Data::Unknown(_), Data::Unknown(_)) => None,
@@ -75,7 +77,8 @@ impl Value {
                     (a.equals_as_null_or_unknown(b)).unwrap_or_else(|| a.equals_with_same_type(b))
                 });
                 match self.ty().is_sequence() {
-                    // As in OpenTofu, an unknown element hides the differences that follow.
+                    // As in OpenTofu, stop at the first unknown comparison, even if later elements
+                    // differ.
                     true => results.find(|result| *result != Some(true)),
                     false => results.min_by_key(|result| (*result != Some(false), *result)),
                 }

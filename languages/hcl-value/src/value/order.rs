@@ -6,7 +6,8 @@ use std::fmt::Write;
 
 use super::{Data, Value};
 
-/// Significant digits of a number that affect the order of the structure that contains the number.
+/// When a set sorts objects or collections, numbers within them are compared to this many
+/// significant digits.
 const ORDER_DIGITS: usize = 10;
 
 /// Sorts unmarked elements and removes duplicates. Elements with unknown parts are never
@@ -118,6 +119,7 @@ fn quote(out: &mut String, text: &str) {
 }
 
 fn is_printable(character: char) -> bool {
-    // `escape_debug` escapes a combining character only at the start of a string.
+    // The leading `a` stops `escape_debug` from escaping a combining character, which that method
+    // does only at the start of a string.
     String::from_iter(['a', character]).escape_debug().count() == 2
 }

@@ -1,4 +1,4 @@
-//! Facts about unknown values.
+//! Refinements: constraints on an unknown value, such as being non-null or having a known prefix.
 
 use unicode_segmentation::UnicodeSegmentation;
 
@@ -6,9 +6,11 @@ use super::{Data, Value, to_nfc};
 use crate::number::Number;
 use crate::types::Type;
 
-/// Collections of at most this exact length become known collections of unknown elements.
+/// If the exact length of an unknown collection is known and within this limit, the collection is
+/// represented as a known collection of unknown elements.
 const MAX_EXPANDED_LENGTH: usize = 1 << 20;
-/// Characters that no following character can change.
+/// Characters that can safely end a known prefix, because Unicode normalization never combines them
+/// with a following character.
 const DELIMITERS: &str = "-_:;/\\,.(){}[]|?!~ \t@#$%^&*+\"'";
 
 /// The facts that are known about an unknown value. The default has none. All facts but `not_null`
@@ -116,8 +118,9 @@ fn is_combinable(grapheme: &str) -> bool {
 }
 
 impl Value {
-    /// Creates an unknown value with the facts of `refinement` that apply to `ty`. The result is
-    /// known if the facts allow it: a non-null list of exact length is a list of unknown elements.
+    /// Creates an unknown value with the constraints of `refinement` that apply to `ty`. If the
+    /// constraints determine the value or its shape, the result is known. For example, a non-null
+    /// list of length 2 becomes a known list of two unknown elements.
     pub fn unknown_with(ty: Type, refinement: Refinement) -> Self {
         let refinement = refinement.restricted_to(&ty);
         let implied = refinement.implied_value(&ty);
@@ -158,8 +161,8 @@ impl Value {
         (self.refinement()).map_or(!self.is_null(), |refinement| refinement.not_null)
     }
 
-    /// Describes any value, known or not, as a refinement. A known number is its own bounds, and a
-    /// known string its own prefix.
+    /// Returns the constraints that hold for a known or unknown value. For a known number, both
+    /// bounds equal the number. For a known string, the prefix is the whole string.
     pub fn range(&self) -> Refinement {
         let mut range = Refinement {
             not_null: !self.is_null(),
@@ -198,8 +201,9 @@ impl Value {
         max.filter(|max| *max == min)
     }
 
-    /// Returns the number of children as a value with the same marks. An unknown length is refined
-    /// with its bounds.
+    /// Returns the number of elements as a `Value` with the marks of `self`. If the length is not
+    /// known yet, the result is an unknown number with the minimum and maximum possible length as
+    /// bounds.
     pub fn length(&self) -> Self {
         let (min, max) = self.length_bounds();
         let refinement = Refinement {

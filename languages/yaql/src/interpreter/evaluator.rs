@@ -77,9 +77,9 @@ pub(super) fn numbered(values: impl IntoIterator<Item = Item>) -> Vec<(String, I
 
 pub(super) struct Evaluator<'l> {
     limits: &'l Limits,
-    /// Steps remaining out of [`MAX_STEPS`]. The cost of an operation on this counter must never
-    /// change, or a stored expression could give a different result. Any additional costs are
-    /// charged only to the budget.
+    /// Steps remaining out of [`MAX_STEPS`]. The number of steps that an operation deducts must
+    /// never change, or a stored expression could give a different result. Charge any new costs to
+    /// the thread's shared evaluation budget instead.
     steps_left: usize,
     /// Steps that have not been charged to the budget yet.
     pending_steps: usize,

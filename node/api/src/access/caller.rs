@@ -34,7 +34,8 @@ const ROOT: u32 = 0;
 pub const AUTHORIZATION: &str = "authorization";
 pub const BEARER: &str = "Bearer ";
 /// Header that a member sets when forwarding a request, to identify the original caller's
-/// credential. The value is `token ID`, `certificate DIGEST` or `visitor UNTIL`.
+/// credential. The value is `token ID`, `certificate DIGEST` or, for a user of an external identity
+/// service, `visitor UNTIL`, where `UNTIL` is the expiry in Unix milliseconds.
 pub const FORWARDED_CREDENTIAL: &str = "anneal-for";
 const TOKEN: &str = "token";
 const CERTIFICATE: &str = "certificate";
@@ -106,8 +107,9 @@ impl CallCredentials {
         self
     }
 
-    /// Replaces the older OIDC tokens of the same caller in the open calls of a connection.
-    /// Otherwise, a plan that takes longer than a token's lifetime could never finish.
+    /// If these credentials hold a renewed OIDC token, installs them in the same user's
+    /// `open_calls` on the connection. Otherwise, a long-running call such as a plan would be cut
+    /// off when its original token expires.
     pub fn renew<'a>(self: &Arc<Self>, open_calls: impl Iterator<Item = &'a mut Arc<Self>>) {
         let Some(user) = &self.oidc_user else {
             return;
@@ -266,7 +268,8 @@ impl Authenticator {
         }
     }
 
-    /// Uses only cached keys. The listener has already downloaded a missing key.
+    /// Verifies an OIDC token with cached signing keys only. The listener downloads any missing key
+    /// before this method is called.
     fn authenticate_oidc(&self, token: &str) -> Result<Caller, Status> {
         let verifier = self.oidc.as_ref().ok_or_else(|| {
             unauthenticated(
@@ -450,8 +453,9 @@ impl Caller {
             AuthMethod::ExternalUser(external_user) => {
                 format!("{EXTERNAL_USER} {}", external_user.identity.expires_ms)
             }
-            // Only this member sees renewals. At expiry, this member closes the caller's connection,
-            // which cancels the forwarded call.
+            // The leader does not revalidate OIDC tokens, because only this member sees their
+            // renewals. If the token expires, this member closes the caller's connection, which
+            // cancels the forwarded call.
             AuthMethod::Oidc(_) => return None,
             AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return None,
         };

@@ -33,7 +33,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         "anneal.v1.Stacks",
         &[
             ("Submit", InNamespace(Operator)),
-            // A preview reads real objects. The handler restricts and redacts it for a planner.
+            // A preview reads real objects. For a caller with only the planner role, the handler
+            // restricts the preview and redacts the result.
             ("Preview", InNamespace(Planner)),
             // Validation queries cloud APIs.
             ("Validate", InNamespace(Planner)),
@@ -62,7 +63,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("DeleteSnapshot", InNamespace(Operator)),
             ("ListHeld", InNamespace(Viewer)),
             ("Approve", InNamespace(Operator)),
-            // Like a preview, the check reads real objects and returns their values.
+            // Requires the operator role, because drift detection reads real objects and returns
+            // their values.
             ("DetectDrift", InNamespace(Operator)),
         ],
     ),
@@ -137,7 +139,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Namespaces",
         &[
-            // A policy also binds the administrators of its namespace.
+            // Requires a cluster-wide administrator, because a policy also restricts the
+            // administrators of its namespace.
             ("SetPolicy", InAllNamespaces(Admin)),
             ("UnsetPolicy", InAllNamespaces(Admin)),
             ("Get", InNamespace(Viewer)),
@@ -152,7 +155,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("List", InNamespace(Viewer)),
             ("Show", InNamespace(Viewer)),
             ("Approve", InNamespace(Operator)),
-            // The handler lets a planner reject only its own plans.
+            // The handler lets a caller with only the planner role reject only their own plans.
             ("Reject", InNamespace(Planner)),
             ("Apply", InNamespace(Operator)),
         ],
@@ -160,7 +163,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Secrets",
         &[
-            // A credential can redirect every provider of the namespace, without a reviewed plan.
+            // Requires an administrator, because changing a credential can redirect every provider
+            // in the namespace without a reviewed plan.
             ("Set", InNamespace(Admin)),
             ("Delete", InNamespace(Admin)),
             ("List", InNamespace(Viewer)),
@@ -171,7 +175,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Webhooks",
         &[
-            // A webhook sends requests from a member, regardless of the namespace's policy.
+            // Requires a cluster-wide administrator, because a webhook makes a member send network
+            // requests that the namespace's policy does not restrict.
             ("Add", InAllNamespaces(Admin)),
             ("Remove", InAllNamespaces(Admin)),
             ("Test", InNamespace(Admin)),

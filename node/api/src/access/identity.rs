@@ -20,7 +20,8 @@ pub(crate) const FORWARDED_IDENTITY: &str = "anneal-identity-bin";
 /// The authenticated identity of a caller. The author that a client claims has no influence.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Identity {
-    /// Equal for all credentials of a person, and empty without authentication. Keys are stored.
+    /// Identifies the person. The key is the same for all their credentials, and is empty for an
+    /// unauthenticated caller. Keys are persisted.
     #[prost(string, tag = "1")]
     pub(crate) key: String,
     /// Describes the credential in listings and in the audit log.
@@ -35,7 +36,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// Returns the identity of the original caller, and stores the identity in the request for
-    /// forwarding. Only members can speak for another caller.
+    /// forwarding. A forwarded identity is trusted only if the request comes from a cluster member.
     pub(crate) fn attach<M>(replica: &Replica, request: &mut Request<M>) -> Result<Self, Status> {
         let caller = Permit::from_request(request)?.caller;
         let forwarded = request.metadata().get_bin(FORWARDED_IDENTITY);

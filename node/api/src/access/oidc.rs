@@ -41,7 +41,8 @@ pub(super) fn parse_grant(text: &str) -> Result<Grant, String> {
     })
 }
 
-/// Reports an unavailable provider as retryable, because another member may have the signing key.
+/// Converts an OIDC error to a gRPC status. An unreachable issuer is reported as retryable, because
+/// another member may already have the signing key.
 pub fn to_status(error: Error) -> Status {
     match error {
         Error::Rejected(reason) => unauthenticated(&reason),

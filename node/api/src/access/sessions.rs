@@ -25,7 +25,8 @@ const MAX_ENTRIES: usize = 10_000;
 /// Maximum number of codes or sessions per user, so that a single user cannot evict other users'
 /// entries.
 const MAX_ENTRIES_PER_USER: usize = 20;
-/// Length of a secret. Each half alone is long enough to be unguessable.
+/// Length of a secret. The browser holds half of a session secret in a cookie and sends the other
+/// half in a header, so each half must be unguessable on its own.
 const SECRET_BYTES: usize = 48;
 
 /// The member's sign-in codes and sessions. Clones share the same store.

@@ -194,8 +194,8 @@ fn ids_by_name(replica: &Replica, stack: StackId) -> Vec<ResourceId> {
     }
 }
 
-/// Returns the type id of each definition, at the index paired with its digest. An entry is `None`
-/// if the definition has since been removed.
+/// Looks up the resource type of each `(definition digest, index)` pair, and returns the type id at
+/// that index of the result. An entry is `None` if the definition has since been removed.
 fn resolve_types(
     replica: &Replica,
     mut definitions: Vec<(Digest, usize)>,

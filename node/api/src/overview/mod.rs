@@ -144,8 +144,9 @@ impl CachedOverview {
             Some(layout) if !layout.is_outdated(replica) => {
                 Some(render_layout(layout, replica, index))
             }
-            // The layout is outdated, so tag the overview with the layout's older log index. It is
-            // then rendered again later, even if the log does not advance.
+            // The layout is outdated, but was computed too recently to recompute. Tag the overview
+            // with the layout's older log index, so that the overview is rendered again later even
+            // if the log does not advance.
             Some(layout) if layout.is_recent() => {
                 Some(render_layout(layout, replica, layout.index))
             }

@@ -73,7 +73,7 @@ fn transitive_reduction(nodes: usize, edges: &[(u32, u32)]) -> Vec<(u32, u32)> {
             (),
         );
     }
-    // Folding can create cycles. In that case, keep all edges.
+    // Merging several resources into a node can create cycles. In that case, keep all edges.
     let Ok(order) = toposort(&graph, None) else {
         return edges.to_vec();
     };

@@ -247,7 +247,7 @@ fn modular_power(base: &Item, exponent: &Item, modulus: i128) -> YaqlResult<Item
     let (Item::Int(base), Item::Int(exponent @ 0..)) = (base, exponent) else {
         return Err("pow with a modulus requires integers and a non-negative exponent".into());
     };
-    // The product of two remainders must fit in an `i128`.
+    // Limit the modulus so that the product of two remainders fits in an `i128`.
     if modulus == 0 || modulus.unsigned_abs() > 1 << 63 {
         return Err("the modulus must be non-zero and at most 2^63 in magnitude".into());
     }

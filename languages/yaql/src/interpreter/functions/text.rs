@@ -205,8 +205,8 @@ pub(super) fn replace(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
             let (new, count) = (call.text(2)?, call.optional_integer(3, "count")?);
             let new = convert_group_references(&new);
             replace_matches(call, &pattern, &text, count, |_, found| {
-                // Bound the size of the expanded references: there is at most one per `$`, and no
-                // group is longer than the whole match.
+                // Charge for the worst-case size of the replacement before building it. Each `$`
+                // expands to at most one group, and no group is longer than the whole match.
                 let longest = new.matches('$').count().saturating_mul(found[0].len());
                 budget::probe(longest)?;
                 budget::spend_bytes(new.len() + longest)?;
