@@ -34,8 +34,8 @@ impl Confirmation {
         let mut out = Out::new();
         let separator = if self.yes { "\n" } else { "" };
         let printed = out.text(description).and_then(|()| out.text(separator));
-        // A closed pipe is normally not an error, but exit code 0 would claim that the change was
-        // applied.
+        // Treat a closed pipe as an error here. Elsewhere a closed pipe exits with code 0, which
+        // would wrongly signal that the change was applied.
         printed
             .and_then(|()| out.finish())
             .map_err(|_| Failure::new("cannot write to standard output; nothing was changed"))
@@ -69,10 +69,12 @@ fn read_answer(prompt: &str) -> io::Result<String> {
     Ok(answer)
 }
 
-/// Returns `true` if an operator can both see and answer a question.
+/// Returns `true` if an operator can see and answer a prompt: standard input and standard error are
+/// terminals, and the process is in the foreground.
 ///
-/// A script may inherit the terminal as standard input while it captures the output or runs in the
-/// background. A command that never asked in earlier releases must not block such a script.
+/// Checking standard input is not enough. A script may inherit the terminal while capturing the
+/// output or running in the background. Commands that did not prompt in earlier releases must not
+/// block such a script.
 pub(crate) fn is_attended() -> bool {
     let is_background = tcgetpgrp(io::stdin()).is_ok_and(|group| group != getpgrp());
     io::stdin().is_terminal() && io::stderr().is_terminal() && !is_background

@@ -64,7 +64,8 @@ pub(crate) struct CliContext {
 pub(crate) struct Session {
     pub(crate) client: Client,
     embedded: Option<Embedded>,
-    /// Set once the command has checked the other stacks for unfinished work.
+    /// Set once the command has checked whether other stacks in the local state have unfinished
+    /// work, so that the warning is printed only once.
     pub(crate) other_stacks_checked: OnceLock<()>,
 }
 
@@ -276,7 +277,8 @@ impl CliContext {
             (None, _) => TokenSource::from_environment(),
         };
         let client = match source {
-            // Boxed, because this future is part of the future of every command.
+            // Box this future, because its size would otherwise be added to the future of every
+            // command.
             Some(source) => Box::pin(source.connect(builder)).await?,
             None => builder.build().map_err(usage_error)?,
         };

@@ -23,8 +23,8 @@ use crate::{encryption_key, member_error, memory, output, providers};
 const DIRECTORY: &str = ".anneal";
 /// File in the state directory that holds the running member's address.
 const ADDRESS_FILE: &str = "address";
-/// File in the state directory whose presence means that the running member executes the changes of
-/// other commands.
+/// Marker file in the state directory. If the file exists, other commands may use the running
+/// member to execute their changes.
 const SHARED_FILE: &str = "shared";
 /// File whose presence marks an initialized data directory.
 const VERSION_FILE: &str = "VERSION";
@@ -109,9 +109,9 @@ impl Embedded {
 
     /// Opens the embedded cluster, creating the state directory if necessary.
     ///
-    /// If another process is already running the member, this function connects to that member. A
-    /// command that executes actions does so only if the member is [shared](Self::share), because
-    /// any other member may stop at any moment.
+    /// If another process is already running the member, this function connects to that member. If
+    /// `purpose` requires executing actions, that member must be [shared](Self::share). An unshared
+    /// member stops as soon as its own command finishes, which may happen at any moment.
     pub(crate) async fn open_or_create(
         purpose: Purpose,
         templates: TemplateLimits,
@@ -135,11 +135,12 @@ impl Embedded {
         }
     }
 
-    /// Lets other commands execute their changes on this process's member. For commands that run
-    /// until the user stops them.
+    /// Lets other commands execute their changes on this process's member. Call this only from
+    /// commands that run until the user stops them, such as `anneal ui`.
     pub(crate) fn share(&self) {
         if self.is_owned() {
-            // If the write fails, other commands report that the directory is in use.
+            // Ignore write errors. Without the marker file, other commands do not use this member,
+            // and report that the state directory is in use.
             let _ = std::fs::write(shared_file(), "");
         }
     }
@@ -174,8 +175,8 @@ impl Embedded {
         let Some(member) = self.member else {
             return;
         };
-        // A stale address file only causes a refused connection, and the next start overwrites the
-        // file.
+        // Ignore errors. A leftover address file only causes a refused connection, and the next
+        // start overwrites the file.
         let _ = std::fs::remove_file(address_file());
         let _ = std::fs::remove_file(shared_file());
         if is_busy(&member) {
@@ -224,10 +225,11 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         }
     }
     let member = Member::start(config, providers::registry()).await;
-    // Written only after the start, because a member refuses to initialize a non-empty directory.
+    // Write `.gitignore` only after starting the member, because a member refuses to initialize a
+    // non-empty directory.
     write_gitignore();
     let member = member?;
-    // A process that was killed may have left the file behind.
+    // Remove any `shared` marker file that a killed process left behind.
     let _ = std::fs::remove_file(shared_file());
     if purpose != Purpose::RequestOnly {
         // Wait for the feature level to be raised, so that the next request can use the newest
@@ -240,7 +242,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     let stopped = member.context().stop.clone().cancelled_owned();
     tokio::spawn(exit_on_fatal_error(member.replica().clone(), stopped));
     let address = member.address().to_string();
-    // If the write fails, other processes cannot connect and report that the directory is in use.
+    // Ignore write errors. Without the address file, other processes cannot connect, and report
+    // that the state directory is in use.
     let _ = std::fs::write(address_file(), &address);
     Ok(Embedded {
         address,
@@ -269,8 +272,8 @@ fn is_busy(member: &Member) -> bool {
     let replica = member.replica();
     let has_running_actions =
         replica.read(|machine| machine.stacks().any(|stack| stack.running > 0));
-    // A member with zero capacity executes no actions. Any action recorded as running was started
-    // by an earlier engine.
+    // A member with zero capacity executes no actions, so it is never busy. Any action that the
+    // state lists as running was started by an earlier engine.
     has_running_actions && member.context().config.capacity > 0
 }
 

@@ -15,7 +15,8 @@ use crate::{exit, log, suggestions};
 /// Default timeout for a single request to a member. `--timeout` overrides this value.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Flags that Terraform spells with a single dash. Those that Anneal lacks are rejected by name.
+/// Long flags that Terraform spells with a single dash. The list includes flags that Anneal does
+/// not support, so that the error for such a flag shows its full name.
 const TERRAFORM_FLAGS: &[&str] = &[
     "-auto-approve",
     "-backend",
@@ -107,7 +108,8 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     }
 }
 
-/// Adds the second dash to [`TERRAFORM_FLAGS`], because `-out` would otherwise mean `-o ut`.
+/// Rewrites [`TERRAFORM_FLAGS`] to their two-dash form, such as `-out` to `--out`. Clap would
+/// otherwise parse `-out` as `-o ut`.
 fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if let Some(first) = arguments.get_mut(1)
         && first.as_encoded_bytes().starts_with(b"-chdir")
@@ -132,8 +134,11 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-/// Returns whether `word` is one of the [`TERRAFORM_FLAGS`], or a misspelling for which clap can
-/// suggest the flag. `-pparallelism` is the flag `-p` with a value instead.
+/// Returns whether `word` is one of the [`TERRAFORM_FLAGS`], or a close misspelling for which clap
+/// can suggest the right flag.
+///
+/// A doubled first letter does not count as a misspelling: `-pparallelism` is the short flag `-p`
+/// with the value `parallelism`.
 fn is_terraform_flag(word: &str) -> bool {
     TERRAFORM_FLAGS.iter().any(|flag| {
         word.get(..2) == flag.get(..2)
@@ -142,7 +147,8 @@ fn is_terraform_flag(word: &str) -> bool {
     })
 }
 
-/// Rewrites `-switch=true` to `-switch`. Returns `false` if `word` only restates a default.
+/// Rewrites `-switch=true` to `-switch`. Returns `false` if the caller should drop `word` because
+/// it sets a default value, as `-switch=false` does.
 fn rewrite_switch(word: &mut OsString) -> bool {
     match word.to_str().and_then(|word| word.split_once('=')) {
         Some(("-get", "true")) => return false,
@@ -153,8 +159,9 @@ fn rewrite_switch(word: &mut OsString) -> bool {
     true
 }
 
-/// Applies Terraform's convention to the commands that share its names. Code 2 means that a plan
-/// has changes, so a usage error is 1, as is every other failure of `plan`.
+/// Maps the exit codes of `plan`, `apply` and `destroy` to those of Terraform. Terraform reserves
+/// code 2 for a plan with changes, so usage errors exit with 1 instead of 2. All other failures of
+/// `plan` also exit with 1.
 fn adjust_exit_code(code: u8, arguments: &[OsString]) -> u8 {
     match (subcommand_name(arguments).as_deref(), code) {
         (Some("plan"), 1..) | (Some("apply" | "destroy"), exit::USAGE) => exit::FAILURE,
@@ -165,7 +172,8 @@ fn adjust_exit_code(code: u8, arguments: &[OsString]) -> u8 {
 /// Finds the top-level subcommand, even if the arguments do not parse.
 fn subcommand_name(arguments: &[OsString]) -> Option<String> {
     let root = Cli::command();
-    // Every flag of the root command takes a value, which may look like a subcommand.
+    // Skip the word after each root flag. Every root flag takes a value, and the value could be
+    // mistaken for a subcommand.
     let is_flag = |word: &OsString| {
         root.get_arguments().any(|flag| {
             let long = flag.get_long().map(|long| format!("--{long}"));
@@ -186,7 +194,8 @@ fn subcommand_name(arguments: &[OsString]) -> Option<String> {
 
 /// Applies `--chdir`, and returns the previous working directory.
 fn change_directory(directory: &Path, command: &Command) -> Outcome<PathBuf> {
-    // A member's configuration file is read before the arguments are parsed.
+    // Reject `--chdir` for `serve`, whose configuration file has already been read relative to the
+    // original directory.
     if matches!(command, Command::Serve(_)) {
         return Err(Failure::Usage(
             "--chdir does not apply to `anneal serve`".into(),

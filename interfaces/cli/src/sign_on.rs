@@ -13,9 +13,10 @@ use crate::exit::{Failure, Outcome};
 
 /// Environment variable with a shell command that prints an OIDC token.
 const COMMAND_VARIABLE: &str = "ANNEAL_TOKEN_COMMAND";
-/// Timeout for that command, which normally sends a single HTTP request.
+/// Timeout for the command in `ANNEAL_TOKEN_COMMAND`, which normally sends a single HTTP request.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
-/// Interval between checks for a due renewal. A single long timer would be late after a suspend.
+/// Interval between checks of whether the token needs renewal. A single long timer would fire late
+/// if the machine was suspended in the meantime.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failed renewal.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -63,7 +64,8 @@ impl TokenSource {
         Ok(client)
     }
 
-    /// Ignores failures, because the member reports an expired token.
+    /// Renews the token whenever renewal is due. Never returns. Failed renewals are retried
+    /// silently: if the token does expire, the member rejects the next request and reports why.
     async fn keep_renewing(self, mut tokens: Tokens, shared: SharedToken, client: Client) {
         loop {
             sleep(POLL_INTERVAL).await;

@@ -104,7 +104,8 @@ const TIPS: &[(&[&str], &str)] = &[
 /// `delete` does not refer to a stack.
 const STACK_GROUPS: [&str; 2] = ["stack", "resource"];
 
-/// Verbs with the same meaning. If a command group has one of them, that verb is suggested.
+/// Groups of verbs with the same meaning. If the user types a verb that is not a subcommand, a
+/// synonym that is a subcommand is suggested.
 const SYNONYMS: &[&[&str]] = &[
     &["list", "ls", "ps", "members"],
     &["delete", "destroy", "rm", "remove", "revoke"],
@@ -112,7 +113,7 @@ const SYNONYMS: &[&[&str]] = &[
     &["create", "add", "new"],
 ];
 
-/// Number of characters per typing error that a spelling suggestion tolerates.
+/// A spelling suggestion tolerates one typing error for every this many characters.
 const CHARACTERS_PER_TYPO: usize = 4;
 
 /// Rewrites `help stack show` and `stack help` to the equivalent `--help` invocations.
@@ -144,7 +145,8 @@ pub(crate) fn with_tip(mut error: Error) -> Error {
     };
     let tip = match unknown(ContextKind::InvalidSubcommand) {
         Some(word) => {
-            // Clap's own suggestions are too loose: `output` resembles `up`.
+            // Discard clap's own suggestion, because its matching is too loose. For example, clap
+            // considers `output` similar to `up`.
             error.remove(ContextKind::SuggestedSubcommand);
             subcommand_tip(&Cli::command(), &command_path(&error), &word)
         }
@@ -198,7 +200,8 @@ fn subcommand_tip(tree: &Command, path: &[OsString], word: &str) -> Option<Strin
         .or_else(|| misspelled(word, &names).map(sibling))
 }
 
-/// Suggests the command called `word` at the top level or in one of the [`STACK_GROUPS`].
+/// Suggests the right command if `word` was typed at the wrong level, but exists at the top level
+/// or in one of the [`STACK_GROUPS`].
 fn misplaced(tree: &Command, word: &str) -> Option<String> {
     let has_word = |group: &Command| group.find_subcommand(word).is_some();
     if has_word(tree) {

@@ -29,7 +29,8 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// Maximum body size accepted before authentication, in bytes. Fits the largest signal; most bodies
 /// are much smaller.
 const MAX_SMALL_BODY_BYTES: usize = (1 << 20) + 1024;
-/// Timeout for receiving a body, so that a slow upload cannot hold its slot indefinitely.
+/// Timeout for receiving a body. Only a few large bodies may be in memory at once, so a slow upload
+/// must not block the others indefinitely.
 const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 
 const TOKEN_HEADER: &str = "x-auth-token";
@@ -53,7 +54,8 @@ pub(crate) struct Call {
     /// Value of the `X-Auth-Token` header.
     auth_token: String,
     body: Bytes,
-    /// Memory slot, held for as long as a large body is in memory.
+    /// Permit that counts this request against the limit on large bodies in memory. `None` for a
+    /// small body.
     _slot: Option<Slot>,
 }
 

@@ -197,7 +197,8 @@ fn format_problem(problem: &Problem) -> String {
     }
 }
 
-/// Splits the path of a field in a resource's properties into the resource's path and the rest.
+/// Splits a field path such as `resources.web.properties.size` into `resources.web` and `size`.
+/// Returns `None` for any other form.
 fn split_property(field: &str) -> Option<(&str, &str)> {
     field
         .split_once(".properties.")
@@ -212,7 +213,8 @@ fn format_located(problem: &Problem) -> String {
         split_property(&problem.field),
     ) {
         (Some(ProblemCode::FacadeMismatch), _) if within.is_empty() => message,
-        // In a nested template, Heat attributes a value of the wrong type to the resource.
+        // For a property of the wrong type in a nested template, Heat reports the resource as the
+        // error's location instead of the property.
         (Some(ProblemCode::WrongType), Some((resource, property))) if !within.is_empty() => {
             format!("{within}.{resource}: : {message} (property {property})")
         }

@@ -40,7 +40,8 @@ const EMPTY_CREATE_DURATION: Duration = Duration::from_secs(1);
 
 fn is_recent_empty_create(stack: &v1::Stack, now: SystemTime) -> bool {
     let created = UNIX_EPOCH + Duration::from_millis(stack.created_ms);
-    // The leader's clock may be ahead of this member's clock.
+    // The creation time comes from the leader's clock and may lie in this member's future, so the
+    // comparison below uses the absolute difference.
     let age = now.duration_since(created);
     (&*stack.action, &*stack.action_status) == ("create", "complete")
         && stack.counts.is_some_and(|counts| counts.total == 0)
@@ -127,8 +128,8 @@ pub(crate) fn resource_state(resource: &v1::Resource) -> HeatState {
         };
         return HeatState::new(last, "complete");
     }
-    // Heat has no state for an action that waits for approval, and its clients poll until an action
-    // ends.
+    // Report an action that awaits approval as failed. Heat has no state for such an action, and
+    // its clients would keep polling an action that is reported as in progress.
     match &*resource.held_action {
         "replace" => return HeatState::new("update", "failed"),
         "delete" => return HeatState::new("delete", "failed"),

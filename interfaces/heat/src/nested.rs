@@ -68,8 +68,9 @@ impl HeatStack {
         (!local_name.contains('/')).then_some(local_name)
     }
 
-    /// Converts the full names of the `dependents` of the child `name` to Heat's `required_by`. A
-    /// dependent inside a nested stack is represented by the child that expands to that stack.
+    /// Builds Heat's `required_by` list for `name`, a direct child of this stack. `dependents`
+    /// holds full resource paths. Each path is reduced to a direct child of this stack: in a root
+    /// stack, `group/0/server` becomes `group`.
     pub(crate) fn required_by<'a>(
         &self,
         name: &str,
@@ -77,7 +78,8 @@ impl HeatStack {
     ) -> BTreeSet<&'a str> {
         dependents
             .filter_map(|dependent| dependent.strip_prefix(&self.path)?.split('/').next())
-            // The names of the compiler's helper resources have an empty segment.
+            // Skip the resource itself, and the compiler's internal helper resources, whose paths
+            // have an empty segment.
             .filter(|child| !child.is_empty() && *child != name)
             .collect()
     }
@@ -302,8 +304,10 @@ impl Call {
         }
     }
 
-    /// Finds the nested stack under `root` with the id `nested_id`. A replaced group is also found
-    /// by its first id, which the links of events and exports use.
+    /// Finds the nested stack under `root` with the id `nested_id`.
+    ///
+    /// A group gets a new id when it is replaced. Its original id also matches, because the links
+    /// in events and exports always use that id.
     pub(crate) async fn find_nested_by_id(
         &self,
         root: HeatStack,

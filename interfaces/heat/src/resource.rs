@@ -141,7 +141,7 @@ async fn all_attributes(
 ) -> Result<JsonObject, ApiError> {
     let mut attributes = own_attributes(resource);
     if resource.nests {
-        // Dotted names refer to attributes of resources inside the nested stack.
+        // Omit names with a dot, which are attributes of the resources inside the nested stack.
         attributes.retain(|name, _| !name.contains('.'));
         let nested = call.load_details(stack.child(call.uids, resource)).await?;
         attributes.extend(nested.outputs.iter().map(|output| {
@@ -203,8 +203,8 @@ async fn fetch_resource(
         desired: false,
     };
     let found = match call.member.resources().show(request).await {
-        // For a nested stack, the declared type and aggregate state are available only from a
-        // listing.
+        // An ordinary resource is complete as returned. For a nested stack, continue below, because
+        // only a listing has its declared type and the combined state of its resources.
         Ok(resource) if resource.get_ref().r#type != NESTED_TYPE => {
             return Ok(resource.into_inner());
         }

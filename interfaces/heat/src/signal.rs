@@ -69,7 +69,8 @@ pub(crate) async fn signal(call: Call) -> ApiResult {
         _ => status.into(),
     })?;
     if hook.is_none() && is_suspended_policy(&call, &stack).await? {
-        // The signal was sent nevertheless, because Heat records the attempt as an event.
+        // Reject the signal only after sending it to the cluster. Heat records a rejected signal as
+        // an event, and sending the signal produces that event.
         let text = "Signal resource during SUSPEND is not supported. Resume the stack first.";
         return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
     }

@@ -78,7 +78,8 @@ async fn fetch_schema(call: &Call) -> Result<Value, ApiError> {
     find_schema(name, fetch_types(call, name).await)
 }
 
-/// Selects the schema of the type `name` from a listing, which fails if the type does not exist.
+/// Returns the schema of the type `name` from `listing`. Returns Heat's `EntityNotFound` error if
+/// the listing lacks the type or itself failed with 404.
 fn find_schema(
     name: &str,
     listing: Result<Vec<v1::ProviderType>, ApiError>,

@@ -102,9 +102,12 @@ async fn run_with_budget<T: Send + 'static>(
     parsed.map_err(|reason| ApiError::new(StatusCode::BAD_REQUEST, "StackValidationFailed", reason))
 }
 
-/// Returns whether a problem fails the request. Clients validate a template to discover its
-/// parameters before the user has chosen any values, so Heat neither requires values nor looks them
-/// up in the cloud. Heat does not check the properties in nested templates either.
+/// Returns whether `problem` makes the validation fail.
+///
+/// Clients validate a template to discover its parameters, before the user has chosen any values.
+/// Like Heat, this check therefore ignores missing values and failed lookups of values in the
+/// cloud. Problems with the properties in nested templates are ignored too, because Heat does not
+/// check them.
 fn is_error(problem: &v1::Problem) -> bool {
     let is_nested_property = !problem.within.is_empty() && problem.field.contains(".properties");
     problem.severity != "warning"

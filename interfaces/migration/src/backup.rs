@@ -1,4 +1,5 @@
-//! The files that hold a stack's export while the stack has no owner.
+//! Backup files for a move between Heat and Anneal. A file holds the stack's export during the time
+//! when one system has abandoned the stack and the other has not yet adopted it.
 //!
 //! A file is an ordinary stack export with the additional field `anneal_move`, so `anneal stack
 //! adopt` accepts the file too.
@@ -41,7 +42,7 @@ pub(crate) struct MoveState {
     pub(crate) abandoned: Option<(u64, u64)>,
     /// The id of the request that adopts the stack in Anneal. Saved before the request is sent.
     pub(crate) request_id: Option<String>,
-    /// The id of the stack that the request created.
+    /// The id of the Anneal stack that the adoption request created.
     pub(crate) adopted_id: Option<u64>,
     /// Additional environments for the adoption in Anneal.
     pub(crate) environments: Vec<String>,
@@ -83,7 +84,8 @@ impl Backups {
     pub(crate) fn open(path: &Path) -> Result<Self, Error> {
         let open = || {
             DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-            // The entries of new directories must survive a crash too.
+            // Sync the parent directories, so that newly created directories survive a crash along
+            // with the backup files inside them.
             for parent in path.canonicalize()?.ancestors().skip(1) {
                 File::open(parent).map_or(Ok(()), |it| it.sync_all()).ok();
             }
@@ -158,7 +160,8 @@ impl Backups {
         write().map_err(|error| unusable(&path, &error))
     }
 
-    /// Deletes the file. The caller must know that the stack has an owner.
+    /// Deletes a stack's backup file. Call this only if Heat or Anneal is known to manage the
+    /// stack, because the file may otherwise be the only record of its objects.
     pub(crate) fn remove(&self, name: &str) -> Result<(), Error> {
         let path = self.path(name)?;
         let removed = fs::remove_file(&path).and_then(|()| self.directory.sync_all());

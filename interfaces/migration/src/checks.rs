@@ -7,7 +7,8 @@ use crate::export::{entries, is_nested_stack, physical_id, type_name};
 
 /// The type of the helper resources that represent nested stacks in Anneal.
 pub(crate) const NESTED_TYPE: &str = "Anneal::Nested";
-/// Types that an adoption may create, because a create writes nothing and waits for nothing new.
+/// Resource types that Anneal may create during an adoption, instead of adopting an existing
+/// object. Creating them is harmless: no external object is written and no new signal is awaited.
 const RECREATED: [&str; 2] = [
     "OS::Heat::SwiftSignal",
     "OS::Heat::UpdateWaitConditionHandle",
@@ -16,8 +17,8 @@ const RECREATED: [&str; 2] = [
 /// Prefix of the files in which Anneal stores the template of a directly updated nested stack.
 const OVERRIDE_FILE_PREFIX: &str = "nested-update.";
 
-/// Types that Heat cannot adopt, because it derives names from ids that an adoption changes, or has
-/// no code to adopt their members.
+/// Resource types that Heat cannot adopt. For some, Heat derives names from ids that change during
+/// an adoption. For the others, Heat has no code to adopt their members.
 const NOT_ADOPTABLE: [&str; 6] = [
     "AWS::AutoScaling::AutoScalingGroup",
     "OS::Heat::AutoScalingGroup",
@@ -27,7 +28,8 @@ const NOT_ADOPTABLE: [&str; 6] = [
     "OS::Heat::SwiftSignalHandle",
 ];
 
-/// Types that give a URL to a guest or to another service.
+/// Resource types that expose a signal URL, which servers or other services call. The URL changes
+/// when the stack moves.
 const SIGNAL_RECEIVERS: [&str; 4] = [
     "AWS::AutoScaling::ScalingPolicy",
     "AWS::CloudFormation::WaitConditionHandle",
@@ -41,7 +43,8 @@ pub(crate) fn abandon_blockers(export: &Value) -> Vec<String> {
     let text = |field: &str| export[field].as_str().unwrap_or_default();
     let (action, status) = (text("action"), text("status"));
     if status != "COMPLETE" || ["SUSPEND", "DELETE"].contains(&action) {
-        // Such an export omits the objects that an unfinished replacement has left behind.
+        // The export of a stack in this state may be incomplete: Heat omits the objects that an
+        // unfinished replacement has left behind.
         blockers.push(format!(
             "the stack is {action}_{status} in Heat; first finish, repair or resume the stack"
         ));
@@ -132,14 +135,16 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
     blockers.chain(overridden).collect()
 }
 
-/// Returns warnings about guests and services that will keep calling the previous owner.
+/// Returns warnings about server agents and signal URLs that will still point at `previous_owner`,
+/// the system that managed the stack before the move.
 pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<String> {
     let paths = |is_wanted: fn(&Value) -> bool| {
         let wanted = entries(export).into_iter().filter(|(_, it)| is_wanted(it));
         wanted.map(|(path, _)| path).collect::<Vec<_>>().join(", ")
     };
     let agents = paths(|it| {
-        // Only Heat exports the configuration of a server's agent.
+        // Only exports from Heat include the configuration of a server's agent, so also treat
+        // software deployments as a sign of an agent.
         let has_agent = it["metadata"]["os-collect-config"].is_object();
         has_agent || (type_name(it).contains("Deployment") && !is_nested_stack(it))
     });

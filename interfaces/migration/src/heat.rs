@@ -42,7 +42,8 @@ pub(crate) struct HeatStack {
 }
 
 impl HeatStack {
-    /// Returns whether the stack is being deleted or abandoned. Heat reports both alike.
+    /// Returns whether the stack is being deleted or abandoned. Heat reports the same status for
+    /// both.
     pub(crate) fn is_leaving(&self) -> bool {
         self.stack_status.starts_with("DELETE_")
     }

@@ -118,8 +118,10 @@ impl<'a> Migration<'a> {
         MoveState::new(direction, &self.cluster_id, &self.namespace)
     }
 
-    /// Loads the backup of an unfinished move. Rejects a move that another cluster or namespace may
-    /// have adopted already, and a move in the other direction.
+    /// Loads the backup of an unfinished move, if any.
+    ///
+    /// Fails if that move involves another cluster or namespace, which may already have adopted the
+    /// stack. Also fails if that move goes in the opposite direction.
     fn unfinished(&self, name: &str, to_anneal: bool) -> Result<Option<Backup>, Error> {
         let Some(backup) = self.backups.load(name)? else {
             return Ok(None);

@@ -11,7 +11,7 @@ pub enum Progress {
     NotStarted,
     /// An earlier command abandoned the stack, but did not finish the adoption.
     Interrupted,
-    /// Only the next owner has a stack with this name, so nothing is left to do.
+    /// Only the destination has a stack with this name, so the move is already complete.
     Finished,
 }
 

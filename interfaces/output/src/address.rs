@@ -1,8 +1,8 @@
-//! Converts between the resource names of a Terraform configuration's stack and its addresses.
+//! Converts between Anneal's resource names and Terraform's resource addresses.
 //!
 //! The API uses names such as `module.a["eu%2Fwest"]/aws_x.y[0]`. Users know the same resource as
 //! `module.a["eu/west"].aws_x.y[0]`. Text that is not the exact encoding of an address is never
-//! changed, so the functions also accept the names of a template's resources.
+//! changed, so these functions are also safe to use on the resource names of a template.
 
 use std::borrow::Cow;
 
@@ -23,7 +23,7 @@ fn word_length(text: &str) -> usize {
     let mut rest = text;
     loop {
         rest = rest.trim_start_matches(is_name_char);
-        // An encoded key contains no quotes.
+        // The next quote ends the key, because an encoded key never contains a quote.
         let after_key = match rest.strip_prefix("[\"") {
             Some(key) => key.split_once('"').map(|(_, after)| after),
             None => (rest.strip_prefix('[')).map(|it| it.trim_start_matches(char::is_numeric)),
@@ -35,7 +35,8 @@ fn word_length(text: &str) -> usize {
     }
 }
 
-/// Replaces each encoded name in `text` with its address. Members quote names in their messages.
+/// Replaces each encoded resource name in `text` with its Terraform address. Use this for messages
+/// from members, which refer to resources by their encoded names.
 pub fn with_addresses(text: &str) -> Cow<'_, str> {
     if !text.contains("module.") && !text.contains("[\"") {
         return text.into();
@@ -89,8 +90,9 @@ pub async fn select(client: &Client, stack: StackName, argument: &str) -> Resour
     let Some(name) = encode(argument).filter(|name| name != argument) else {
         return literal;
     };
-    // A template may give a resource a name that looks like an address. The caller's own request
-    // reports any other error.
+    // Try the argument as a literal name first, because a resource of a template may have a name
+    // that looks like a Terraform address. Errors other than `NotFound` are ignored here, because
+    // the caller's own request reports them.
     let read = Read {
         local: true,
         ..Read::default()

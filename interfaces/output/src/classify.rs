@@ -5,7 +5,7 @@
 
 use anneal_client::{codes, v1};
 
-/// Wait reasons of a deletion that an operator can end by declaring the object absent.
+/// Reason codes of a blocked deletion that an operator can unblock by declaring the object absent.
 const RESOLVABLE_DELETION_CODES: [&str; 5] = [
     codes::FAILED,
     "on_hold",
@@ -39,8 +39,9 @@ pub fn reason_states_failure(resource: &v1::Resource) -> bool {
         }
 }
 
-/// Returns whether deleting the resource or one of its replaced instances is blocked in a way that
-/// `anneal resource resolve` can end. A held deletion, or one that waits for a dependent, is not.
+/// Returns whether the deletion of the resource, or of one of its replaced instances, is blocked
+/// and `anneal resource resolve` can unblock it. Returns `false` for a deletion that awaits
+/// approval or waits for a dependent.
 pub fn cannot_be_deleted(resource: &v1::Resource) -> bool {
     let is_resolvable = |details: &[v1::CodedMessage]| {
         let mut codes = details.iter().map(|it| it.code.as_str());

@@ -14,7 +14,8 @@ const MIN_LAST_COLUMN_WIDTH: usize = 24;
 /// Indentation of a cell that is printed below its row.
 const MARGIN: usize = 4;
 /// Name of the column that explains a status, and the maximum number of characters in its cells.
-/// The limit is generous, because the provider's error and the next command come last.
+/// The limit is high because truncation cuts off the most useful part: a reason ends with the
+/// provider's error and the suggested command.
 const REASON_COLUMN: (&str, usize) = ("reason", 400);
 
 /// The columns of a listing, carried across pages so that a long listing stays aligned.
@@ -178,7 +179,7 @@ fn lines(rows: &[Vec<String>], widths: &mut Vec<u16>) -> Vec<String> {
         column.set_padding((0, GAP));
         let before = widths.get(index).copied().unwrap_or(0);
         let width = before.max(now.get(index).copied().unwrap_or(0));
-        // The lower boundary includes the padding.
+        // Add `GAP`, because the table library counts padding as part of a column's minimum width.
         column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(width + GAP)));
         match widths.get_mut(index) {
             Some(known) => *known = width,

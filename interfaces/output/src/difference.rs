@@ -14,8 +14,8 @@ const CONTEXT_CHARS: usize = 20;
 /// Maximum number of removed lines shown for a multi-line string. The same limit applies to added
 /// lines.
 const MAX_DIFF_LINES: usize = 8;
-/// Maximum number of lines for a full line diff. For longer strings, only the common prefix and
-/// suffix are removed.
+/// Maximum number of lines that are compared one by one, not counting the common leading and
+/// trailing lines. Above this limit, all remaining lines are reported as changed.
 const MAX_COMPARED_LINES: usize = 400;
 /// Maximum depth to which nested maps are compared by key.
 const MAX_DEPTH: usize = 8;
@@ -60,7 +60,7 @@ pub(super) fn of_new_value(change: &v1::PropertyChange) -> Vec<String> {
 
 fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
     match (value.map(), value.text()) {
-        // A null property is not set.
+        // Omit null properties, because null means that the property is not set.
         _ if matches!(value, Side::Value(Value::Null)) => {}
         (Some(map), _) if depth > 0 && !map.is_empty() => {
             for (key, value) in map {

@@ -100,7 +100,8 @@ impl Out {
 
     /// Writes a stack as JSON.
     pub fn stack(&mut self, stack: v1::Stack, show_secrets: bool) -> Outcome {
-        // Missing outputs are expected until the stack has converged.
+        // Explain missing outputs only for a converged stack. Before that, missing outputs are
+        // normal.
         if stack.status == "converged" {
             note_missing_outputs(&stack.outputs);
         }

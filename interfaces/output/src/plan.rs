@@ -62,8 +62,9 @@ impl Effect {
     }
 }
 
-/// Formats a whole plan. Resources that need no attention are only counted. `name_origin` is the
-/// source of the stack name, unless the operator typed the name.
+/// Formats a whole plan. Resources that need no attention are counted but not listed. `name_origin`
+/// describes the file or directory from which the stack name was derived, and is `None` if the
+/// operator typed the name.
 pub fn render(
     stack: &StackName,
     name_origin: Option<&str>,
@@ -91,7 +92,7 @@ pub fn render(
 
 /// Returns `true` if applying the plan would change an object or the stored stack.
 pub fn has_changes(summary: &v1::PreviewSummary) -> bool {
-    // Members of earlier releases report only the counts.
+    // Also check the action counts, because members of earlier releases do not set `has_changes`.
     let actions = summary.create + summary.update + summary.replace + summary.delete;
     summary.has_changes || actions + summary.take_back + summary.import > 0
 }
@@ -158,7 +159,8 @@ fn remarks(resource: &v1::PreviewResource) -> Vec<String> {
     remarks
 }
 
-/// Formats the limits of the plan's knowledge: unknown group members and old observations.
+/// Formats the notes below a plan: the groups whose members are known only after apply, the number
+/// of drifted resources, and when the unchanged objects were last read.
 fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> String {
     let mut notes = Vec::new();
     if !summary.unknown_groups.is_empty() {

@@ -210,7 +210,8 @@ pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
     Ok(name)
 }
 
-/// Describes the part of the path `file` that [`default_stack_name`] uses.
+/// Describes, for messages, where [`default_stack_name`] gets the stack name: the directory for
+/// `anneal.yaml`, and otherwise the file itself.
 pub(super) fn name_origin(file: &Path) -> String {
     match file.ends_with(DEFAULT_TEMPLATE) {
         true => format!("the directory of {}", file.display()),

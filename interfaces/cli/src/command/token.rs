@@ -132,7 +132,8 @@ impl Create {
             let created =
                 client.create_token(&request, &token, &name, grants.clone(), self.expires.0);
             created.await.map_err(failure)?;
-            // Members of earlier releases have no policies and lack the call.
+            // Ignore errors: members of earlier releases have no policies and do not implement this
+            // RPC.
             let namespaces = client.list_namespaces().await.unwrap_or_default();
             warn_about_missing_policies(&grants, &namespaces);
             let mut out = Out::new();
@@ -182,8 +183,9 @@ impl Create {
     }
 }
 
-/// Warns if a role escapes the policies of a shared cluster, for example through a misspelled
-/// namespace.
+/// Warns if a grant allows changing stacks in a namespace that has no policy, for example because
+/// the namespace is misspelled. Warns only if other namespaces do have policies, as on a shared
+/// cluster.
 fn warn_about_missing_policies(grants: &[v1::Grant], namespaces: &[v1::NamespaceInfo]) {
     let restricted = || namespaces.iter().filter(|it| it.policy.is_some());
     if restricted().next().is_none() {

@@ -161,7 +161,8 @@ async fn refresh_and_wait(
     }
     if !change.changed
         && let Some(converged) = converged_already(&session.client, stack, reply.revision).await?
-        // Rereading a data source can change resources although the template is unchanged.
+        // Also check the events. Even with an unchanged template, a data source may have returned a
+        // new value and caused resources to change.
         && is_untouched_since(&session.client, stack, reply.index).await
     {
         let headline = match refreshed.is_incomplete {

@@ -18,7 +18,8 @@ use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{Out, note, text};
 
-/// Bounds the read of an endless input. Members reject far shorter URLs and keys.
+/// Maximum number of bytes read for a URL or signing key, in case the input never ends. The
+/// members' own limits are far lower, so a truncated value is rejected.
 const MAX_INPUT_BYTES: u64 = 64 * 1024;
 
 /// Subcommands of `anneal webhook`.

@@ -162,8 +162,11 @@ impl FailureReport {
     }
 }
 
-/// Returns the reason of a configuration's resource without its number of attempts. That number
-/// includes the checks after a failed provisioner, which runs only once.
+/// Returns the failure reason of a resource from a Terraform configuration, with the number of
+/// attempts removed. Returns `None` for other resources and other reasons.
+///
+/// The number would be misleading: a failed provisioner runs only once, but the checks that follow
+/// also count as attempts.
 fn without_attempts(resource: &v1::Resource) -> Option<String> {
     InstanceAddress::from_resource_name(&resource.name)?;
     let count = resource.reason_details.first();

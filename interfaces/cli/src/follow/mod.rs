@@ -56,8 +56,8 @@ pub(crate) struct CommittedChange<'a> {
     pub(crate) changed: bool,
     /// Describes the change in the output, such as `created` or `paused`.
     pub(crate) verb: &'static str,
-    /// Whether to refresh any external objects that the change looked up, before convergence is
-    /// reported.
+    /// Whether to check for drift before reporting convergence, if the change looked up external
+    /// objects. These are existing objects that Anneal reads but does not manage.
     pub(crate) refresh_external: bool,
     /// For a deletion, a watch that was opened before the change was submitted.
     pub(crate) deletion_watch: Option<Watch>,
@@ -125,7 +125,7 @@ pub(crate) async fn watch_before_delete(
     match watch.begin().await {
         Ok(()) => Ok(Some(watch)),
         Err(error @ Error::Unavailable(_)) => Err(failure(error)),
-        // The delete request will report the same error.
+        // Ignore the error, because the delete request that follows will report the same error.
         Err(_) => Ok(None),
     }
 }
@@ -237,8 +237,8 @@ pub(crate) async fn finish_with_goal(
         &mut tracker,
     )
     .await?;
-    // The change looked up external objects without comparing them with the template, so refresh
-    // them before reporting convergence.
+    // The change looked up external objects, which Anneal only reads, but did not compare them with
+    // the template. Check them for drift before reporting convergence.
     if let WaitResult::Reached(observed) = &mut end
         && tracker.summary.found_external
         && change.refresh_external
@@ -491,7 +491,8 @@ fn classify_result(
         (Ended::Reached(_) | Ended::Failed(_), Some(RevisionEffect::Superseded(by))) => {
             WaitResult::Superseded(by.clone())
         }
-        // The stack has a newer revision, but the events that led to it are no longer available.
+        // The stack has a newer revision, but the events that would explain that revision are no
+        // longer available. Treat the change as superseded.
         (Ended::Reached(stack) | Ended::Failed(stack), None)
             if change.revision > 0
                 && stack.revision > change.revision.max(tracker.continued_revision) =>

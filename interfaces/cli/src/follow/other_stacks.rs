@@ -9,8 +9,8 @@ use crate::context::Session;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, text};
 
-/// Names each stack other than `stack` whose actions run as soon as the embedded member executes
-/// actions. Prints at most one warning per session.
+/// Warns about each stack other than `stack` that has unfinished work, because the embedded member
+/// will resume that work too. Prints at most one warning per session.
 pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName) {
     if !session.owns_member() || session.other_stacks_checked.set(()).is_err() {
         return;
@@ -25,8 +25,9 @@ pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName
     }
 }
 
-/// Fails if changing `stack` would also continue the work of another stack. The workspaces of a
-/// configuration share their local state, but usually need different credentials.
+/// Fails if another stack in the local state has unfinished work, which changing `stack` would
+/// resume with this command's credentials. Those may be the wrong credentials: the workspaces of a
+/// Terraform configuration share one local state, but usually need different credentials.
 pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackName) -> Outcome {
     if !session.owns_member() {
         return Ok(());
@@ -48,7 +49,8 @@ pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackNam
 
 /// Returns each stack other than `stack` that has pending work, with a description of the work.
 async fn unfinished_stacks(session: &Session, stack: &StackName) -> Vec<(StackName, String)> {
-    // If the member is unavailable, the command's own requests report the error.
+    // Ignore errors here. If the member is unavailable, the command's own requests report the
+    // error.
     let stacks = session.client.list_stacks(None, true).all().await;
     let unfinished = stacks.unwrap_or_default().into_iter().filter_map(|other| {
         let name = StackName::within(&other.namespace, &other.name);
@@ -74,7 +76,7 @@ fn pending_work(stack: &v1::Stack) -> Option<String> {
             resources(unsettled),
             counts.unwanted
         )),
-        // Held actions do not start on their own.
+        // Do not count deletions that await approval, because they do not start on their own.
         "failed" if counts.failed > 0 || counts.unwanted > stack.held => Some(format!(
             "has failed actions to retry ({} pending)",
             resources(unsettled)

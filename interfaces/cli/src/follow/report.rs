@@ -210,8 +210,8 @@ pub(crate) async fn report_reached(
 ) -> Outcome {
     let stack = match observed.status.as_str() {
         "converged" if observed.held == 0 => observed,
-        // The observed state includes outputs only for a converged stack, and never says which
-        // action is held, so fetch the stack again.
+        // Fetch the stack again for the full details. The snapshot from the watch includes outputs
+        // only if the stack has converged, and never says which actions await approval.
         _ => {
             let result = session.client.show_stack(change.stack, Read::default());
             result.await.unwrap_or(observed)

@@ -54,8 +54,8 @@ impl ResourceEffect {
             (Self::Created, Self::Updated) => Self::Created,
             // An import is always followed by an update, which may be a no-op.
             (Self::Imported, Self::Updated) => Self::Imported,
-            // When an earlier instance is reused, its replacement is deleted. That is not a
-            // deletion of the resource.
+            // When a resource returns to an earlier instance, the newer instance is deleted. The
+            // resource itself still exists, so do not report a deletion.
             (Self::Reused, Self::Deleted) => Self::Reused,
             (_, next) => next,
         }

@@ -24,8 +24,9 @@ pub(super) struct ChangeTracker {
     halted: Option<String>,
     failures: Vec<(String, String)>,
     newer_revision: Option<RevisionEffect>,
-    /// Latest revision that the cluster created on its own to continue the awaited change, or 0 if
-    /// there is none. Such a revision does not supersede the change.
+    /// The latest revision that the cluster created automatically as a further step of the change
+    /// being tracked, or 0 if none. Unlike a revision from a user, such a revision does not
+    /// supersede the change.
     pub(super) continued_revision: u64,
     pub(super) summary: ChangeSummary,
 }

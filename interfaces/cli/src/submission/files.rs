@@ -40,7 +40,8 @@ struct PendingDocument {
     text: Text,
     /// The directory against which the document's paths are resolved.
     base: PathBuf,
-    /// The `base` directory, in the form used to prefix the submitted file names.
+    /// The `base` directory as a string prefix. The files that this document includes are submitted
+    /// under names that start with this prefix.
     folder: String,
     /// Canonical paths of the templates in the include chain, ending with this document.
     chain: Vec<PathBuf>,
@@ -105,7 +106,8 @@ impl<'l> IncludedFiles<'l> {
                     None => message,
                 },
             },
-            // The name may not refer to a template file at all, so leave the error to the compiler.
+            // The name only looks like the path of a nested template, and may not be a file at all.
+            // Leave any error to the compiler.
             Err(_) if file.is_template => return None,
             Ok(None) => format!("the file {} is larger than {limit} bytes", path.display()),
             Err(_) if is_remote(&file.path) => format!(

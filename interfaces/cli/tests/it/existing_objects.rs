@@ -138,8 +138,8 @@ resources:
     assert!(dir.join("orders/rows").exists());
     assert!(dir.join("later").exists());
     assert!(dir.join("queue").exists());
-    // The PIDs belong to the lost cluster, the intermediate cluster and the current cluster, in
-    // that order.
+    // Three clusters have started the process in turn: the original cluster whose state was lost,
+    // an intermediate cluster, and the current cluster. Only the last process may still be running.
     let pids = fs::read_to_string(dir.join("pids")).expect("the PID file exists");
     let is_running = |pid: &str| Path::new("/proc").join(pid).exists();
     let running: Vec<bool> = pids.lines().map(is_running).collect();

@@ -39,7 +39,8 @@ impl RequestById {
     pub(super) async fn redirect(self, heat: &ApiState) -> Option<Response> {
         let call = Call::new(heat, &self.parts, self.project);
         call.require_cluster_admin("").await.ok()?;
-        // Most missing objects are resources of a stack in the caller's own project.
+        // Check the caller's own project before searching the others. Usually the stack exists
+        // there, and the request failed only because one of its resources was not found.
         if call.stack_by_id("", (self.stack_id, 0)).await.is_ok() {
             return None;
         }

@@ -51,7 +51,8 @@ impl EventExpander {
         self.track_instance(&event);
         let mut translated = translate_event(event);
         if let Some((action, remaining)) = &mut self.current_action {
-            // Resources are suspended and resumed through an update.
+            // The cluster records suspending or resuming a resource as an update. Relabel such
+            // events with the stack's action, `SUSPEND` or `RESUME`.
             let is_suspend_or_resume = |heat_event: &HeatEvent| {
                 heat_event.state.action == "UPDATE"
                     && matches!(&*action.action, "SUSPEND" | "RESUME")

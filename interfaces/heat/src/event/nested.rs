@@ -29,8 +29,8 @@ pub(super) async fn add_nested_events(
         events.retain(|event| event.event.resource == *name);
         return Ok(events);
     }
-    // Paths that contain `//` belong to internal resources, which Heat clients never see. Their
-    // hooks are those of the enclosing nested stack.
+    // Paths that contain `//` belong to internal resources, which Heat clients must not see.
+    // Attribute their hook events to the enclosing nested stack, and drop their other events.
     for event in events.iter_mut().filter(|event| event.is_hook_event()) {
         let resource = &mut event.event.resource;
         resource.truncate(resource.find("//").unwrap_or(resource.len()));
@@ -120,8 +120,9 @@ struct NestedEventBuilder {
     first_failure: Option<String>,
     /// Unfinished actions, by nested stack path such as `group/`.
     in_progress: BTreeMap<String, NestedAction>,
-    /// Paths of the nested stacks seen so far. For the resources that represent these stacks in
-    /// their parents, events are synthesized instead of copied.
+    /// Paths of the nested stacks seen so far. Each nested stack also appears as a resource of its
+    /// parent stack. The events of that resource are synthesized, instead of copied from the
+    /// cluster's events.
     nested_paths: BTreeSet<String>,
     /// Resources that have had at least one event.
     resources: BTreeSet<String>,
@@ -314,7 +315,8 @@ mod tests {
         builder.push(event(1, "", "create", "in_progress"));
         builder.push(event(2, "g/0/a", "create", "complete"));
         builder.push(event(3, "g/1/a", "create", "complete"));
-        // The cluster has a resource named `g` because another resource references the group.
+        // A group normally has no resource of its own in the cluster. Here `g` has one, as happens
+        // when another resource references the group.
         builder.push(event(4, "g", "create", "complete"));
         builder.push(event(5, "", "create", "complete"));
         let expected = [

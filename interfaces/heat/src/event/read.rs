@@ -80,14 +80,15 @@ pub(super) async fn fetch_recent(
             return Ok(None);
         }
         let is_last_page = page.next_page_token.is_empty();
-        // The page may end in the middle of a log entry, so treat its last entry as incomplete.
+        // One log entry can produce several events, and the page may hold only some of those of its
+        // oldest entry. `since` is the first log index whose events are known to be complete.
         let since = match events.last() {
             Some(last) if !is_last_page => last.index + 1,
             _ => 0,
         };
         let is_enough = match lookback {
             Lookback::To(position) => since <= position.0,
-            // Each cluster event yields at most two Heat events.
+            // Too few events to reach `count`: each cluster event yields at most two Heat events.
             Lookback::Count(count, ..) if events.len() * 2 < count => false,
             Lookback::Count(_, Some(before), _) if since > before.0 => false,
             Lookback::Count(count, _, is_wanted) => {

@@ -34,7 +34,8 @@ pub(super) type EventPosition = (u64, u64);
 /// Number of sort positions (slots) reserved for each event. The extra slots hold the events
 /// synthesized for its enclosing nested stacks.
 pub(super) const SLOTS_PER_EVENT: u64 = 256;
-/// The slot of the event itself, midway between the start and end events of its nested stacks.
+/// The slot of the event itself, in the middle of its reserved range. The start events of enclosing
+/// nested stacks use lower slots, and their end events use higher slots.
 pub(super) const BASE_SLOT: u64 = SLOTS_PER_EVENT / 2;
 /// Maximum number of per-resource events derived from a single cluster event.
 const MAX_FAN_OUT: u64 = 1 << 20;
@@ -195,7 +196,8 @@ fn event_state(event: &v1::Event) -> Option<HeatState> {
         "approval_required" => match &*event.code {
             "replacement_held" | "cascade_held" => HeatState::new("update", "failed"),
             "deletion_held" => HeatState::new("delete", "failed"),
-            // A held repair leaves the resource settled.
+            // A drift repair awaits approval. The resource still counts as settled, so report a
+            // failed check instead of a failed update.
             _ => HeatState::new("check", "failed"),
         },
         _ if is_rejected_signal(event) => HeatState::new("suspend", "complete"),

@@ -113,7 +113,8 @@ async fn merge_into_spec(
         let previous = field_or(spec, name, default);
         spec.insert(name.to_owned(), field_or(body, name, previous));
     }
-    // If the status is final, its reason is sent with the signal and is not stored in the spec.
+    // Store `status_reason` only if the request does not end the deployment. Otherwise,
+    // `apply_status` sends the reason as part of the signal.
     let reason = body
         .get(REASON)
         .filter(|_| !has_final_status(body))
@@ -179,7 +180,8 @@ async fn apply_status(
         ..Default::default()
     };
     call.member.signals().send(request).await?;
-    // Reload first, because the signal reopens a deployment that had already ended.
+    // Reload the deployment before waiting for it to end. A signal reopens a deployment that had
+    // already ended, so the old copy could end the wait too early.
     let reloaded = find_deployment(call, &deployment.id).await?;
     poll_until(call, reloaded, Software::has_ended).await
 }

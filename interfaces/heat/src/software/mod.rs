@@ -47,8 +47,9 @@ const DEPLOYMENT_GROUP_TYPES: [&str; 2] = [
 const STANDALONE: &str = "software";
 /// The parameter of a standalone stack that stores the client's request.
 const SPEC_PARAMETER: &str = "asked";
-/// The hidden parameter that stores a deployment's config if the config contains secrets. In that
-/// case [`SPEC_PARAMETER`] holds only the config's name, because viewers can read it.
+/// Name of the hidden stack parameter that stores a deployment's config if the config contains
+/// secrets. [`SPEC_PARAMETER`] then holds only the config's name, because users with the viewer
+/// role can read that parameter.
 const SECRET_CONFIG: &str = "secret_config";
 
 /// Returns whether the deployment's config is stored in [`SECRET_CONFIG`].
@@ -193,7 +194,8 @@ impl Call {
     /// Lists the project's configs or deployments of the given types, newest first.
     async fn list_software(&self, types: &[&str]) -> Result<Vec<Software>, ApiError> {
         let mut found = Vec::new();
-        // Apply no tag filter, because standalone stacks are tagged as hidden.
+        // List all stacks, including those tagged as hidden, because standalone configs and
+        // deployments are stored in hidden stacks.
         let request = v1::ListStacksRequest {
             namespace: self.project.clone(),
             ..Default::default()

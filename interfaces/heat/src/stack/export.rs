@@ -15,7 +15,8 @@ pub(super) fn nest(uids: UuidCodec, stack: &HeatStack, resources: JsonObject) ->
     nested
 }
 
-/// Groups `resources` by the segments of their paths. A tree is returned unchanged.
+/// Converts a flat map with keys such as `group/0/server` into a tree with a level for each path
+/// segment. Input that is already a tree is returned unchanged.
 fn into_tree(resources: JsonObject) -> JsonObject {
     let mut nested = JsonObject::new();
     for (path, resource) in resources {
@@ -27,8 +28,10 @@ fn into_tree(resources: JsonObject) -> JsonObject {
     nested
 }
 
-/// Inserts a resource into the tree. The entry for a nested stack is inserted before its children
-/// because of the sort order. That entry is reduced to its type, since a nested stack has no
+/// Inserts a resource into the tree at `path`.
+///
+/// Paths arrive in sorted order, so a nested stack is first inserted like an ordinary resource.
+/// When its first child arrives, the entry keeps only its `type`, because a nested stack has no
 /// physical object to adopt.
 fn insert_resource(level: &mut JsonObject, path: &str, mut resource: Value) {
     let Some((first, rest)) = path.split_once('/') else {

@@ -52,7 +52,8 @@ impl NestingLevel {
         let mut folder = self.folder.clone();
         let declared = resolve_template(export, &resource, &mut folder);
         let path = format!("{}{name}", self.prefix);
-        // A direct update of a nested stack replaces its template.
+        // If a client has updated this nested stack directly, the new template is stored in an
+        // override file, which takes precedence over the declared template.
         let replaced = export["files"][override_file(&path)].as_str();
         Self {
             template: replaced.map_or(declared, |text| document(text, &Limits::default()).ok()),
@@ -89,7 +90,8 @@ fn member_definition(group: &Value, name: &str) -> Option<Value> {
         .iter()
         .find_map(|key| properties.get(*key));
     definition.cloned().or_else(|| {
-        // A resource chain lists only the types of its members.
+        // An `OS::Heat::ResourceChain` has no member definition, only a list of member types. The
+        // member's name is its index in that list.
         let types = properties["resources"].as_array()?;
         Some(json!({ "type": types.get(name.parse::<usize>().ok()?)? }))
     })

@@ -1,5 +1,8 @@
-//! Handles updates of nested stacks. A nested stack is part of its root stack, so the request is
-//! reduced to what it changes and submitted as an update of the root stack.
+//! Handles updates of nested stacks.
+//!
+//! The cluster stores a nested stack as part of its root stack. This module therefore computes the
+//! difference between the request and the current nested stack, and submits that difference as an
+//! update of the root stack.
 
 use anneal_client::Text;
 use anneal_proto::v1;
@@ -60,7 +63,7 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
     });
     let body = JsonObject::from_iter([("files".to_owned(), files.collect::<JsonObject>().into())]);
     let mut submission = Submission::from_body(call, body, &stack.root_name, SubmitMode::Patch)?;
-    // The change was computed from this revision.
+    // The change is a diff against this revision, so fail if the stack has changed since.
     submission.header.base_revision = Some(stack.revision);
     submission.header.nested_update = Some(v1::NestedUpdate {
         path: stack.path.trim_end_matches('/').to_owned(),
@@ -104,7 +107,8 @@ fn take_parameters(body: &mut JsonObject, files: &[Text]) -> Result<JsonObject, 
             }
         }
     }
-    // A client that sends back the values that it has read does not know the hidden ones.
+    // Ignore masked values. A client that reads the parameters and sends them back has received
+    // only the mask for hidden parameters, and the mask must not overwrite their values.
     parameters.retain(|_, value| *value != MASK);
     Ok(parameters)
 }
@@ -132,8 +136,9 @@ fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     })
 }
 
-/// Returns the changed fields of each member. Values that are unchanged are left out, so that they
-/// keep their references to other resources.
+/// Returns the fields that differ between `current` and `wanted` for each member of a group.
+/// Unchanged values are omitted, so that the stored definitions keep their references to other
+/// resources.
 fn changed_members(current: &Value, wanted: &Value) -> Result<JsonObject, ApiError> {
     let (current, wanted) = (entries(current), entries(wanted));
     if current.len() != wanted.len() || wanted.keys().any(|name| !current.contains_key(name)) {

@@ -99,10 +99,11 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
         .filter(|resource| with_nested || !resource.name.contains('/'));
     for resource in visible {
         let list = match &*resource.action {
-            // Heat has no category for uncertain changes, and assumes that an unresolved value
-            // differs.
+            // Report a possible replacement as a replacement. Heat has no category for uncertain
+            // changes, and assumes that a value that is not yet known will change.
             _ if resource.may_be_replaced => "replaced",
-            // An ordinary resource takes the place of a nested stack, whose contents are deleted.
+            // The name currently belongs to a nested stack, and will belong to an ordinary
+            // resource. The nested stack's contents are deleted, so this counts as a replacement.
             "create" if !resource.nests && parents.contains(&*resource.name) => "replaced",
             "create" => "added",
             "update" | "take_back" => "updated",
@@ -179,7 +180,8 @@ fn render_resource(
     let parent = resource.name.rsplit_once('/').map(|(parent, _)| parent);
     if root.uid == NO_ID {
         NO_ID.clone_into(&mut stack.uid);
-        // A nested stack that does not exist yet has no unique suffix.
+        // Build the nested stack's name without the usual unique suffix, because the stack does not
+        // exist yet.
         if let Some(parent) = parent {
             stack_name = format!("{}-{}", root.name, parent.replace('/', "-"));
         }

@@ -75,7 +75,8 @@ pub(crate) async fn take(call: Call) -> ApiResult {
     let stack = call.root_stack().await?;
     let mut request = snapshot_request(&stack, name);
     let id = request.request_id.clone();
-    // Start the copies first, so that a snapshot is never recorded without its data stack.
+    // Create the hidden stack that holds the volume backups and server images first, so that a
+    // recorded snapshot never refers to a stack that was not created.
     request.has_data = snapshot_data::save(&call, &stack, &id).await?;
     if let Err(status) = call.member.stacks().take_snapshot(request).await {
         let error = ApiError::from(status);
@@ -122,8 +123,11 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
     empty_response(StatusCode::NO_CONTENT)
 }
 
-/// Deletes a snapshot of a stack that is being deleted. The record is deleted first, because the
-/// stack's deletion may fail, and would then leave a snapshot without its data.
+/// Deletes a snapshot of a stack that is being deleted.
+///
+/// The snapshot's record is deleted before its volume backups and server images. Relying on the
+/// stack's deletion to remove the record is not enough: if that deletion failed, the stack would
+/// list a snapshot whose data is gone.
 pub(super) async fn delete_with_stack(
     call: &Call,
     stack: &HeatStack,
@@ -134,7 +138,7 @@ pub(super) async fn delete_with_stack(
         Err(status) if !matches!(status.code(), Code::NotFound | Code::InvalidArgument) => {
             Err(status.into())
         }
-        // The record may already be gone, together with the stack.
+        // Delete the data even if the snapshot's record has already been removed with the stack.
         _ => snapshot_data::delete(call, id).await,
     }
 }

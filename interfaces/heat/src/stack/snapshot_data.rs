@@ -29,11 +29,11 @@ const LOST_REASON: &str = "The stack that held the snapshot's backups and images
 /// Describes how the data of a resource type is saved and restored.
 struct SavedType {
     source: &'static str,
-    /// The type of the copy.
+    /// The resource type that stores the copied data: a volume backup or a server image.
     copy: &'static str,
-    /// The property of the copy that holds the id of the source.
+    /// The property of the backup or image that identifies the volume or server to copy.
     source_property: &'static str,
-    /// The key of the copy's id in Heat's `resource_data`.
+    /// The key under which Heat's `resource_data` stores the id of the backup or image.
     data_key: &'static str,
 }
 
@@ -57,9 +57,9 @@ fn data_stack_name(snapshot: &str) -> String {
 
 /// The data of a snapshot.
 pub(super) enum SnapshotData {
-    /// The snapshot holds only a definition.
+    /// The snapshot saved only the stack's definition, without volume backups or server images.
     None,
-    /// The snapshot had a data stack, which has been deleted or abandoned.
+    /// The hidden stack that held the snapshot's backups and images has been deleted or abandoned.
     Lost,
     Stack(Box<HeatStack>),
 }
@@ -91,7 +91,7 @@ impl SnapshotData {
     }
 }
 
-/// Returns the data stack of a snapshot, if that stack exists.
+/// Returns the hidden stack that holds a snapshot's backups and images, if that stack exists.
 async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError> {
     let reference = v1::StackRef {
         namespace: call.project.clone(),
@@ -109,7 +109,7 @@ async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError
     }
 }
 
-/// Lists the top-level resources of `stack` that have one of `types` and an object.
+/// Lists the top-level resources of `stack` that have a physical id and whose type is in `types`.
 async fn objects(
     call: &Call,
     stack: &HeatStack,
@@ -160,7 +160,8 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
         },
         "tags": [HIDDEN_TAG, DATA_TAG],
     });
-    // The copies must be created in the same cloud as their sources.
+    // Reuse the stack's provider settings, so that the backups and images are created in the same
+    // cloud as the volumes and servers.
     if template["providers"].is_object() {
         for section in ["providers", "parameters", "conditions"] {
             if let Some(content) = template.get(section) {
@@ -179,12 +180,13 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
     Ok(true)
 }
 
-/// Returns the definition of the copy of `source`, or `None` if `source` has no data to save.
+/// Returns the resource definition for a backup or image of `source`, or `None` if `source` has no
+/// data to save.
 fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     let mut saved_types = SAVED_TYPES.into_iter();
     let saved = saved_types.find(|saved| saved.source == source.r#type)?;
-    // A restore must not overwrite an object that the stack does not own. A server without an
-    // image keeps its data on volumes.
+    // Skip external resources, because a restore must not overwrite an object that the stack does
+    // not own. Also skip servers that have no image, because their data is on volumes.
     let boots_from_volume =
         saved.source == SERVER.source && declared["properties"]["image"].is_null();
     if !declared.is_object() || !declared["external_id"].is_null() || boots_from_volume {
@@ -193,7 +195,8 @@ fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     let mut copy = json!({
         "type": saved.copy,
         "properties": { saved.source_property: source.physical_id },
-        // A repair would copy today's data under the date of the snapshot.
+        // Never repair drift. Recreating a lost backup or image would save the current data, not
+        // the data from the time of the snapshot.
         "drift": "report",
         "timeout": COPY_TIMEOUT,
     });
@@ -203,7 +206,7 @@ fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     Some(copy)
 }
 
-/// Returns the finished copies in a data stack.
+/// Returns the finished volume backups and server images in a snapshot's hidden data stack.
 async fn copies(
     call: &Call,
     data: &HeatStack,
@@ -245,7 +248,8 @@ pub(super) async fn restore(
         let Some(declared) = export["template"]["resources"].get_mut(&copy.name) else {
             continue;
         };
-        // The other properties stay as they are, so that the user's template still matches.
+        // Add only the `restore` property. The other properties stay unchanged, so that the
+        // resource still matches the user's template.
         let mut properties = into_object(declared["properties"].take());
         let restore = json!({ "from": copy.physical_id, "request": request.as_str() });
         properties.insert("restore".to_owned(), restore);
@@ -254,13 +258,15 @@ pub(super) async fn restore(
         let Some(object) = existing.iter().find(|object| object.name == copy.name) else {
             continue;
         };
-        // An ignored property would restore nothing, and Cinder cannot overwrite a volume that is
-        // attached. Both cases need a new object.
+        // Replace the object if it cannot be restored in place. This is the case if
+        // `ignore_changes` covers all properties, including `restore`, or if a volume may be
+        // attached, because Cinder cannot overwrite an attached volume.
         let is_ignored =
             !(declared["ignore_changes"].is_null() || declared["ignore_changes"].is_array());
         let may_be_attached = saved.source == VOLUME.source && !object.required_by.is_empty();
         if is_ignored || may_be_attached {
-            // Keep the current data until the copy has been restored.
+            // Create the new object first, so that the current data survives until the restore has
+            // succeeded.
             declared["replacement_policy"] = "create_first".into();
             replace.push(copy.name);
         }

@@ -34,7 +34,8 @@ pub(super) fn render_template(
     rendered
 }
 
-/// Returns whether Python treats the value as true. Heat omits the other values.
+/// Returns whether the value is truthy in Python. Heat omits fields with falsy values from its
+/// response.
 fn is_truthy(value: &Value) -> bool {
     match value {
         Value::Null => false,

@@ -23,7 +23,8 @@ impl Migration<'_> {
     pub async fn plan_import(&self, name: &str) -> Result<Plan, Error> {
         if let Some(backup) = self.unfinished(name, true)? {
             let id = backup.state.heat_id.as_deref().unwrap_or_default();
-            // If Heat never began to abandon the stack, the backup may be outdated.
+            // Resume from the backup only if Heat has begun to abandon the stack. Otherwise the
+            // stack may have changed since the backup, so plan the move from the start.
             let stack = self.heat.show(name, id).await?;
             if stack.is_none_or(|stack| stack.is_leaving()) {
                 return Ok(Plan::interrupted(name, backup));
@@ -157,8 +158,8 @@ impl Migration<'_> {
         self.backups.save(name, backup)?;
         match self.heat.abandon(name, &id).await {
             Ok(last) if last == exported => {}
-            // Heat has no conditional abandon, so the stack can still change at the last moment.
-            // The response is then the only record of the change.
+            // The stack changed between the last export and the abandon request, which Heat offers
+            // no way to prevent. Save the export from the response, the only record of that change.
             Ok(last) => {
                 backup.export = last;
                 self.backups.save(name, backup)?;
@@ -190,8 +191,9 @@ impl Migration<'_> {
             Some(found) if backup.state.adopted_id == Some(found.id) => {
                 (found.revision, self.retry_failed(name).await?)
             }
-            // The response was lost, so repeat the request. Anneal returns the original response if
-            // the request created this stack, and rejects the request otherwise.
+            // A stack of this name exists, perhaps from an earlier adoption request whose response
+            // was lost. Repeat that request: Anneal returns the original response if the request
+            // created this stack, and rejects the request otherwise.
             Some(_) => self.submit(name, backup).await?,
         };
         let mut follow = (self.client).follow(&stack, Goal::Converged { revision }, index);

@@ -29,7 +29,8 @@ impl Migration<'_> {
             let is_kept = |it: &v1::Stack| {
                 Some(it.id) == abandoned && it.action != "delete" && it.status != "deleting"
             };
-            // If Anneal never began to abandon the stack, the backup may be outdated.
+            // Resume from the backup only if Anneal has begun to abandon the stack. Otherwise the
+            // stack may have changed since the backup, so plan the move from the start.
             if !stack.as_ref().is_some_and(is_kept) {
                 return Ok(Plan::interrupted(name, backup));
             }
@@ -116,7 +117,8 @@ impl Migration<'_> {
             ));
         }
         anneal_heat::to_heat_format(&mut export);
-        // Heat deletes the implicit ports of a server only if the resource data lists them.
+        // List the ports that were created for each server's `networks` in its `resource_data`.
+        // Otherwise, Heat would not delete these ports with the server.
         for server in objects_mut(&mut export, |it| it == "OS::Nova::Server") {
             let tagged = self.heat.0.implicit_ports(physical_id(server)).await;
             let mut tagged = tagged.map_err(|message| Error::Cloud {
@@ -210,7 +212,9 @@ impl Migration<'_> {
             (None, Some(found)) if found.stack_status.starts_with("CREATE_") => {
                 return Ok(Some("another stack has taken the name".to_owned()));
             }
-            // The stack may be an adoption whose response was lost, and that was updated since.
+            // Heat has a stack of this name whose origin is unclear. An earlier adoption request
+            // may have created the stack, with the response lost and the stack updated since. Let
+            // the operator decide.
             (None, Some(_)) => {
                 return Err(Error::refused(
                     format!("Heat has a stack named {name} that may manage the objects"),
@@ -257,8 +261,9 @@ impl Migration<'_> {
     }
 }
 
-/// Builds the request that adopts an export. Heat reads only the template, the parameters and the
-/// resources from the export itself.
+/// Builds the request with which Heat adopts an export. The environment, files and tags are
+/// separate fields, because Heat reads only the template, parameters and resources from
+/// `adopt_stack_data`.
 fn adoption_request(name: &str, export: &Value) -> Value {
     let mut environment = export["environment"]
         .as_object()

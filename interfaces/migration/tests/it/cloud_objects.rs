@@ -54,7 +54,8 @@ async fn create_in_heat(fixture: &Fixture, name: &str) -> (Value, Value) {
     for (path, content) in export["files"].as_object().unwrap() {
         (up.files).push(Text::new(path, content.as_str().unwrap().to_owned()));
     }
-    // Another cluster creates the objects, because Heat's objects have no tags of this cluster.
+    // Create the objects with a separate cluster. Like objects that Heat created, they must not
+    // carry the ownership tags of the cluster under test.
     let creator = Fixture::start().await;
     creator.converge(&up, &SubmitOptions::default()).await;
     let created = object_ids(&creator.exported(name).await);
@@ -64,7 +65,8 @@ async fn create_in_heat(fixture: &Fixture, name: &str) -> (Value, Value) {
     let mut text = json!([export, outputs]).to_string();
     assert_eq!(object_ids(&export).len(), created.len());
     for (old, new) in object_ids(&export).iter().zip(&created) {
-        // The way back depends on ids in the format that real Heat uses.
+        // Check that the exported ids have the same format as those recorded from real Heat. Moving
+        // a stack back to Heat depends on that format.
         assert_eq!(uuid.replace_all(old, "ID"), uuid.replace_all(new, "ID"));
         for (old, new) in uuid.find_iter(old).zip(uuid.find_iter(new)) {
             text = text.replace(old.as_str(), new.as_str());
@@ -84,7 +86,8 @@ fn writes(cloud: &FakeOpenStack, start: usize) -> Vec<String> {
         .collect()
 }
 
-/// Imports a stack, and checks that the preview writes nothing and the import only tags.
+/// Imports a stack. Asserts that the preview does not change the cloud, and that the import writes
+/// only ownership tags.
 async fn import_unchanged(fixture: &Fixture, cloud: &FakeOpenStack, name: &str) {
     let start = cloud.journal().len();
     let plan = fixture.migration().await.plan_import(name).await.unwrap();
@@ -118,7 +121,8 @@ async fn nested_stacks_and_deployments_move_with_tags_as_the_only_writes() {
     let deployment = json!({ "output_values": { "result": "ready" } });
     fixture.heat.state().objects.insert(path, deployment);
 
-    // The frontend servers have agents, but no deployments yet.
+    // The warning must also name the frontend servers, which run an agent but have no deployments
+    // yet.
     let plan = fixture.migration().await.plan_import("shop").await.unwrap();
     let warning = plan.warnings.iter().find(|it| it.contains("polling Heat"));
     let (servers, _) = warning.unwrap().split_once(':').unwrap();

@@ -33,7 +33,8 @@ pub(crate) struct State {
     pub(crate) fails_abandon: bool,
     pub(crate) fails_adoption: bool,
     pub(crate) loses_adoption_response: bool,
-    /// An export that replaces the stack's export just before an abandon request.
+    /// If set, replaces the stack's export just before an abandon request is handled, to simulate a
+    /// concurrent update.
     pub(crate) last_moment_export: Option<Value>,
 }
 

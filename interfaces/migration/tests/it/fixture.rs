@@ -27,7 +27,8 @@ pub(crate) fn recorded(name: &str) -> (Value, Value) {
     (recording["export"].take(), recording["outputs"].take())
 }
 
-/// Returns an outage at each request in turn, both before and after the request takes effect.
+/// Returns an endless sequence of connection failures: at the first request, at the second, and so
+/// on. Each appears twice, once losing the request and once losing only the response.
 pub(crate) fn outages() -> impl Iterator<Item = Outage> {
     (0..).flat_map(|after| {
         [false, true].map(|takes_effect| Outage {
@@ -98,7 +99,8 @@ impl Fixture {
         shown.is_ok_and(|stack| stack.status != "deleting")
     }
 
-    /// Checks that the stack has exactly one owner, or else is saved in the backup file.
+    /// Asserts that the stack is managed by exactly one of Heat and Anneal, or else is saved in the
+    /// backup file.
     pub(crate) async fn assert_safe(&self, name: &str) {
         let (in_heat, in_anneal) = (self.heat.has(name), self.has(name).await);
         assert!(!(in_heat && in_anneal), "{name} has two owners");
@@ -110,7 +112,8 @@ impl Fixture {
         let outputs = self.client.outputs(&stack, &[], WITH_SECRETS).await;
         let outputs = outputs.unwrap().into_iter().map(|output| {
             let value: Value = serde_json::from_str(&output.json).unwrap();
-            // The recording holds the data of the wait condition in decoded form.
+            // The `ready` output holds a wait condition's data as a JSON string. Parse the string,
+            // because the outputs recorded from real Heat hold the parsed value.
             match value.as_str().filter(|_| output.name == "ready") {
                 Some(text) => (output.name, serde_json::from_str(text).unwrap()),
                 None => (output.name, value),

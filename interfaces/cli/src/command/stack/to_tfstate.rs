@@ -39,7 +39,8 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
     Ok(())
 }
 
-/// Fails if the export of the stack `name` can only be written as a state file.
+/// Fails if the stack `name` was created from a Terraform configuration. Such a stack has no
+/// template, so it can be exported only with `--tfstate`.
 pub(super) fn require_template(exported: &[u8], name: &str) -> Outcome {
     if is_configuration(exported) {
         return Err(Failure::with_hint(
@@ -67,7 +68,8 @@ fn export_configuration(exported: &[u8], to: &Path) -> Outcome {
     Ok(())
 }
 
-/// Reads the state that the export replaces, if any. Fails if `conflict` returns a reason.
+/// Reads the existing state file at `to`, if any. `conflict` inspects that state, and returns a
+/// reason if the file must not be overwritten. In that case, this function fails.
 fn read_previous(
     to: &Path,
     conflict: impl FnOnce(&StateFile) -> Option<String>,
@@ -116,7 +118,8 @@ fn write(state: &StateFile, to: &Path, has_previous: bool) -> Outcome {
         output::note(&format!(
             "note: if Terraform uses a remote backend, upload this state with: terraform \
              state push {}{}",
-            // A new state file has a new lineage, which Terraform accepts only with `-force`.
+            // A newly created state file has a new `lineage` id, so Terraform replaces an existing
+            // state with that file only if `-force` is given.
             if has_previous { "" } else { "-force " },
             to.display()
         ));

@@ -286,7 +286,8 @@ impl Check {
         let index = reply.index;
         let has_read_failures = !reply.failures.is_empty();
         let signals_drift = self.detailed_exitcode || self.report_only;
-        // A check skips the resources with held actions, although they differ from the template.
+        // Count actions that await approval as drift. Their resources differ from the template, but
+        // the drift check skips them.
         let held = match signals_drift {
             true => held_actions(&session.client, &stack).await?,
             false => Vec::new(),
@@ -329,7 +330,8 @@ impl Check {
             }
         };
         repaired?;
-        // The output already lists the resources that could not be read.
+        // Fail without an error message, because the output already lists the resources that could
+        // not be read.
         match (has_read_failures, has_drift) {
             (true, _) => Err(Failure::Silent(FAILURE)),
             (false, true) => Err(Failure::Silent(DRIFT_DETECTED)),
@@ -338,7 +340,8 @@ impl Check {
     }
 }
 
-/// Lists the held actions. Members of earlier releases hold none, and lack the request.
+/// Lists the actions that await approval. Returns an empty list for members of earlier releases,
+/// which never hold actions and do not implement this RPC.
 async fn held_actions(client: &Client, stack: &StackName) -> Outcome<Vec<v1::HeldAction>> {
     let current = client.show_stack(stack, Read::default()).await;
     match current.map_err(failure)?.held {
@@ -347,8 +350,11 @@ async fn held_actions(client: &Client, stack: &StackName) -> Outcome<Vec<v1::Hel
     }
 }
 
-/// Warns that a check skips the resources with pending work, so that "no drift" is not mistaken for
-/// a converged stack. Also warns about drift that the plans of a configuration will not show.
+/// Warns that the drift check skipped the resources with pending work, so that "no drift" is not
+/// mistaken for a converged stack.
+///
+/// For a Terraform configuration, also warns that `--report-only` did not record the drift, so a
+/// later plan shows the drift only with `-refresh=true`.
 async fn note_report_limits(client: &Client, stack: &StackName, has_unrecorded_drift: bool) {
     let Ok(current) = client.show_stack(stack, Read::default()).await else {
         return;

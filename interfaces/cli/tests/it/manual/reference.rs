@@ -109,8 +109,8 @@ fn scrape_until(address: &str, metric: &str) -> String {
     })
 }
 
-/// Returns the metrics of a member. A metric without samples is not exported, so the member runs an
-/// action, writes a backup, and raises an alarm.
+/// Returns the metrics of a member. A metric is exported only once it has a sample, so this
+/// function first makes the member run an action, write a backup and raise an alarm.
 fn scrape_metrics() -> String {
     let directory = tempfile::tempdir().unwrap();
     let anneal = |arguments: &str| {
@@ -137,7 +137,7 @@ fn scrape_metrics() -> String {
     assert!(up.as_ref().unwrap().status.success(), "{up:?}");
 
     let healthy = scrape_until(&address, "anneal_backup_age_seconds");
-    // Backups fail once their directory is a dangling link.
+    // Raise an alarm by making backups fail: replace their directory with a dangling link.
     fs::rename(&backups, directory.path().join("moved")).unwrap();
     healthy + &scrape_until(&address, "anneal_alarms")
 }

@@ -73,7 +73,8 @@ fn tutorial_output_is_current() {
     let path = repository().join("docs/getting-started/tutorial.md");
     let page = fs::read_to_string(&path).unwrap();
     assert!(page.matches("\n$ anneal ").count() > 5);
-    // Plans break long lines, so the real path must be as long as the shown path.
+    // Make the temporary path as long as `SHOWN_DIRECTORY`. Plans wrap long lines, so a path of
+    // another length would change the line breaks.
     let directory = tempfile::Builder::new()
         .prefix("")
         .rand_bytes(SHOWN_DIRECTORY.len() - "/tmp/".len())

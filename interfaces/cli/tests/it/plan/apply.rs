@@ -155,7 +155,8 @@ fn local_member_neither_repairs_nor_resumes_until_the_plan_is_confirmed() {
 
     let terminal = project.terminal("apply --stack shop");
     terminal.question();
-    // This check records the drift, so a member that executes actions would now repair it.
+    // Record the drift while `apply` waits at its prompt. If the member wrongly executed actions
+    // before confirmation, it would now repair the drift.
     let address = project.read(".anneal/address");
     project.run(&format!("--endpoints {address} stack check shop"), 0);
     assert_eq!(terminal.answer("no\n").0, 1);

@@ -75,7 +75,8 @@ fn action_held_during_the_question_is_not_approved() {
     let terminal = project.terminal("stack approve shop --wait");
     assert_contains(&terminal.question(), &["1 action held", "data-1"]);
 
-    // Another operator approves, and the replacement is then held in turn.
+    // While the prompt is open, another operator approves the replacement, and new drift causes a
+    // second replacement to be held. Answering the old prompt must not approve the new action.
     project.run("stack approve shop --yes --wait", 0);
     lose_port(&project, 3);
     let (_, screen) = terminal.answer("yes\n");
@@ -107,7 +108,7 @@ fn report_only_check_exits_with_6_and_leaves_the_drift() {
         project.write("page", "defaced");
         let result = project.run("stack check shop --report-only", 6);
         assert_contains(&result.stdout, &["is defaced, expected hello"]);
-        // If the check had recorded the drift, this command would wait for the repair.
+        // `--report-only` must not record the drift. If it did, this `up` would repair the page.
         project.run("up shop.yaml --no-refresh", 0);
         assert_eq!(project.read("page"), "defaced");
         project.run("stack check shop --report-only --wait", 2);

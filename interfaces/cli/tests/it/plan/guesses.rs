@@ -1,4 +1,5 @@
-//! Tests that `up` and `down` ask or warn where they would act on a guess, and nowhere else.
+//! Tests that `up` and `down` prompt or warn if they may have selected the wrong stack or template,
+//! and in no other case.
 
 use super::project::{Project, SHOP, assert_contains, member};
 
@@ -33,7 +34,8 @@ fn bare_down_in_a_cluster_asks_on_a_terminal_and_warns_in_a_script() {
     assert_contains(&project.run("down", 0).stderr, &["warning: no stack was"]);
     assert!(!project.has("data"));
 
-    // A script that captures the output would wait forever at an invisible question.
+    // With standard error redirected, `down` must warn instead of prompting. A script that captures
+    // the output would otherwise wait forever at a prompt that nobody sees.
     project.run("up shop.yaml", 0);
     assert_eq!(project.terminal("down 2>log").finish().0, 0);
     assert_contains(&project.read("log"), &["warning: no stack was"]);
@@ -53,7 +55,7 @@ fn template_of_another_project_asks_on_a_terminal_and_warns_in_a_script() {
 
     let result = first.run("up shop.yaml", 0);
     assert_contains(&result.stderr, &["may belong to another project"]);
-    // An explicit stack name is not a guess.
+    // No prompt appears if the operator names the stack explicitly.
     assert_eq!(second.terminal("up shop -f shop.yaml").finish().0, 0);
 }
 

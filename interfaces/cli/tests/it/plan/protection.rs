@@ -25,7 +25,7 @@ fn destroy_honours_protection_that_is_not_applied_yet() {
     assert_contains(&result.stderr, &["cannot check shop.yaml", "--stack NAME"]);
     assert!(project.has("data"));
 
-    // A resource that was never created has no object to protect.
+    // `protect` does not block the deletion if the protected resource was never created.
     let unborn = "  later: { type: OS::Heat::None, protect: true }\n";
     project.write_template("shop.yaml", &format!("{SHOP}{unborn}"));
     project.run("destroy shop.yaml --yes", 0);

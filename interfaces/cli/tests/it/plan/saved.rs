@@ -157,7 +157,7 @@ fn out_never_overwrites_other_files() {
     assert_eq!(project.read("shop.yaml"), template);
 }
 
-/// A change to these bytes needs a new format number.
+/// Pins the plan file format. Changing the expected bytes requires a new format version.
 #[test]
 fn plan_file_matches_golden_bytes() {
     let cluster = CannedCluster::start();

@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use anneal_test_support::{TEST_TIMEOUT, eventually, isolated_command};
 use tempfile::NamedTempFile;
 
-/// The end of every question.
+/// The text with which every confirmation prompt ends.
 const PROMPT: &str = "Type 'yes' to continue: ";
 
 /// A command that runs on a terminal with 80 columns. The command is killed on drop.

@@ -38,7 +38,8 @@ fn up_reports_no_changes_only_if_the_data_source_is_unchanged() {
     let resources = RESOURCES.replace("ADDRESS", &serve(Arc::clone(&version)));
     for project in [Project::local(&resources), Project::in_cluster(&resources)] {
         project.run("up app.yaml", 0);
-        // The wrong message depends on how early the update completes.
+        // Repeat to catch a race: whether `up` wrongly prints "No changes" depends on how quickly
+        // the update completes.
         for next in 1..=3 {
             version.store(next, Ordering::SeqCst);
             assert_says(

@@ -78,7 +78,8 @@ fn held_recreations_are_shown_although_the_stack_is_converged() {
     }
     let expected = ["recreation needs approval", APPROVE];
     assert_says(&project.run("up app.yaml", 0), &expected, &[]);
-    // The objects that were found missing before the threshold was reached have been recreated.
+    // Pick an object that is still missing. Anneal recreates the first missing objects
+    // automatically, and requires approval only after too many have vanished.
     let held = names.into_iter().find(|name| !project.path(name).exists());
     let held = held.expect("a recreation is held");
     for arguments in [

@@ -89,7 +89,8 @@ fn up_and_down_work_while_the_ui_is_running() {
     project.run("down app", 0);
     assert!(!project.path("page").exists());
 
-    // A killed UI must not make later commands believe that their member is shared.
+    // Killing `anneal ui` leaves its `shared` marker file behind. The member that the next `up`
+    // starts must not be treated as shared, so a concurrent `down` must fail.
     ui.kill();
     project.write_template(CHAIN);
     let mut up = project.spawn("up app.yaml", "up.log");
@@ -142,7 +143,8 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
         pause,
     ];
     assert_says(&project.run("plan other.yaml", 0), &warning, &[]);
-    // Without a terminal, the command fails at the question.
+    // `apply` prints the warning, and then exits with 1 because it cannot prompt without a
+    // terminal.
     assert_says(&project.run("apply other.yaml", 1), &warning, &[]);
     assert_says(&project.run("destroy app.yaml", 1), &[], &["warning"]);
 

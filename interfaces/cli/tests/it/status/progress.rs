@@ -6,8 +6,11 @@ use anneal_test_support::wait_for_path;
 
 use super::{Project, assert_says};
 
-/// Returns a chain of three commands. Each create and delete records its start, and then waits for
-/// a file that the test writes. The commands have `read`, so an engine receives the chain at once.
+/// Returns a template with three commands, each depending on the previous command. Each create and
+/// delete records its start, and then waits for a file that the test writes.
+///
+/// The commands define a `read` script, which lets the whole chain be assigned to an engine in one
+/// batch.
 fn chain() -> String {
     let gate = |step: String| {
         format!("touch HOME/{step}.begun; until [ -e HOME/{step}.go ]; do sleep 0.05; done")

@@ -28,7 +28,8 @@ fn dead_engine_is_unreachable_and_no_new_member_is_advised() {
     let engines = engines.as_array().expect("a list").iter();
     let unreachable: Vec<_> = engines.map(|it| it["unreachable"] == true).collect();
     assert_eq!(unreachable, [false, true, true]);
-    // The shorter timeout expires before the member has confirmed that it lacks a quorum.
+    // With 200ms, the request times out before the member can report that it lacks a quorum. The
+    // advice must be right in that case too.
     for timeout in ["200ms", "3s"] {
         let error = project.run(&format!("stack list --timeout {timeout}"), 1);
         assert_says(&error, &["existing data directories"], &["anneal serve"]);

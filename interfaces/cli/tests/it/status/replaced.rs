@@ -34,7 +34,8 @@ fn failed_deletion_of_replaced_instance_is_reported_with_its_error() {
         assert_says(&project.run(arguments, 0), &expected, &[]);
     }
 
-    // Once the current instance is gone, the resource consists of the replaced instance alone.
+    // Deleting the stack removes the current instance. Only the replaced instance, which cannot be
+    // deleted, remains, and the status must still show that instance.
     project.run("stack delete app", 0);
     let resources = project.wait_for("stack resources app", "unwanted");
     assert_says(&resources, &["Anneal::Directory"], &["settled"]);
