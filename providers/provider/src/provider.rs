@@ -82,8 +82,9 @@ pub trait Provider: Send + Sync {
         true
     }
 
-    /// Returns `true` if [`PartialProperties`](crate::PartialProperties) should include the
-    /// properties that contain references, with null in place of each unknown value.
+    /// Selects how a probe receives properties that reference values which are no longer known. If
+    /// `true`, [`PartialProperties`](crate::PartialProperties) includes these properties, with null
+    /// in place of each unknown value. If `false`, they are omitted.
     fn probes_with_partial_values(&self) -> bool {
         false
     }
@@ -109,9 +110,12 @@ pub trait Provider: Send + Sync {
     /// Reads the current state of an instance whose physical id is known.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure>;
 
-    /// Reads an object, and returns its stored state as if the values that the object now has at
-    /// the ignored paths had been applied. The engine passes that state to the following update or
-    /// read, so that these values are neither reverted nor reported. Must have no side effects.
+    /// Implements `ignore_changes` by accepting an object's actual values at the ignored paths.
+    /// Must have no side effects.
+    ///
+    /// Reads the object, and returns a copy of the stored state that records those values as
+    /// applied. The engine passes the copy to the next update or read, so the values are neither
+    /// reverted nor reported as drift.
     ///
     /// Returns `None` if the object is absent or the provider cannot read such values. An update
     /// then receives the last applied values at the ignored paths.
@@ -184,9 +188,9 @@ pub trait Provider: Send + Sync {
         Ok(None)
     }
 
-    /// Returns a warning for previews if creating a resource with these properties could duplicate
-    /// an existing object, because [`left_by_another_cluster`](Self::left_by_another_cluster) may
-    /// fail to find it. Returns `None` if the search is reliable.
+    /// Returns a preview warning if a create could duplicate an object that a lost cluster left
+    /// behind. The risk exists if [`left_by_another_cluster`](Self::left_by_another_cluster) cannot
+    /// reliably find an object with these properties. Otherwise, returns `None`.
     ///
     /// Property values that are not known yet are null.
     fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {

@@ -225,7 +225,7 @@ pub enum Applied {
     /// in the meantime. Only valid for types without an external object. A delete can wait too,
     /// and is resumed with [`Provider::continue_delete`](crate::Provider::continue_delete).
     Waits {
-        /// The state of the object so far.
+        /// The object's id, attributes and private data while the action waits for the signal.
         made: ObjectState,
         /// The maximum time to wait. If `None`, only the stack's timeout applies.
         longest: Option<Duration>,
@@ -282,8 +282,8 @@ impl<'a> Aim<'a> {
     }
 }
 
-/// The properties of a lost call that can still be evaluated without values from other resources.
-/// They may be enough to find the object, but never to create it.
+/// The properties of a lost call that do not depend on other resources, and so are still known. A
+/// provider may use this subset to search for the object, but never to create the object.
 #[derive(Clone, Copy, Debug)]
 pub struct PartialProperties<'a> {
     /// The top-level properties that contain no references. To receive the other properties too,

@@ -28,8 +28,11 @@ pub use process::ProcessSandbox;
 pub use user::UnixUser;
 pub(crate) use user::{as_member, is_switched};
 
-/// Marks the HTTP requests that a member sends for a namespace with a policy. The socket belongs to
-/// the member's user, so a member that receives such a request must not trust the socket's owner.
+/// The header that a member adds to HTTP requests made on behalf of a namespace with a policy.
+///
+/// Such a request may target a member's own API. The client socket is owned by the member's Unix
+/// user, not by the namespace. A member that sees this header must therefore not authenticate the
+/// request by the socket's owner.
 pub const SANDBOX_HEADER: &str = "anneal-sandbox";
 
 /// Maximum size of a file that [`Sandbox::read_file`] loads for an isolated namespace. Such files
@@ -60,8 +63,11 @@ pub struct SandboxSettings {
     pub host_dir: PathBuf,
 }
 
-/// The identity with which a program ran, unless that was the member's own. Stored with objects,
-/// because a program with another identity may be unable to see them.
+/// The user and environment with which a sandboxed program ran. Not recorded for programs that ran
+/// with the member's own user and environment.
+///
+/// The identity is stored with each object, because a later program that runs under another
+/// identity may be unable to see the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RunIdentity {
@@ -127,8 +133,8 @@ impl Sandbox {
         self.settings().is_some_and(|it| it.user.is_some())
     }
 
-    /// Returns whether calls may open files with the member's own permissions. A namespace with a
-    /// Unix user never may.
+    /// Returns whether calls may open files with the member's own permissions. Always `false` if
+    /// the namespace has its own Unix user.
     pub fn allows_host_access(&self) -> bool {
         !self.has_user() && self.settings().is_none_or(|it| !it.deny_host_access)
     }
@@ -172,8 +178,9 @@ impl Sandbox {
         }
     }
 
-    /// Returns the identity of the namespace's programs. If the user is invalid, no program runs
-    /// and the result is irrelevant.
+    /// Returns the identity under which the namespace's programs run, or `None` for the member's
+    /// own. An invalid user is not reported here, because no program can start with that user
+    /// anyway.
     pub(crate) fn identity(&self) -> Option<RunIdentity> {
         match self.user() {
             Ok(Some(&UnixUser { uid, gid, .. })) => Some(RunIdentity::User { uid, gid }),
@@ -246,15 +253,17 @@ impl Sandbox {
         if !self.has_policy() {
             return;
         }
-        // `Connection` can make the client drop the mark, and false framing can hide a second,
-        // unmarked request in the body.
+        // Remove the headers that could be used to evade the sandbox header. `Connection` can make
+        // the HTTP client drop that header. A false `Transfer-Encoding` or `Content-Length` can
+        // smuggle a second request, without the header, in the body.
         headers.remove(CONNECTION);
         headers.remove(TRANSFER_ENCODING);
         if headers
             .remove(CONTENT_LENGTH)
             .is_some_and(|length| length == "0")
         {
-            // The client computes any other length, and sends no body for this one.
+            // Keep an explicit length of 0, which is safe because the HTTP client then sends no
+            // body. In all other cases, the client computes the length itself.
             headers.insert(CONTENT_LENGTH, 0.into());
         }
         headers.insert(SANDBOX_HEADER, HeaderValue::from_static("1"));

@@ -78,7 +78,8 @@ impl SandboxedProvider {
     }
 }
 
-// A method that is not forwarded would silently replace the provider's own implementation.
+// The lint forces this wrapper to forward every method. A missing method would silently use the
+// trait's default instead of the wrapped provider's implementation.
 #[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl Provider for SandboxedProvider {

@@ -62,14 +62,19 @@ pub struct TypeSchema {
     /// never conflict with their replacement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub creates_first: bool,
-    /// List items that attach a resource exclusively, as `(list property, item key)` pairs. For
-    /// example, a server has (`networks`, `port`). If any item sets such a key, the old object is
-    /// deleted before its replacement is created.
+    /// The properties that attach something that only one object can use at a time, as `(list
+    /// property, key in a list item)` pairs.
+    ///
+    /// For example, a server lists (`networks`, `port`), because two servers cannot share a port.
+    /// If any list item sets such a key, the old object is deleted before its replacement is
+    /// created.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<(String, String)>,
-    /// Whether an object keeps its dependencies in use for as long as it exists. If so, when a
-    /// dependency is replaced delete-first, an object that cannot be updated in place is deleted
-    /// before the dependency and recreated afterwards.
+    /// Whether an object keeps its dependencies in use for as long as it exists.
+    ///
+    /// This matters when a dependency must be deleted before its replacement is created. If the
+    /// object cannot be updated in place, Anneal then deletes the object before the dependency, and
+    /// recreates the object afterwards.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub goes_before_used: bool,
     /// Whether objects can be suspended. An object must stay suspended while its [`SUSPENDED`]
@@ -93,11 +98,12 @@ pub struct TypeSchema {
     /// Whether resources of this type are replaced on every user-submitted stack update.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub renewed: bool,
-    /// Whether the state of a resource can be imported from another system even though the type has
-    /// no external object.
+    /// Whether an import can restore a resource from the data that another system exported. Set for
+    /// types that have no external object to read, such as `OS::Heat::RandomString`.
     #[serde(skip)]
     pub known_elsewhere: bool,
-    /// Whether `external_id` accepts any value even though the type has no external object.
+    /// Whether a resource may set `external_id` to any value. Without this flag, `external_id` is
+    /// rejected for types whose objects cannot be read by id.
     #[serde(skip)]
     pub stands_for_any: bool,
     /// The name of a boolean property that marks an individual resource's calls as safe to cancel.

@@ -1,4 +1,5 @@
-//! Runs a command under the guard on behalf of another crate.
+//! Lets other crates run a shell command under the guard, a helper process that kills the command
+//! if the engine dies or loses its lease.
 
 use std::path::PathBuf;
 
@@ -36,7 +37,7 @@ pub struct ShellExit {
 impl ShellCommand {
     /// Runs the command while holding the host-wide lock of the instance.
     pub async fn run(self, companion: &Companion, ctx: &CallContext) -> Result<ShellExit, Failure> {
-        // The guard reports the tail of standard error only, so the shell redirects the output.
+        // Redirect stdout to stderr, because the guard process returns the tail of stderr only.
         let mut program = vec!["sh".to_owned(), "-c".to_owned()];
         if self.interpreter.is_empty() {
             program.push(format!("exec >&2; {}", self.script));

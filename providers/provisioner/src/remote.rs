@@ -36,7 +36,8 @@ pub(crate) async fn run(
         let arguments = &provisioner.arguments;
         let result = if provisioner.type_name == "file" {
             let (copy, is_sensitive) = arguments.evaluate::<FileCopy>(own)?;
-            // The output consists of error messages, which never quote the content.
+            // Sensitive `content` does not require hiding the output. A file copy prints only error
+            // messages, and they never quote the content.
             transcript.is_sensitive = is_sensitive && !copy.has_content();
             copy.run(&connection, &files, directory, transcript).await
         } else {

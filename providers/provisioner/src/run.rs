@@ -52,7 +52,8 @@ impl BuiltInProvisioners {
 
 #[async_trait]
 impl Provisioners for BuiltInProvisioners {
-    /// Malformed provisioners count, so that [`Self::run`] reports them.
+    /// Also returns `true` if the provisioners are malformed, so that [`Self::run`] is called and
+    /// reports the error.
     fn any(&self, provisioners: &Value, when: ProvisionWhen) -> bool {
         !decode(provisioners, when).is_ok_and(|selected| selected.is_empty())
     }
@@ -71,7 +72,8 @@ impl Provisioners for BuiltInProvisioners {
             };
             let output = output.map(|text| format!(":\n{text}")).unwrap_or_default();
             let message = format!("provisioner \"{name}\" failed: {failure}{output}");
-            // `on_failure` covers the provisioner's own errors, but not an interruption.
+            // `on_failure = continue` ignores only errors of the provisioner itself. An interrupted
+            // provisioner always fails the call.
             if !provisioner.optional || failure.class != FailureClass::Permanent {
                 return Err(message);
             }

@@ -12,9 +12,9 @@ use serde_json::Value;
 pub(crate) struct Provisioner {
     #[serde(rename = "type")]
     pub(crate) type_name: String,
-    /// `when = destroy`.
+    /// Whether the block sets `when = destroy`.
     pub(crate) destroy: bool,
-    /// `on_failure = continue`.
+    /// Whether the block sets `on_failure = continue`.
     pub(crate) optional: bool,
     pub(crate) arguments: Block,
     #[cfg(feature = "ssh")]
@@ -57,7 +57,8 @@ impl Block {
         if let Value::Object(arguments) = &mut evaluated.value {
             arguments.retain(|_, value| !value.is_null());
         }
-        // The message of a decoding error could quote a secret.
+        // Replace the decoding error with a fixed message, because the original could quote a
+        // secret.
         let arguments = serde_json::from_value(evaluated.value)
             .map_err(|_| Failure::refused("a required argument or a list element is null"))?;
         Ok((arguments, !evaluated.sensitive.is_empty()))

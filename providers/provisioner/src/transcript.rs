@@ -8,7 +8,8 @@ const OUTPUT_MAX_BYTES: usize = 2 * 1024;
 #[derive(Default)]
 pub(crate) struct Transcript {
     tail: Vec<u8>,
-    /// A command can transform a secret in any way, so masking the secret would not be enough.
+    /// Whether to hide all output because an argument is sensitive. Masking the secret is not
+    /// enough, because a command can print it in a transformed form.
     pub(crate) is_sensitive: bool,
 }
 

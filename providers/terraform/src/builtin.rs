@@ -161,7 +161,8 @@ impl Provider for BuiltinProvider {
         let Some(aim) = request.aim else {
             return self.read(ctx, request).await;
         };
-        // Complete a lost create, because proving the object absent would take several probes.
+        // If the result of a create was lost, run the create again now. Reporting the object as
+        // absent would be slower, because absence takes several probes to confirm.
         if let (ActionKind::Create, Some(properties)) = (aim.action, aim.properties) {
             let type_name = request.type_name;
             let create = ApplyRequest::Create {

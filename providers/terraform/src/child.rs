@@ -48,7 +48,8 @@ impl ChildPlugin {
             directory: sandbox.map(|_| directory.to_owned()),
             is_sandboxed: sandbox.is_some(),
         };
-        // The connection outlives the socket file, so the directory is removed on return.
+        // The socket's directory is removed when this function returns. An established connection
+        // keeps working without the socket file.
         let sockets = socket_dir(sandbox.is_some()).map_err(|error| {
             let message = format!("provider {name}: cannot create a temporary directory: {error}");
             StartError::new(StartProblem::Supervisor, message)
@@ -91,7 +92,8 @@ impl ChildPlugin {
 /// Creates a directory that only this user can access, because the socket is not authenticated.
 fn socket_dir(is_sandboxed: bool) -> std::io::Result<tempfile::TempDir> {
     use std::os::unix::fs::PermissionsExt as _;
-    // The member's own temporary directory may be closed to the user of a namespace.
+    // A sandboxed plugin uses `/tmp`, because the namespace's user may have no access to the
+    // member's temporary directory.
     let parent = (!is_sandboxed)
         .then(std::env::temp_dir)
         .filter(|dir| dir.is_absolute() && dir.as_os_str().len() <= TEMP_DIR_MAX_BYTES);

@@ -1,7 +1,8 @@
 //! Data sources: read-only queries about objects that are managed elsewhere.
 //!
-//! A create or update stores the result of the query. A read only returns the current result, so
-//! the release of a newer image, for example, does not affect servers until the next submission.
+//! A create or update runs the query and stores the result. A read returns the current result
+//! without storing it. For example, when a newer image is released, the servers that use an image
+//! query do not change until the stack is submitted again.
 
 use std::sync::Arc;
 

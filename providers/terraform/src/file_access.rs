@@ -14,7 +14,8 @@ use rustix::io::Errno;
 pub const CONFIGURATIONS_DIR: &str = "configurations";
 /// The depth of a working directory in [`CONFIGURATIONS_DIR`]: `CLUSTER/NAMESPACE/STACK/apply`.
 const WORKING_DIRECTORY_DEPTH: usize = 4;
-/// Attempts to resolve a path with `..`, which any concurrent rename on the host can interrupt.
+/// Maximum number of attempts to resolve a path. If the path contains `..`, a concurrent rename
+/// anywhere on the host can make an attempt fail.
 const RESOLVE_TRIES: usize = 32;
 /// Maximum length of a name that is used as a directory name without change, in bytes.
 const MAX_PLAIN_NAME_BYTES: usize = 100;
@@ -35,12 +36,14 @@ pub fn directory_name(name: &str) -> String {
 #[derive(Clone, Debug, Default)]
 pub struct FileAccess {
     sandbox: Sandbox,
-    /// The top directories of the uploaded files.
+    /// The stack's working directories, which hold its uploaded files. If host access is denied,
+    /// only paths below these directories are readable.
     tops: Vec<PathBuf>,
 }
 
 impl FileAccess {
-    /// Creates the access for a stack whose root module has a copy in each of `roots`.
+    /// Creates a `FileAccess` for a stack. `roots` are the directories that hold a copy of the
+    /// stack's root module.
     pub fn new(sandbox: Sandbox, host_dir: &Path, roots: &[&Path]) -> Self {
         let top = |root: &&Path| {
             let all = std::path::absolute(host_dir).ok()?.join(CONFIGURATIONS_DIR);
@@ -100,7 +103,8 @@ impl FileAccess {
     }
 
     fn resolve(&self, path: &Path, flags: OFlags) -> io::Result<File> {
-        // A thread of the member can follow `/proc/self/fd/N` whatever its credentials are.
+        // Reject links such as `/proc/self/fd/N`. This thread could follow them to the member's
+        // open files even after switching to the namespace's user.
         let mut resolve = ResolveFlags::NO_MAGICLINKS;
         let (mut top, mut path) = (None, path.to_owned());
         if self.sandbox.is_confined() {

@@ -271,11 +271,12 @@ impl Host {
             config_digest.as_bytes(),
             environment.as_bytes(),
         ];
-        // Without a working directory, the name must match that of earlier releases, whose
-        // supervisors may still be running calls.
+        // Add nothing to the digest if no working directory is set. The directory name then stays
+        // the same as in earlier releases, whose supervisors may still be running calls.
         let directory = self.working_directory.iter().map(|it| it.digest.as_bytes());
         let mut name = digest(parts.into_iter().chain(directory));
-        // A call that started under another name is found through the host's call records.
+        // A change to the sandbox selects a different supervisor. Calls that started under the
+        // previous supervisor can still be found, because call records are shared across the host.
         if let Some(sandbox) = &self.sandbox {
             name = digest([
                 &salt(&self.dir)?[..],

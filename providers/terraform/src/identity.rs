@@ -4,8 +4,9 @@ use crate::value::{Type, TypeExt as _, Value, ValueExt as _};
 use crate::wire::{IdentitySchema, RawState, ResourceIdentityData, UpgradeResourceIdentityRequest};
 
 impl IdentitySchema {
-    /// Returns the JSON to store. Returns `None` for an identity that is unknown or entirely null,
-    /// as after a failed create, because the provider would reject the real identity as a change.
+    /// Converts an identity to the JSON to store. Returns `None` if the identity is unknown or
+    /// entirely null, as after a failed create. If such an identity were stored, the provider would
+    /// later see the real identity as a change and reject it.
     pub fn to_state(&self, identity: &ResourceIdentityData) -> Option<String> {
         let ty = self.implied_type()?;
         let value = Value::from_wire(identity.identity_data.as_ref(), &ty).ok()?;
@@ -13,9 +14,10 @@ impl IdentitySchema {
         value.to_state(&ty).ok().filter(|_| is_set)
     }
 
-    /// Encodes a stored identity of this schema version. Returns `None` if `json` does not conform:
-    /// providers have changed identity schemas without a new version, and the next read then
-    /// supplies the identity again.
+    /// Encodes a stored identity that has this schema's version.
+    ///
+    /// Returns `None` if `json` does not match the schema, which happens when a provider changes
+    /// the schema without raising its version. The next read then supplies the identity again.
     pub fn to_wire(&self, json: &str) -> Option<ResourceIdentityData> {
         let ty = self.implied_type()?;
         let value = Value::from_state(json.as_bytes(), &ty).ok()?;

@@ -142,8 +142,8 @@ impl InstalledPlugin {
         let Some(meta) = meta else {
             return Ok(None);
         };
-        // A later provider version may have dropped the block, and must still be able to read and
-        // delete the objects that were applied with it.
+        // Ignore the block if the provider has no schema for it. A newer provider version may have
+        // dropped `provider_meta`, but must still be able to read and delete older objects.
         let Some(schema) = self.schema_of(SchemaKind::Meta, "")? else {
             return Ok(None);
         };

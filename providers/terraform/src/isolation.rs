@@ -10,8 +10,8 @@ use ring::rand::{SystemRandom, generate};
 
 use crate::digest::digest;
 
-/// The user and the environment of a namespace's plugins. Calls share a process only if their
-/// values are equal, so a rotated secret takes effect in a new process.
+/// The user and the environment of a namespace's plugins. Two calls share a plugin process only if
+/// their sandboxes are equal, so rotating a secret starts a new process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginSandbox {
     pub(crate) namespace: String,
@@ -35,7 +35,8 @@ impl PluginSandbox {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        // A supervisor rejects an empty value. Encoding fails only for a path that is not UTF-8.
+        // Encoding fails only for a path that is not UTF-8. The empty fallback is safe, because the
+        // plugin supervisor rejects it.
         serde_json::to_vec(&self.process).unwrap_or_default()
     }
 
@@ -44,8 +45,9 @@ impl PluginSandbox {
     }
 }
 
-/// Returns the key of a provider build in the [`SchemaCache`](crate::SchemaCache). A namespace can
-/// influence the responses of its own processes, so no other namespace may rely on them.
+/// Returns the key of a provider build in the [`SchemaCache`](crate::SchemaCache). Each sandboxed
+/// namespace gets its own key, because a namespace can tamper with its plugin processes and could
+/// otherwise poison the schemas that other namespaces use.
 pub fn schema_key(sandbox: &Sandbox, sha256: &str) -> String {
     match sandbox.namespace() {
         Some(namespace) => digest([sha256.as_bytes(), namespace.as_bytes()]),
@@ -53,8 +55,9 @@ pub fn schema_key(sandbox: &Sandbox, sha256: &str) -> String {
     }
 }
 
-/// Returns the host's salt for the names of supervisors. A name is derived from credentials and
-/// appears in the process list, where other users could otherwise test guesses against the name.
+/// Returns this host's salt for the digests that name plugin supervisors. Such a digest covers
+/// credentials and is visible in the process list. Without a salt, other users could use the digest
+/// to check guessed credentials.
 pub(crate) fn salt(host_dir: &Path) -> io::Result<Vec<u8>> {
     let directory = host_dir.join("terraform");
     let path = directory.join("salt");

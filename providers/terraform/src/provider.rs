@@ -73,7 +73,8 @@ enum CallTarget<'a> {
 }
 
 impl CallTarget<'_> {
-    /// Applies the reserved property of the resource's desired or last applied `properties`.
+    /// Sets `is_hcl` and, for a resource, the `provider_meta` block from the reserved `$terraform`
+    /// property. `properties` are the desired or the last applied properties.
     fn with_metadata(
         mut self,
         config: &Json,
@@ -131,13 +132,15 @@ impl PluginProvider {
         stored: Option<&StoredObject>,
     ) -> Result<CallTarget<'a>, Failure> {
         let wanted = Realm::from_config(config);
-        // The plan of a Terraform configuration used the current provider configuration. A
-        // replacement because of a changed realm would be missing from that plan.
+        // For a Terraform configuration, ignore the realm (region, project or account) stored with
+        // the object. The plan was computed with the current provider configuration, so it does not
+        // include the replacement that a changed realm would cause.
         let stored = stored.filter(|_| !is_hcl(config, None));
         let realm = stored.and_then(|stored| Realm::parse(&stored.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
-        // The configuration differs from the stored realm but does not contradict it. For example,
-        // it may now name the region that was already in use. Read the object to find out.
+        // The configured realm differs from the stored realm, but may still be the same place. For
+        // example, the configuration may now name the region that was already in use. Read the
+        // object through the new configuration to check.
         if realm != wanted
             && !realm.contradicts(&wanted)
             && let Some(stored) = stored.filter(|stored| !stored.state.is_empty())

@@ -1,9 +1,10 @@
 //! Decides when provisioners run and what their failure means. [`Provisioners`] runs them.
 //!
-//! A failed creation-time provisioner must leave the object tainted without being retried. The
-//! engine replaces an object whose create failed, so the failure is reported as an unknown outcome
-//! instead. The probe that follows records the object with a guard that blocks every update, until
-//! an applied plan replaces the object. An interrupted provisioner takes the same path.
+//! If a creation-time provisioner fails or is interrupted, the object must stay tainted and must
+//! not be retried. Reporting a failed create would make the engine replace the object
+//! automatically. This module reports an unknown outcome instead, which makes the engine probe the
+//! object. The probe records the object with a `ReplaceGuard`. The guard blocks every update until
+//! the user applies a plan that replaces the object.
 
 mod journal;
 
@@ -22,7 +23,8 @@ use crate::stored::{ReplaceGuard, StoredObject};
 use journal::Progress;
 pub(crate) use journal::remove_unneeded;
 
-/// The [`ReplaceGuard::request`] that matches every request.
+/// The wildcard value of [`ReplaceGuard::request`]. Such a guard stays in force even if the
+/// configuration or the provider changes.
 const EVERY_REQUEST: &str = "*";
 
 /// The point in an object's lifecycle at which a provisioner runs.
@@ -91,8 +93,8 @@ impl<'a> Provisioning<'a> {
         }))
     }
 
-    /// Returns the provisioners to run before a delete. A tainted object has none, and neither has
-    /// an object whose block no longer declares any.
+    /// Returns the provisioners to run before a delete. Returns `None` if the object is tainted, or
+    /// if its `resource` block no longer declares a destroy-time provisioner.
     pub(crate) fn for_delete(
         runner: Option<&'a Arc<dyn Provisioners>>,
         ctx: &CallContext,
@@ -137,7 +139,7 @@ impl<'a> Provisioning<'a> {
         let ended = result
             .clone()
             .map_or_else(Progress::Failed, |()| Progress::Succeeded);
-        // Without this record, a probe treats the provisioners as interrupted, which is safe.
+        // A failed write is safe: a later probe then treats the provisioners as interrupted.
         if let Err(error) = journal::write(ctx, ended).await {
             tracing::warn!(%error, "failed to record the result of the provisioners");
         }
@@ -188,7 +190,8 @@ impl LostProvisioning {
         Ok(match selected.transpose()?.flatten() {
             None => Self::Complete,
             Some(_) if ctx.host_bound => Self::NotStarted,
-            // The call ran on another host, whose journal is not available.
+            // The create ran on another host, whose progress record cannot be read from here.
+            // Assume that the provisioners were interrupted.
             Some(_) => interrupted(),
         })
     }
@@ -200,7 +203,8 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
         return Ok(());
     };
     let stored = StoredObject::from_private(&found.made.private)?;
-    // If the create itself failed, no provisioner has run, so the engine may retry.
+    // An object that is already tainted failed in the create itself, before any provisioner ran.
+    // Add no guard in that case, so that the engine can retry.
     if let Some(mut stored) = stored.filter(|it| !it.is_tainted) {
         let request = EVERY_REQUEST.to_owned();
         (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));
@@ -222,8 +226,9 @@ pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
     }
 }
 
-/// Returns the address of the block for a resource name, in which `/` ends a module and keys contain
-/// no quotes.
+/// Converts a resource name to the address of its `resource` block, by removing instance keys and
+/// replacing the module separator `/` with a dot. For example, `module.a[0]/aws_vpc.b["x"]` becomes
+/// `module.a.aws_vpc.b`. Assumes that no key contains an embedded quote.
 fn block_of(name: &str) -> String {
     let mut block = String::new();
     let (mut in_key, mut in_string) = (false, false);

@@ -24,7 +24,8 @@ pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
 /// The configuration key that identifies a provider whose credentials are renewed regularly.
 const LATE: &str = "$late";
 
-/// Returns a name that all versions of the configuration share, if its credentials are renewed.
+/// Returns a stable name for a provider configuration whose credentials are renewed regularly. The
+/// name stays the same across renewals. Returns `None` for other configurations.
 pub(crate) fn renewed_name(config: &Json) -> Option<&str> {
     config[LATE].as_str()
 }
@@ -44,8 +45,8 @@ pub(crate) fn directory(config: &Json) -> Option<&Path> {
     directory.filter(|it| !it.is_empty()).map(Path::new)
 }
 
-/// Returns `true` if the call is for a Terraform configuration and not for a template. The provider
-/// configuration decides for calls that have no properties, such as some probes.
+/// Returns `true` if the call is for a Terraform configuration and not for a template. Some probes
+/// have no properties, so the provider configuration `config` is checked too.
 pub(crate) fn is_hcl(config: &Json, properties: Option<&Values>) -> bool {
     config.get(DIRECTORY).is_some() || properties.is_some_and(|it| it.contains_key(METADATA))
 }

@@ -211,7 +211,7 @@ impl Resource<'_> {
             private: known.private.clone(),
             client_capabilities: Some(CLIENT_CAPABILITIES),
             provider_meta: self.provider_meta.clone(),
-            // A failed update may have changed the identity.
+            // Omit the stored resource identity after a failed update, which may have changed it.
             current_identity: known
                 .identity
                 .clone()
@@ -373,8 +373,9 @@ impl Resource<'_> {
     ) -> Result<Applied, Failure> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
-        // Check a tainted object before refreshing it. Its state is inconsistent, so the refresh
-        // could report it as gone and leak it.
+        // Check whether a tainted object may be replaced before refreshing it. Its state is
+        // inconsistent, so the refresh could wrongly report the object as gone, which would leak
+        // it.
         if known.is_tainted {
             self.check_replaceable(&known, &config)?;
         }
@@ -466,18 +467,23 @@ impl Resource<'_> {
         let response = self.apply(key, &planned).await?;
         self.check_refused(object, &response).await?;
         self.check_deleted(&response)?;
-        // The stored response can be dropped: if the report is lost, repeating the delete is safe.
+        // Let the plugin supervisor discard its copy of the response now. If the engine's report of
+        // this delete is lost, repeating the delete is safe.
         self.session.acknowledge(key).await;
         Ok(Applied::Deleted)
     }
 
     /// Returns a definite failure if the provider rejected a deletion and the object still exists.
-    /// The attempt then counts towards the limit and the backoff. An unknown outcome would not,
-    /// because the probe that follows resets the retry state.
     ///
-    /// A template's object must also be unchanged, so that a probe records a partial deletion. For a
-    /// configuration, even an object that cannot be read counts as existing. This is safe because
-    /// the call has returned, and both a retry and a plan's refresh handle a missing object.
+    /// A definite failure counts towards the retry limit and increases the backoff. An unknown
+    /// outcome would not, because it triggers a probe, which resets the retry state.
+    ///
+    /// For a resource of a template, the failure is definite only if the object is unchanged. A
+    /// changed object may be partly deleted, and a probe must record that state.
+    ///
+    /// For a resource of a Terraform configuration, the failure is definite even if the object
+    /// cannot be read. This is safe because the delete is no longer running. If the object is in
+    /// fact gone, the next retry or plan detects that.
     async fn check_refused(
         &self,
         object: &ExistingObject,

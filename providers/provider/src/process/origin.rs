@@ -1,13 +1,14 @@
-//! Records the namespace and the identity for which a supervisor was started.
+//! Records the namespace that started a process supervisor, and the user that runs the process.
 //!
-//! A supervisor outlives changes to the policy. Stacks in different namespaces can also have the
-//! same name, so names alone do not prove that a record belongs to the caller.
+//! Both must be stored. The namespace's policy may name another user while the supervisor is still
+//! running. Stacks in different namespaces can also have the same name, so matching stack and
+//! resource names do not prove that a process belongs to the caller.
 
 use serde::{Deserialize, Serialize};
 
 use crate::sandbox::{RunIdentity, Sandbox};
 
-/// The sandbox of a supervisor, without the secrets.
+/// The namespace and the user for which a supervisor was started. Contains no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ProcessOrigin {
     /// `None` if the namespace had neither a policy nor secrets.
@@ -16,7 +17,7 @@ pub(super) struct ProcessOrigin {
 }
 
 impl ProcessOrigin {
-    /// Returns the origin of a supervisor that the running call would start.
+    /// Returns the namespace and the user of the running provider call.
     pub(super) fn current() -> Self {
         let sandbox = Sandbox::current();
         Self {
@@ -25,7 +26,8 @@ impl ProcessOrigin {
         }
     }
 
-    /// Returns whether the running call may stop and replace the process.
+    /// Returns whether the running call may import the process, which stops and replaces it. A
+    /// namespace with a policy may import only its own processes.
     pub(super) fn may_be_imported(&self) -> bool {
         let sandbox = Sandbox::current();
         !sandbox.has_policy() || self.namespace.as_deref() == sandbox.namespace()

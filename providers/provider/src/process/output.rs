@@ -11,7 +11,8 @@ use crate::process_id::ProcessId;
 use crate::read_values::digest;
 use crate::sandbox::Sandbox;
 
-/// Length of the digest that a log cursor uses to remember the last status line returned.
+/// Length of the status digest in a log cursor. The digest identifies the last status line that the
+/// client received, so that the line is not sent again.
 const STATUS_DIGEST_CHARS: usize = 12;
 
 /// Returns the output of the instance's process, preceded by the output of the resource's previous

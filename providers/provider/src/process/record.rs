@@ -218,8 +218,9 @@ impl ProcessRecord {
     /// Returns `true` if the running supervisor is from an earlier release and needs an unencrypted
     /// `order.json`.
     pub(super) fn has_legacy_supervisor(&self) -> io::Result<bool> {
-        // A supervisor that has only just started may not have written `keeps_order` yet. If the
-        // host has a key, the encrypted configuration shows that it is not a legacy supervisor.
+        // A legacy supervisor never sets `keeps_order`, but a current supervisor that has only just
+        // started may not have set it yet either. So also check the configuration file, which is
+        // never encrypted for a legacy supervisor.
         Ok(self.is_supervised()?
             && !self.state().keeps_order
             && !self.file(CONFIG_FILE).is_sealed())
@@ -228,7 +229,8 @@ impl ProcessRecord {
     /// Encrypts files that were written before a key was configured, unless a legacy supervisor
     /// still reads them.
     pub(super) fn seal_plaintext(&self) -> io::Result<()> {
-        // A log that is in use is encrypted the next time the process is started.
+        // Skip the log while a supervisor is writing to it. The next start of the process encrypts
+        // the log.
         if !self.is_supervised()? {
             self.log_file().seal_plaintext()?;
         }

@@ -141,7 +141,8 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
 fn read_input(record: &ProcessRecord) -> io::Result<SupervisorInput> {
     let mut start = Vec::new();
     io::stdin().read_to_end(&mut start)?;
-    // The copy on disk has no sandbox, so a namespace's process would run as the member's user.
+    // Do not fall back for a process that belongs to a sandboxed namespace. The configuration on
+    // disk does not name the namespace's user, so the process would run as the member's user.
     if start.is_empty() && record.origin().namespace.is_none() {
         let config = record.config()?;
         let config =

@@ -12,7 +12,8 @@ const SECRET_MIN_BYTES: usize = 4;
 pub(crate) struct SecretMask {
     /// Longest first, because a secret may start with another secret.
     secrets: Vec<Vec<u8>>,
-    /// The end of the stream so far, if it may be the start of a secret.
+    /// Trailing bytes that are withheld until the next chunk, because they may be the start of a
+    /// secret.
     pending: Vec<u8>,
 }
 
@@ -31,7 +32,8 @@ impl SecretMask {
         String::from_utf8_lossy(&self.scan(text.as_bytes(), true).0).into_owned()
     }
 
-    /// Adds a chunk of the stream, and returns the output that is final.
+    /// Adds a chunk of the stream and returns the masked output. Withholds any trailing bytes that
+    /// may be the start of a secret.
     pub(crate) fn push(&mut self, chunk: &[u8]) -> Vec<u8> {
         self.pending.extend_from_slice(chunk);
         if self.secrets.is_empty() {

@@ -15,8 +15,8 @@ use super::user::UnixUser;
 
 /// The search path in a clean environment.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// The member's variables that a clean environment keeps. Proxy URLs may contain passwords, so
-/// they are not kept.
+/// The environment variables that a program inherits even if the rest of the member's environment
+/// is withheld. Proxy variables are excluded, because their URLs may contain passwords.
 const KEPT_VARIABLES: [&str; 3] = ["LANG", "LC_ALL", "TZ"];
 
 /// The part of a [`Sandbox`](super::Sandbox) that a guard or supervisor needs to start a program.
@@ -68,8 +68,11 @@ impl ProcessSandbox {
         Ok((reader, writer))
     }
 
-    /// Gives the programs that this thread starts `no_new_privs`, a private umask and no controlling
-    /// terminal. Irreversible, so only for guards and supervisors. Does nothing without a user.
+    /// Restricts the programs that this thread starts: they get `no_new_privs`, a private umask and
+    /// no controlling terminal. Does nothing if the namespace has no Unix user.
+    ///
+    /// The change is irreversible, so call this method only in a helper process (a command guard or
+    /// a supervisor).
     pub fn restrict_children(&self) -> io::Result<()> {
         if self.user.is_some() {
             // Fails for a process group leader, such as a supervisor that has its own session.

@@ -20,7 +20,7 @@ const HOMES_DIR: &str = "homes";
 const TRAVERSABLE: u32 = 0o011;
 
 thread_local! {
-    /// The member's credentials, while this thread uses those of a namespace.
+    /// The member's saved credentials. Set only while this thread runs as a namespace's user.
     static MEMBER: RefCell<Option<Credentials>> = const { RefCell::new(None) };
 }
 
@@ -78,7 +78,8 @@ impl UnixUser {
         Ok(())
     }
 
-    /// Runs as the user, who controls the contents of the home directory.
+    /// Creates the user's temporary directory. Must be called with the user's permissions, because
+    /// the user controls the contents of the enclosing home directory.
     fn create_temp_dir(&self) -> Result<(), String> {
         create_private_dir(&self.temp_dir()).map_err(|error| {
             match self.home.ancestors().find(|dir| dir.exists()) {
@@ -174,11 +175,13 @@ impl Restore {
 impl Drop for Restore {
     fn drop(&mut self) {
         MEMBER.set(self.member.take());
-        // Restoring also fails if the switch itself was denied, but then nothing has changed.
+        // Ignore the error if the thread still has its original credentials, which happens when the
+        // initial switch was denied too.
         if let Err(error) = self.credentials.install()
             && !Credentials::current().is_ok_and(|now| now == self.credentials)
         {
-            // The thread returns to a pool, where it would work with the wrong identity.
+            // Abort, because this thread would return to its pool and run other work as the wrong
+            // user.
             eprintln!("cannot restore the credentials of a thread: {error}");
             std::process::abort();
         }

@@ -102,7 +102,7 @@ impl Checker<'_> {
     }
 
     fn check_value(&mut self, path: &PropertyPath, property: &PropertySchema, value: &Value) {
-        // Null means unset, or has the meaning that the schema defines.
+        // Null needs no check: it means either "unset" or the value in `PropertySchema::null`.
         if value.is_null() || self.is_unknown(path) {
             return;
         }

@@ -199,8 +199,8 @@ async fn failed_create_with_read_reports_leftovers() {
         "{partial:?}"
     );
 
-    // The physical id alone must be enough to delete the leftover, because the engine may have
-    // stored no other state.
+    // Delete the object that the failed create left behind, passing only its physical id. The
+    // engine may have stored no other state.
     assert_eq!(records(), 1);
     let left = anneal_provider::ObjectState {
         physical_id: "cluster-1-create-1".to_owned(),

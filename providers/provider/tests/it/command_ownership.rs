@@ -102,7 +102,7 @@ async fn failed_create_without_usable_read_reports_no_leftover() {
         ),
         "{blind}"
     );
-    // The same applies if `read` always succeeds or is inconclusive.
+    // Nothing is deleted either if the `read` script always succeeds or is inconclusive.
     let yes = failure(json!({"read": "true"}), &host.call("2", 1)).await;
     let unclear = failure(json!({"read": "exit 2"}), &host.call("3", 1)).await;
     assert!(
@@ -291,7 +291,8 @@ async fn successor_conflict_reports_predecessor_id() {
     let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
     let successor = host.call("2", 2);
     let applied = create(&provider, &successor, COMMAND, &wanted).await;
-    // The state machine uses the physical id to determine which instance to delete first.
+    // The conflict must report the old instance's physical id. The state machine uses that id to
+    // find the instance that must be deleted first.
     assert!(
         matches!(&applied, Ok(Applied::Conflict { physical_id, .. }) if *physical_id == made.physical_id),
         "{applied:?}"

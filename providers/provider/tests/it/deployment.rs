@@ -293,7 +293,8 @@ async fn component_runs_for_the_actions_of_its_configs() {
     let published = &made.attributes["deployments"]["s-1"]["config"]["configs"];
     assert_eq!(published[0]["actions"], json!(["CREATE", "UPDATE"]));
 
-    // A suspension waits for the create, whose signal does not count for the next run.
+    // Suspend while the create is still waiting. The first signal completes the create and starts
+    // the `SUSPEND` run, which needs a signal of its own.
     wanted.insert("suspended".to_owned(), true.into());
     let (call, mut signals) = (
         host.call("7", 20),
@@ -424,7 +425,8 @@ async fn default_of_a_string_input_is_a_string_and_replaces_no_earlier_deploymen
     let published = ["port", "debug", "workers"].map(|name| input(deployment, name));
     assert_eq!(json!(published), json!(["8080", "True", 2]));
 
-    // Earlier releases stored the number.
+    // Simulate private data from an earlier release, which stored the port as a number instead of a
+    // string. The difference must not start a new deployment.
     let mut stored: Value = serde_json::from_slice(&made.private).unwrap();
     let port = stored.pointer_mut("/to_do//inputs/0/value");
     *port.expect("the published value") = 8080.into();

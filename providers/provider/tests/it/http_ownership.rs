@@ -180,7 +180,8 @@ async fn put_after_false_not_found_does_not_overwrite_existing_object() {
         );
         assert_eq!(object, theirs);
     }
-    // The template's own precondition replaces the default.
+    // An `If-None-Match` header in the template overrides the provider's default, so this create
+    // overwrites the existing object.
     let (applied, object) = create_unseen(json!({"headers": {"if-none-match": "\"1\""}}), 1).await;
     expect_done(applied);
     assert_eq!(object["text"], "ours");

@@ -290,7 +290,8 @@ async fn secrets_are_masked_and_never_written_to_the_host() {
         .status();
     assert_eq!(found.unwrap().code(), Some(1));
 
-    // A new instance shows its predecessor's log, but not the log of another team's namesake.
+    // A new instance can read the log of the instance that it replaces. A resource with the same
+    // name in another namespace cannot.
     let (next, other) = (host.call("2", 1), sandbox(&host, "blue", None));
     assert!(
         log_tail(&*provider(&team, PROCESS), &next, 1024)

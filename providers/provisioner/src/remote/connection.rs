@@ -16,7 +16,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between attempts doubles from the first value to the second.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
 
-/// The merged `connection` blocks of a resource and its provisioner. An empty string is unset.
+/// The merged `connection` blocks of a resource and its provisioner. An empty string means that the
+/// argument is not set.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Connection {
@@ -105,7 +106,8 @@ impl Connection {
                 .map_err(|_| format!("`{prefix}private_key` is not an unencrypted private key"))?,
             host_key: (host_key.transpose())
                 .map_err(|_| format!("`{prefix}host_key` is not an OpenSSH public key"))?,
-            // The agent holds the member's keys.
+            // The SSH agent holds the member's own keys, so a namespace may use the agent only if
+            // it inherits the member's environment.
             use_agent: self.agent.unwrap_or(true) && Sandbox::current().inherits_environment(),
         })
     }

@@ -14,7 +14,8 @@ use tokio::net::TcpStream;
 
 use crate::transcript::Transcript;
 
-/// A session ends after `KEEPALIVE_MAX` unanswered requests at this interval.
+/// Interval between SSH keepalive requests. The session ends after `KEEPALIVE_MAX` unanswered
+/// requests.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_MAX: usize = 12;
 /// Maximum number of prompts that are answered with the password.
@@ -28,7 +29,7 @@ pub(super) struct Endpoint {
     /// Empty if unset.
     pub(super) password: String,
     pub(super) private_key: Option<Arc<PrivateKey>>,
-    /// Any key is accepted if unset, as in OpenTofu.
+    /// The server's expected public key. If `None`, any key is accepted, as in OpenTofu.
     pub(super) host_key: Option<PublicKey>,
     pub(super) use_agent: bool,
 }
@@ -50,7 +51,8 @@ impl client::Handler for HostKeyCheck {
     }
 }
 
-/// Closes the socket on drop. The SSH library owns the stream in a task that outlives its handle.
+/// Shuts the TCP connection down on drop. Dropping the SSH library's session handle is not enough,
+/// because a background task of the library owns the stream.
 struct Socket(std::net::TcpStream);
 
 impl Drop for Socket {
@@ -99,7 +101,8 @@ impl Session {
         })
     }
 
-    /// Runs `command` on a terminal, so that the command is hung up when the connection closes.
+    /// Runs `command` in a pseudo-terminal, so that the command gets `SIGHUP` when the connection
+    /// closes.
     pub(super) async fn run(&self, command: &str, output: &mut Transcript) -> Result<(), String> {
         let channel = self.handle.channel_open_session().await.map_err(lost)?;
         let terminal = channel.request_pty(false, "xterm", 80, 40, 0, 0, &[]);
@@ -120,7 +123,8 @@ impl Session {
         channel.exec(true, command).await.map_err(lost)?;
         let (mut reader, writer) = channel.split();
         let mut exit = std::pin::pin!(wait_for_exit(&mut reader, output));
-        // A command that fails stops reading, so the write may never finish.
+        // Watch for the command's exit while writing. A failed command stops reading its input, so
+        // the write alone could block forever.
         let written = tokio::select! {
             result = &mut exit => return result,
             written = writer.data(input) => written,
@@ -136,7 +140,8 @@ fn lost(error: Error) -> String {
     format!("lost its SSH connection: {error}")
 }
 
-/// The error completes a sentence whose subject is the command.
+/// Collects the remote command's output until the command exits. An error is a phrase to put after
+/// the command's name, such as "exited with status 1".
 async fn wait_for_exit(
     reader: &mut ChannelReadHalf,
     output: &mut Transcript,
@@ -168,7 +173,8 @@ async fn log_in(
     config.keepalive_interval = Some(KEEPALIVE_INTERVAL);
     config.keepalive_max = KEEPALIVE_MAX;
     if let Some(key) = &endpoint.host_key {
-        // A server has keys of several types, and presents the type that the client prefers.
+        // Prefer the algorithm of the configured host key. A server has keys of several types, and
+        // might otherwise present a key that does not match.
         let wanted = key.algorithm();
         let is_wanted = |it: &russh::keys::Algorithm| {
             *it == wanted || (it.clone().is_rsa() && wanted.clone().is_rsa())

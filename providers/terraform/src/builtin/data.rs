@@ -33,7 +33,8 @@ pub(super) static SCHEMA: LazyLock<Arc<Schema>> = LazyLock::new(|| {
 });
 static STATE_TYPE: LazyLock<Type> = LazyLock::new(|| SCHEMA.block.implied_type());
 
-/// A decoded object, with the record that holds its taint.
+/// The decoded state of a `terraform_data` object, and the stored record that says whether the
+/// object is tainted.
 struct DataObject {
     state: Value,
     record: StoredObject,
@@ -125,8 +126,8 @@ pub(super) fn plan(request: PlanRequest<'_>) -> Result<PlannedAction, Failure> {
     Ok(object.map_or(PlannedAction::Create, |object| object.action(&config)))
 }
 
-/// Creates the object. Its id is derived from the idempotency key, so that the probe of a lost
-/// create finds the id that the provisioners saw.
+/// Creates the object, with an id derived from the idempotency key. If the result is lost, the
+/// probe therefore computes the same id that the provisioners have already used.
 pub(super) fn create(ctx: &CallContext, properties: &Values) -> Result<ObjectState, Failure> {
     let hex = digest([NAME.as_bytes(), ctx.idempotency_key.as_bytes()]);
     let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &hex[group]);
@@ -164,7 +165,8 @@ pub(super) fn read(ctx: &CallContext, prior: Prior<'_>) -> Result<Observed, Fail
     })))
 }
 
-/// Returns the stored arguments, which differ from the applied properties only after an import.
+/// Implements `ignore_changes`, using the stored `input` and `triggers_replace` as the object's
+/// actual values. These values differ from the last applied properties only after an import.
 pub(super) fn accept(request: AcceptRequest<'_>) -> Result<Option<Accepted>, Failure> {
     let Some(object) = DataObject::load(request.prior)? else {
         return Ok(None);

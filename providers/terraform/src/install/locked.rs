@@ -77,7 +77,8 @@ struct Search {
 /// The result of searching the local directories.
 enum LocalMatch {
     Verified(ProviderPackage),
-    /// No package of the version has a locked hash. Holds the location of a rejected package.
+    /// The version is available, but none of its packages matches a hash in the lock file. Holds
+    /// the location of a rejected package.
     Rejected(PathBuf),
     Missing,
 }
@@ -181,7 +182,8 @@ impl Search {
             return Ok(LocalMatch::Missing);
         };
         packages.retain(|it| (&it.version, &it.platform) == (&newest.version, &newest.platform));
-        // Unpacking is slow, and an archive that was used before has an unpacked copy.
+        // Try unpacked packages first. Unpacking is slow, and any archive that was used before
+        // already has an unpacked copy.
         packages.sort_by_key(|it| !matches!(it.form, PackageFormat::Unpacked(_)));
         let mut found = LocalMatch::Missing;
         for Package { version, form, .. } in packages {
@@ -230,7 +232,8 @@ impl Search {
     }
 
     fn verify(&self, version: &Version, dir: &Path) -> Result<Option<ProviderPackage>, Error> {
-        // Working directories often link to a shared package, whose digests are then cached once.
+        // Resolve symbolic links. Many working directories link to the same package, and can then
+        // share its cached digests.
         let dir = absolute(dir)?;
         let mut files = BTreeMap::new();
         self.hash_files(&dir, "", &mut files)?;

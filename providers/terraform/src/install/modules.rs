@@ -72,7 +72,8 @@ impl ModuleClient {
         absolute_location(&found, location)
     }
 
-    /// Asks a URL that is not an archive for the source address of its module.
+    /// Requests `url` with `?terraform-get=1` and returns the module source address that the server
+    /// points to. Used for URLs that are not archives.
     pub async fn redirection(url: &str) -> Result<String, Error> {
         let mut url = secure_url(url)?;
         url.query_pairs_mut().append_pair("terraform-get", "1");
@@ -120,7 +121,7 @@ impl ModuleClient {
 }
 
 fn secure_url(text: &str) -> Result<Url, Error> {
-    // The parser's own message would show the credentials in the URL.
+    // Replace the parser's error message, which would show any credentials in the URL.
     parse_secure_url(text)
         .map_err(|_| Error::permanent("modules are downloaded only from https:// URLs", ""))
 }

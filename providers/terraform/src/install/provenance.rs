@@ -1,7 +1,8 @@
 //! Records which archives an unpacked package came from.
 //!
-//! A lock file that was written on another platform often has only the `zh:` hash of this
-//! platform's archive. The record allows verifying the package after the archive is gone.
+//! A lock file can list the hash of a package's zip archive (`zh:`) or of its unpacked files
+//! (`h1:`). A lock file from another platform often has only the archive hash for this platform.
+//! With this record, the package can be checked against that hash after the archive is deleted.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -32,7 +33,8 @@ impl Provenance {
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
-    /// Adds an archive to the record. After a failed write, the archive is fetched again if needed.
+    /// Adds an archive to the record. A failed write is harmless, because the archive can be
+    /// downloaded again for verification.
     pub(super) fn record(
         places: &ProviderSources,
         contents: &str,

@@ -210,9 +210,10 @@ async fn find_or_download(
     })
 }
 
-/// Downloads the selected executable from another member or from a server. If a local build had the
-/// right version but the wrong digest, `other` holds that error, which is returned if no download
-/// is found.
+/// Downloads the selected executable from another member or from a server.
+///
+/// `other` is the error for a local build that had the right version but the wrong digest. If no
+/// download is found, that error is returned instead of "not found".
 async fn download_selected(
     places: &ProviderSources,
     chosen: &SelectedProvider,
@@ -234,7 +235,8 @@ async fn download_selected(
         Ok(None) => other.unwrap_or_else(|| not_found_error(places, &request, &servers)),
         Err(error) => error,
     };
-    // Prefer the peer error, because a member that has the provider may be reachable again soon.
+    // If the download from other members failed too, return that error instead. A member that has
+    // the provider may be reachable again soon.
     from_peers?;
     Err(peers.annotate_missing(chosen, error))
 }

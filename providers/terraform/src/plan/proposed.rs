@@ -52,8 +52,9 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
         };
     };
     if config.is_null() {
-        // A prior value with non-computed parts must have come from the configuration, so the user
-        // has since removed the attribute. Drop its computed parts too.
+        // An unset computed attribute normally keeps its prior value. But if that value has
+        // non-computed parts, the user once configured the attribute and has now removed it. In
+        // that case, drop the whole value.
         let was_configured = schema.optional && has_configured_values(*nesting, attributes, prior);
         let keeps_prior = schema.computed && !was_configured;
         return if keeps_prior {
@@ -65,7 +66,8 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
     merge_collection(*nesting, attributes.into(), prior, config)
 }
 
-/// Gives the attribute's type to a prior value that stands for a part of a null or unknown object.
+/// Returns `prior` with the attribute's type. An attribute taken from a null or unknown object has
+/// no type, and becomes a typed null or unknown value here.
 fn prior_value(schema: &Attribute, prior: &Value) -> Value {
     match (prior.ty().is_dynamic(), prior.is_null()) {
         (false, _) => prior.clone(),

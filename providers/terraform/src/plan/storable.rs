@@ -43,8 +43,11 @@ fn many(nesting: Nesting, of: Members<'_>, value: &Value) -> Value {
     }
 }
 
-/// Replaces the declared parts of a value's type by tuples, objects and untyped nulls. A collection
-/// of objects with dynamic attributes is stored together with a type of this form.
+/// Drops the type information that `declared` supplies: lists and sets become tuples, maps become
+/// objects, and nulls become untyped. Parts declared as dynamic keep their types.
+///
+/// The state stores a type of this form with each collection of objects that have dynamic
+/// attributes.
 fn with_inferred_type(value: &Value, declared: &Type) -> Value {
     let part = |ty: Option<&Type>, value: &Value| {
         with_inferred_type(value, ty.or(declared.element()).unwrap_or(&Type::Dynamic))

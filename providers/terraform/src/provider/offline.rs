@@ -36,7 +36,8 @@ pub(crate) struct PluginTypes {
     program: Arc<InstalledPlugin>,
     schemas: Vec<TypeSchema>,
     types: Vec<Arc<Schema>>,
-    /// The sandbox in which `program` was loaded, and whose validation results `program` caches.
+    /// The sandbox in which the plugin `program` was loaded. The plugin's cached validation results
+    /// apply to this sandbox.
     sandbox: Sandbox,
     connection: ReusedConnection<Client>,
 }

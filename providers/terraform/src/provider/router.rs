@@ -42,7 +42,8 @@ impl Router {
         let provider = self.route(&ctx.config);
         let cause = match LostProvisioning::find(self.provisioners.as_ref(), ctx, aim).await? {
             LostProvisioning::Complete => return provider.look(ctx, request).await,
-            // A built-in type has no other effect, so its create can simply be repeated.
+            // A built-in type has no external object and no provisioner has run, so the lost create
+            // had no effect. Report the object as absent, so that the engine repeats the create.
             LostProvisioning::NotStarted if is_builtin(&ctx.config) => {
                 return Ok(Observed::absent());
             }
@@ -51,7 +52,8 @@ impl Router {
             }
             LostProvisioning::Failed(cause) => cause,
         };
-        // The built-in object must be recorded even if its properties are no longer known.
+        // A built-in type needs properties to reconstruct its object. Pass an empty map if the
+        // properties are no longer known, so that the object is still recorded as tainted.
         let none = Values::new();
         let fallback = is_builtin(&ctx.config).then_some(&none);
         let aim = Some(Aim {
@@ -81,7 +83,8 @@ impl Provider for Router {
     }
 
     fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        // Ambiguous cases are settled later by reading the object. See `resolve_target`.
+        // Only a clear conflict, such as two different regions, counts as a move. If a key is set
+        // on only one side, `resolve_target` decides later by reading the object.
         !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
     }
 

@@ -1,5 +1,8 @@
-//! Records the progress of creation-time provisioners on the host, for the probe that follows a
-//! failed or lost create. Each call has the file `terraform/provisioners/KEY`.
+//! Records on disk whether the provisioners of a create have started, succeeded or failed.
+//!
+//! If the create fails or its result is lost, the next probe reads the record to decide whether the
+//! object is tainted. Each record is the file `terraform/provisioners/KEY` in the host directory,
+//! where `KEY` is the create's idempotency key.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
@@ -13,7 +16,7 @@ use tokio::task::spawn_blocking;
 
 const DIRECTORY: &str = "terraform/provisioners";
 
-/// The format is durable, so variants must not be renamed.
+/// The progress of a create's provisioners. Stored on disk, so variants must not be renamed.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Progress {

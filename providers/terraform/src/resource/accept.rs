@@ -1,5 +1,5 @@
-//! Accepts the values that an object has at the paths in `ignore_changes`. As in Terraform, these
-//! values are copied from the refreshed state into the configuration.
+//! Implements `ignore_changes`. As in Terraform, the object's actual values at the ignored paths
+//! are copied from the refreshed state into the configuration.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,8 @@ impl Resource<'_> {
         let mut current = applied.clone();
         for name in drifted.unwrap_or_else(|| applied.keys().cloned().collect()) {
             let attribute = block.attributes.get(&name);
-            // The provider itself keeps the value of a computed attribute that is not set.
+            // An unset computed attribute need not be copied, because the provider keeps its
+            // current value anyway.
             let is_unset = applied.get(&name).is_none_or(Json::is_null);
             if attribute.is_some_and(|it| it.write_only || (it.computed && is_unset)) {
                 continue;

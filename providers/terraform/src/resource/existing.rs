@@ -49,7 +49,8 @@ impl Resource<'_> {
         stored: &StoredObject,
     ) -> Result<bool, Failure> {
         let mut known = self.load_stored(stored).await?;
-        // A provider that finds another object would fail because the identity has changed.
+        // Read without the stored resource identity. Otherwise, a provider that finds a different
+        // object would fail with an identity mismatch instead of returning that object.
         known.identity = None;
         let Some(found) = self.refresh(&known).await? else {
             return Ok(false);
@@ -64,7 +65,8 @@ impl Resource<'_> {
         &self,
         mut known: ExistingObject,
     ) -> Result<Result<ExistingObject, String>, Failure> {
-        // A provider that finds another object would fail because the identity has changed.
+        // Read without the stored resource identity. Otherwise, a provider that finds a different
+        // object would fail with an identity mismatch instead of returning that object.
         let identity = known.identity.take();
         let before = known.state.to_json();
         let Some(mut object) = self.refresh(&known).await? else {

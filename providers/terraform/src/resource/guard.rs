@@ -49,7 +49,8 @@ impl Resource<'_> {
 
     fn request_digest(&self, config: &Value) -> String {
         let program = &self.session.program.executable.digest;
-        // A write-only value may differ at every attempt, and not even its digest may be stored.
+        // For a Terraform configuration, leave write-only values out of the digest. They may differ
+        // at every attempt, and must not be stored even in hashed form.
         let config = match self.is_hcl {
             true => &storable(&self.schema.block, config),
             false => config,

@@ -25,7 +25,8 @@ impl Resource<'_> {
         if stored.identity.is_empty() {
             return Ok(None);
         }
-        // An older provider cannot use the identity, and locates the object by its state.
+        // Drop the identity if the provider is too old to know its schema version. Such a provider
+        // locates the object by its state instead.
         let (schema, version) = (
             self.session.identities.get(self.type_name),
             stored.identity_schema_version,

@@ -18,7 +18,8 @@ impl Resource<'_> {
     /// Returns the single listed object that has the name in `config`.
     ///
     /// Returns `None` if the listing is unsupported or incomplete, or if zero or several objects
-    /// match. `None` does not prove absence, because a create may set tags last.
+    /// match. `None` does not prove absence: the name may be a tag, which an interrupted create may
+    /// not have set yet.
     pub(super) async fn find_by_listing(
         &self,
         config: &Value,

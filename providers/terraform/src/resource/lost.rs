@@ -49,8 +49,9 @@ impl Resource<'_> {
         let response = match outcome {
             Outcome::Answered(Ok(response)) => response,
             Outcome::Answered(Err(CallError::Gone { begun: false, .. })) => return Ok(None),
-            // An object with the same name may belong to another owner, so search by name only if
-            // the original host is unavailable.
+            // This host ran the create but has no usable response, so let the operator decide. A
+            // search by name could find another owner's object, and is used only if the original
+            // host is unavailable.
             Outcome::Answered(Err(error)) if ctx.host_bound => {
                 let message = format!("{}: {error}", self.provider());
                 return Err(Failure::cannot_tell(message));
@@ -70,7 +71,8 @@ impl Resource<'_> {
             return Ok(None);
         }
         if state.is_null() {
-            // The provider reported success, so an object that cannot be found may just not be
+            // The provider reported success but returned no state, so search for the object. If the
+            // search finds nothing, the outcome stays unknown, because the object may not be
             // visible yet.
             let Some(object) = self.search_lost_create(wanted, NO_STATE_RETURNED).await? else {
                 let message = format!("{}: {NO_STATE_RETURNED}", self.provider());
@@ -107,8 +109,8 @@ impl Resource<'_> {
         realm.map_err(|error| self.call_failure(&error))
     }
 
-    /// Finds an object that has no stored state, using the id from a report that arrived after its
-    /// assignment had ended. Returns `None` if the object does not exist.
+    /// Finds an object for which only the id is stored. This happens when an engine reports a
+    /// result after its assignment has ended. Returns `None` if the object does not exist.
     pub(crate) async fn find_reported(&self, id: &str) -> Result<Option<ExistingObject>, Failure> {
         let cannot_tell = |reason: &str| {
             let message = format!("{}: {reason}", self.provider());

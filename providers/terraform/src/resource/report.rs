@@ -71,7 +71,8 @@ impl Resource<'_> {
                 found: secret(),
             });
         }
-        // A tainted object must be recorded even if the provider cannot plan from its state.
+        // Do not plan for a tainted object. Planning from its state may fail, and the object must
+        // be reported regardless.
         if let Some(properties) = properties.filter(|_| !object.is_tainted) {
             let config = self.config(properties, &[])?;
             let planned = self.plan(Some(&object), config).await?;

@@ -49,9 +49,10 @@ impl Resource<'_> {
             (None, Some(error)) if object.state.is_null() => {
                 return Err(provider_failure(self.provider(), error));
             }
-            // Reporting an ordinary failure would make the engine delete the object and retry. An
-            // unknown outcome makes it probe instead, and `lost_create` then records the object
-            // with a guard against replacement.
+            // The create returned no error, but its result is inconsistent. An ordinary failure
+            // would make the engine delete the object and retry. Report an unknown outcome so that
+            // the engine probes instead. `lost_create` then records the object and blocks its
+            // automatic replacement.
             (None, None) => return Err(Failure::unknown_outcome(class, message)),
             (None, Some(_)) => object.is_tainted = true,
             (Some(before), _) if object.state.is_null() => {

@@ -60,7 +60,8 @@ impl Resource<'_> {
         }
         let config = planned.config.clone();
         let retry = self.plan_from(&prior, Some(object), config).await?;
-        // An unconfirmed value justifies an update, but never a replacement.
+        // Keep the original plan if writing the unconfirmed values again would force a replacement.
+        // Doubt about a value is not enough reason to replace the object.
         Ok(if retry.requires_replace.is_empty() {
             retry
         } else {
