@@ -1,8 +1,9 @@
-//! The law that no stateful object is deleted or replaced without consent, and its converse: a
-//! submission without a plan is never held unless drift or an automatic change interferes.
+//! Checks two invariants about consent. First, no stateful object is deleted or replaced without
+//! consent. Second, a change that a user submits without a plan never waits for approval, unless
+//! drift or an automatic change affects the same resource.
 //!
-//! The oracle derives consent from the commands in the log. It must not read the causes and
-//! approvals that the state machine stores.
+//! The checker, `ConsentOracle`, derives consent independently from the commands in the log. The
+//! checker must not read the state machine's own consent records (the stored causes and approvals).
 
 mod ledger;
 
@@ -32,7 +33,7 @@ pub struct Entry<'a> {
     pub after: &'a ReferenceModel<'a>,
 }
 
-/// The consent that the log has given so far.
+/// Tracks which deletions and replacements users have consented to, based on the log so far.
 #[derive(Default)]
 pub struct ConsentOracle {
     staged: StagedItems,
@@ -41,12 +42,14 @@ pub struct ConsentOracle {
     in_use: BTreeSet<InstanceId>,
     /// Resources whose stateful object was reported missing, and has not been recreated yet.
     recreating: BTreeSet<ResourceId>,
-    /// Obsolete instances whose deletion has had consent since they became obsolete.
+    /// Obsolete instances that may be deleted. At some point after the instance became obsolete,
+    /// its deletion either had consent or needed none.
     released: BTreeSet<InstanceId>,
 }
 
 impl ConsentOracle {
-    /// Checks an entry, and tells the world which objects must not be deleted from now on.
+    /// Checks a log entry against the consent invariants. Also updates the simulated world's list
+    /// of objects that must not be deleted.
     pub fn check(
         &mut self,
         entry: &Entry,
@@ -105,7 +108,8 @@ impl ConsentOracle {
         let was_stateful = old.is_none_or(|old| is_stateful(entry.before, old, world));
         let is_current = row.role == Role::Current;
         let was_current = old.is_some_and(|it| it.role == Role::Current);
-        // A failed create may have hit the original object, if the provider was wrong.
+        // If the provider falsely reported the object as missing, a failed attempt to recreate the
+        // object may have found the original. Destroying that instance also needs consent.
         let is_suspect = was_current && row.seen_present && self.recreating.contains(&row.resource);
         let needs_consent = (self.in_use.contains(&id) || is_suspect)
             && was_stateful
@@ -170,7 +174,8 @@ fn is_lost(entry: &Entry, id: InstanceId) -> bool {
         && entry.after.is_desired(old.resource)
 }
 
-/// Records drift, the loss of an object and renames.
+/// Updates the ledger if the entry reveals that the instance has drifted or lost its object, or if
+/// the entry renames the instance's resource.
 fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     let (old, new) = (entry.before.instances[&id], entry.after.instances.get(&id));
     if old.role != Role::Current {
@@ -189,7 +194,8 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     if is_lost(entry, id) || (is_observed && is_repaired) {
         ledger.record_drift(name);
     }
-    // Reported drift is repaired later. A probe can reveal drift too.
+    // Drift also disturbs a resource in two other cases: the repair of previously reported drift
+    // starts now, or the instance needs a probe, which may reveal drift.
     let is_unknown = new.is_some_and(|it| it.observed == ObservedState::Unknown && it.seen_present);
     if (old.drift.is_some() && is_repaired) || is_unknown {
         ledger.disturbed.insert(name.clone());
@@ -202,7 +208,8 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     }
 }
 
-/// Checks that a cluster below the feature level writes the same rows as the previous release.
+/// Checks that no row contains consent data. Until the feature level enables consent, the cluster
+/// must write the same rows as the previous release.
 fn check_no_consent_is_stored(model: &ReferenceModel) -> Result<(), Violation> {
     let is_empty = (model.stacks.values()).all(|row| row.consent == Default::default())
         && (model.instances.values()).all(|row| row.consent == Default::default())

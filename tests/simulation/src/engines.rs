@@ -338,7 +338,8 @@ impl Engine {
                     .flatten()
             });
         let key = row.effect.as_ref().map_or(0, |effect| effect.key);
-        // The target of a lost action is known only if its input values have not changed since.
+        // A probe knows which properties the lost action was applying only if the input values have
+        // not changed since. Compare fingerprints to find out.
         let used = fingerprint(digest, &definition.references, &inputs);
         let target = row
             .effect

@@ -139,7 +139,8 @@ fn check_references(rows: &Rows, model: &ReferenceModel) -> Result<(), Violation
             | RowKey::Retry(RetrySubject::Instance(id)) => model.instances.contains_key(id),
             RowKey::Retry(RetrySubject::Resource(id)) => model.resources.contains_key(id),
             RowKey::Revision(stack, _) => model.stacks.contains_key(stack),
-            // The undo records of expired revisions are removed incrementally, oldest first.
+            // An undo record may outlive its revision, because the records of expired revisions are
+            // removed gradually. Revisions expire oldest first, so no older revision may remain.
             RowKey::Undo(stack, revision, _) => {
                 let kept =
                     RowKey::Revision(*stack, Revision(0))..RowKey::Revision(*stack, *revision);
@@ -204,8 +205,8 @@ fn check_unique_physical_ids(model: &ReferenceModel) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that only desired resources have a predecessor, since its sole purpose is to serve as a
-/// fallback if the desired definition fails.
+/// Checks that a resource that is no longer desired has no `predecessor`. The field only serves as
+/// a fallback in case the desired definition fails.
 fn check_predecessors(model: &ReferenceModel) -> Result<(), Violation> {
     for (id, row) in &model.resources {
         if row.predecessor.is_some() && !model.is_desired(*id) {

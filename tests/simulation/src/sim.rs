@@ -264,8 +264,8 @@ impl Sim {
                 ))
             })
             .collect();
-        // Within a single entry, an instance may settle and then be unsettled again by a queued
-        // change.
+        // A single entry can settle an instance and then unsettle it again by applying a queued
+        // change. The list above misses such instances, so collect their dependencies too.
         let briefly_settled: Vec<_> = match &command.kind {
             CommandKind::Advance => after
                 .instances
@@ -393,8 +393,8 @@ impl Sim {
                     ..
                 }
             );
-            // The dependents were detached when the deletion began, so keep the exemption even if
-            // the desired state has since changed.
+            // Allow the object to be deleted before its dependents. Once the deletion has begun,
+            // the dependents are detached, so keep allowing it even if the desired state changes.
             if first || after.deletes_before_create(*id) {
                 self.world.early_delete_allowed.insert(id.0);
             } else if row.assignment.is_none() && !row.delete_begun {

@@ -80,7 +80,7 @@ fn check_rejection_writes(applied: &Applied) -> Result<(), Violation> {
         return Ok(());
     }
     for change in &applied.rows {
-        // Rejecting a staged change drops the stage, so the stage's rows may change.
+        // Rejecting a staged change discards its stored parts, so those rows may change.
         let of_stage = matches!(
             change.key,
             RowKey::Stage(_) | RowKey::Staged(..) | RowKey::Definition(_) | RowKey::Blob(_)
@@ -266,8 +266,8 @@ fn check_absence_has_evidence(
     }
     let seen = match &command.kind {
         CommandKind::Report { items } => items.iter().any(|item| {
-            // A physical id reported for another instance also counts, since it can prove that this
-            // instance does not own its object.
+            // A report about another instance can be evidence too. If the report contains the same
+            // physical id, it can prove that this instance does not own the object.
             item.instance == id && is_observation(&item.result)
                 || new.is_none() && old.physical_id.is_some() && may_carry_physical_id(&item.result)
         }),

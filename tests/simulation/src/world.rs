@@ -167,8 +167,8 @@ pub struct World {
     reported_ids: BTreeSet<(u64, String)>,
     /// Instances that may be deleted before their dependents, as with `delete_first`.
     pub early_delete_allowed: BTreeSet<u64>,
-    /// Maps an instance that may be deleted early to the dependents that must nevertheless be
-    /// deleted first.
+    /// For each instance in `early_delete_allowed`, the dependents that must still be deleted
+    /// before that instance.
     pub cascade_deletes: BTreeMap<u64, BTreeSet<u64>>,
     /// The `(ownership tag, physical id)` pairs of the objects that must not be deleted. An object
     /// stays guarded after the cluster has forgotten its instance.
@@ -397,7 +397,8 @@ impl World {
         self.missing_allowed.contains(&instance)
     }
 
-    /// Sets whether deleting an object violates the law of consent.
+    /// Sets whether the object is guarded. Deleting a guarded object is reported as a deletion
+    /// without consent.
     pub fn guard(&mut self, tag: u64, physical: &str, is_guarded: bool) {
         let object = (tag, physical.to_owned());
         match is_guarded {

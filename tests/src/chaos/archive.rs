@@ -26,8 +26,8 @@ type Fallible<T> = Result<T, Box<dyn Error + Send + Sync>>;
 /// afterwards.
 #[derive(Debug, Default)]
 pub(super) struct Archiver {
-    /// The log index at which the client load on this cluster began. Stacks with smaller ids
-    /// predate the last re-bootstrap.
+    /// The log index at which the client load on this cluster began. A stack's id is the log index
+    /// of its creation, so stacks with smaller ids predate the last re-bootstrap.
     first_index: u64,
     /// The most recently fetched events of each stack, by stack id.
     listings: BTreeMap<u64, (ArchivedStack, Recording)>,
@@ -66,8 +66,8 @@ impl Run {
         }
     }
 
-    /// Adds all events up to the current log index to the evidence. Does nothing if the run uses
-    /// the released build, because that build discards the events of deleted stacks.
+    /// Saves all events up to the current log index for the checkers. Does nothing if the run uses
+    /// the previous release's binary, which discards the events of deleted stacks.
     pub(super) async fn archive_history(&mut self) {
         if self.settings.released.is_some() {
             return;

@@ -359,11 +359,12 @@ fn acknowledged_revisions(operations: &[ClientOperation]) -> Vec<AcknowledgedRev
     made.collect()
 }
 
-/// Returns the revisions that lack an event only because the cluster was destroyed before it could
-/// send one.
+/// Returns the revisions whose event may be missing only because the cluster was destroyed before
+/// sending the event to a watcher.
 ///
-/// A revision qualifies if a local read saw it just before the disaster and a write with an unknown
-/// outcome could have created it.
+/// A revision qualifies under two conditions. A local read saw the revision between the final
+/// archiving of events and the cluster's destruction. And a write with an unknown outcome could
+/// have created the revision.
 fn revisions_lost_in_disaster(
     evidence: &Evidence,
     committed: &BTreeSet<(u64, u64)>,
@@ -389,8 +390,9 @@ fn revisions_lost_in_disaster(
         .iter()
         .partition(|read| read.returned_ns < archived_ns);
     let mut lost: Vec<_> = after.into_iter().filter_map(explained).collect();
-    // Exclude stacks for which a read saw an unrecorded revision before archiving began. The
-    // disaster cannot explain that missing event.
+    // A revision that was read before archiving began must have its event in the archive. If that
+    // event is missing, the loss of the cluster is not the cause, so exempt no revision of that
+    // stack.
     for seen in before.into_iter().filter_map(|read| read.seen.as_ref()) {
         let later = (seen.id, seen.revision)..=(seen.id, u64::MAX);
         if committed.range(later).next().is_none() {
@@ -400,8 +402,8 @@ fn revisions_lost_in_disaster(
     lost
 }
 
-/// Returns whether the watch recordings cover every log index at which `write` may have been
-/// committed, in which case they must contain its event.
+/// Returns whether the watch recordings must contain the event of `write`. They must if they cover
+/// every log index at which `write` may have been committed.
 ///
 /// `index` is only an upper bound, because the response to a retried request carries the index at
 /// the time of the retry. The lower bound is the largest index that any client had seen when
@@ -423,7 +425,7 @@ fn must_have_event(
             _ => None,
         });
     let archived = evidence.archive.as_ref().map(|archive| archive.index);
-    // A stack's id is the index of its first revision.
+    // A stack's id is also a log index: the index of the entry that created the stack.
     let first = earlier
         .chain(archived)
         .map(|known| known + 1)

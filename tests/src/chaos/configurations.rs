@@ -32,21 +32,22 @@ use crate::{
 /// The namespace of the stacks.
 pub(super) const NAMESPACE: &str = "configurations";
 
-/// The stack that uses its working directory, and therefore runs on one host.
+/// Name of the stack whose configuration uses `path.cwd`, which pins the stack to a single host.
 const PINNED: &str = "pinned";
 const STACKS: [&str; 2] = ["anywhere", PINNED];
 
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// Under bounded load, a client applies only once per this many grants from the pacer, because an
-/// apply plans twice.
+/// Number of operations from a client's quota that each apply uses up, in runs that limit the load.
+/// An apply counts for more than an ordinary write because it computes the plan twice.
 const GRANTS_PER_WRITE: u32 = 3;
 
-/// The duration of each call to the cloud, in milliseconds, so that faults interrupt calls.
+/// How long the cloud takes to handle each call, in milliseconds. The delay gives injected faults a
+/// chance to interrupt a call.
 const CALL_MS: u64 = 100;
 
-/// The cloud of the configurations, and the history of each stack.
+/// The simulated cloud that the Terraform configurations manage, and the history of each stack.
 pub(super) struct ConfigurationTarget {
     cloud: CloudProcess,
     histories: Vec<Arc<Mutex<History>>>,
@@ -57,8 +58,8 @@ pub(super) struct ConfigurationTarget {
 #[derive(Clone, Debug)]
 struct History {
     stack: &'static str,
-    /// The content of the last acknowledged change, followed by the contents of later changes
-    /// with an unknown outcome. A destroy has no content.
+    /// The contents that the stack may have: that of the last acknowledged change, then those of
+    /// later changes with an unknown outcome. A destroy is represented by empty content.
     possible: Vec<Content>,
     acknowledged: usize,
 }
@@ -123,7 +124,7 @@ fn request(content: &Content, stack: &str, url: &str) -> ConfigurationRequest {
     request
 }
 
-/// The only client of a stack.
+/// A client that applies random configurations to a stack, and is that stack's only writer.
 struct Applier {
     client: Client,
     url: String,
@@ -156,7 +157,8 @@ impl Applier {
         }
     }
 
-    /// Does not wait for convergence, so that later plans meet unfinished actions.
+    /// Plans and applies `content`. Does not wait for convergence, so that the next plan can run
+    /// while actions are still in progress.
     async fn apply(&self, content: Content) {
         let request = request(&content, self.edit(|it| it.stack), &self.url);
         let Ok(plan) = self.client.plan_configuration(&request).await else {
@@ -171,7 +173,8 @@ impl Applier {
                 history.possible = vec![content];
                 history.acknowledged += 1;
             }
-            // A destroy may be rejected after its first revision has removed all resources.
+            // An apply that was rejected as stale had no effect, so discard its content. A destroy
+            // is the exception: it may already have removed all resources when it is rejected.
             Err(error) if is_stale(&error) && !content.is_empty() => drop(history.possible.pop()),
             Ok(_) | Err(_) => {}
         });
@@ -245,7 +248,8 @@ impl Run {
         let findings = diff_against_declared(stack, actual, &possible);
         self.report_violations("configuration", findings);
 
-        // Clients ignore failed plans, so plan a deleted stack too: planning must work by now.
+        // The clients ignore planning errors during the run, so verify here that planning works
+        // again. If the stack was destroyed, plan a random configuration instead.
         let mut contents = history.possible.iter();
         let applied = contents.rfind(|it| !it.is_empty() && expected_objects(it) == *actual);
         let content = applied.cloned();

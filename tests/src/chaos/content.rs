@@ -276,8 +276,8 @@ fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
     if item.dialect == CloudProtocol::Fenced {
         properties["fencing_header"] = "Fencing-Token".into();
     }
-    // Without fencing, a lost call can still create the object, so its absence is certain only
-    // after that call has timed out.
+    // Without fencing, a lost call can still create the object until the resource's `timeout` has
+    // passed. Only then can Anneal be certain that the object does not exist.
     json!({
         "type": "Anneal::Http",
         "timeout": 10,

@@ -111,7 +111,7 @@ impl Run {
         Ok(())
     }
 
-    /// Adds the consent that the clients' operations gave to the evidence.
+    /// Records which deletions each client operation permitted, for the consent checker.
     fn record_client_consent(&mut self) {
         let (now_us, now_ns) = (now_us(), now_ns());
         let wall_us =

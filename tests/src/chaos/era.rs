@@ -99,8 +99,9 @@ impl Rebootstrap {
     }
 }
 
-/// Replaces any status other than `deleting` with `converged`. While the whole cluster is paused, a
-/// stack's status does not show whether the stack itself is paused.
+/// Replaces any status other than `deleting` with `converged`, so that the checks ignore whether a
+/// stack is paused. A recovered cluster starts out paused as a whole, which hides whether an
+/// individual stack is paused.
 pub(super) fn without_pause_status(seen: StackSummary) -> StackSummary {
     let status = match seen.status.as_str() {
         "deleting" => "deleting",

@@ -51,8 +51,8 @@ pub struct Evidence {
     pub samples: Vec<Sample>,
     /// Events received by watchers, and the event listings taken at the end.
     pub watches: Vec<Recording>,
-    /// Specifies the stacks and the log index up to which `watches` is complete. `None` in runs
-    /// that use the released build.
+    /// The stacks for which `watches` contains every event, and the log index up to which that
+    /// holds. `None` in runs that use the previous release's binary.
     pub archive: Option<Archive>,
     /// Intervals in which members may have restarted.
     pub restarts: Vec<Restart>,

@@ -127,8 +127,9 @@ impl Run {
                 (history.stack.clone(), possible.unwrap_or_default())
             };
             let actual = exists.get(&stack).cloned().unwrap_or_default();
-            // The inventory does not reveal an object's protocol, so several contents may match.
-            // Resubmit only if the match is unique.
+            // Find the possible contents that match the objects in the cloud. Several may match,
+            // because the inventory does not show an object's protocol. Resubmit only if exactly
+            // one matches.
             let fit = possible
                 .into_iter()
                 .flatten()

@@ -358,8 +358,8 @@ pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
     }
 }
 
-/// Returns a request's overall outcome after its first attempt had an unknown outcome and it was
-/// retried.
+/// Returns the overall outcome of a request that was retried after an attempt with an unknown
+/// outcome.
 ///
 /// The outcome stays unknown if the retry found the cluster unavailable, or was a no-op rollback
 /// (which is answered without a log entry). Neither reveals whether the first attempt was applied.

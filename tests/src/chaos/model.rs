@@ -19,7 +19,8 @@ use crate::checker::{StackSummary, linear::Model};
 pub(super) enum Stack {
     /// The stack does not exist.
     Absent {
-        /// The id of the previous stack with this name, if any client saw that id.
+        /// The highest id that clients saw for earlier, now deleted stacks with this name, or 0 if
+        /// they saw none. A new stack with this name must get a higher id.
         previous_id: u64,
     },
     /// The stack exists.
@@ -32,7 +33,8 @@ pub(super) struct LiveStack {
     /// The stack id, or 0 if a request with an unknown outcome created the stack and no client has
     /// seen the id yet.
     id: u64,
-    /// The id of the previous stack with this name.
+    /// The highest id that clients saw for earlier stacks with this name. This stack's id must be
+    /// higher.
     previous_id: u64,
     paused: bool,
     /// Whether deletion has started. The stack can then disappear at any time.

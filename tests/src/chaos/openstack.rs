@@ -31,8 +31,8 @@ const NETWORKS: u64 = 3;
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// Under bounded load, an OpenStack client writes only once per this many grants from the pacer,
-/// because its writes cost several times more CPU than other writes.
+/// Number of operations from a client's quota that each OpenStack write uses up, in runs that limit
+/// the load. These writes cost several times more CPU than other writes.
 const GRANTS_PER_WRITE: u32 = 3;
 
 /// The image and flavor for new servers.

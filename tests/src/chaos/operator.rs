@@ -13,11 +13,13 @@ use crate::{
 /// Maximum number of actions that the API accepts in an approval.
 const MAX_APPROVED_ACTIONS: usize = 1_000;
 
-/// Part of the error for an adopted object that would have to be replaced. Provider errors share a
-/// single code, so the harness reads the advice in the message, as an operator does.
+/// Substring that identifies the error for an adopted object that would have to be replaced. All
+/// provider errors share a single code, so the harness matches the command that the message
+/// suggests.
 const MARK_ADVICE: &str = "anneal resource mark";
 
-/// Text that precedes the comma-separated ids in the error for an ambiguous adoption.
+/// Text that precedes the comma-separated object ids in the error that Anneal reports when a
+/// resource could adopt several objects.
 const CANDIDATES_PREFIX: &str = "several objects from lost clusters: ";
 
 /// Selects the problems that the operator may resolve.
@@ -55,10 +57,10 @@ pub struct Operator<'a> {
 }
 
 impl Operator<'_> {
-    /// Approves the stack's held actions, and takes at most one step for each blocked resource.
+    /// Approves the stack's held actions, and tries at most one remedy for each blocked resource.
     ///
-    /// Each step is chosen from a single listing. A retry clears the error that explains what the
-    /// resource needs, so a retry must never precede the search for that error.
+    /// The resources are listed only once, and each remedy is chosen from the error in that
+    /// listing. Retrying a resource clears its error, so the error must be read before any retry.
     pub async fn attend(&self, stack: &v1::Stack) -> Vec<Intervention> {
         let mut interventions = self.approve(stack).await;
         let has_hold = stack.counts.is_some_and(|counts| counts.on_hold > 0);
@@ -76,7 +78,8 @@ impl Operator<'_> {
 
     /// Approves the stack's held actions.
     pub async fn approve(&self, stack: &v1::Stack) -> Vec<Intervention> {
-        // Released members lack the RPCs below, and never report a held action.
+        // This early return also covers members that run the previous release. They lack the RPCs
+        // below, and always report zero held actions.
         if stack.held == 0 {
             return Vec::new();
         }
@@ -148,8 +151,9 @@ impl Operator<'_> {
         false
     }
 
-    /// Reports the newest object with the resource's name that no other instance owns, or else that
-    /// the instance has no object. The cluster rejects the report unless the instance is on hold.
+    /// Tells the cluster which object belongs to `instance`. Tries the objects with the resource's
+    /// name, newest first, skipping those that another instance owns. If none is left, reports the
+    /// instance as absent. The cluster rejects these requests unless the instance is on hold.
     async fn resolve_instance(&self, name: &ResourceName, instance: u64) -> bool {
         let Ok(mut objects) = self.cloud.inventory().await else {
             return false;
@@ -202,7 +206,7 @@ fn object_consent(
     }
 }
 
-/// Returns the first object that the error for an ambiguous adoption offers.
+/// Returns the first object id from an error message that lists several candidates for adoption.
 fn first_candidate(reason: &str) -> Option<&str> {
     let (_, ids) = reason.split_once(CANDIDATES_PREFIX)?;
     ids.split(',').next()

@@ -25,7 +25,8 @@ pub(super) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(400);
 const FIRST_REGRANT: Duration = Duration::from_millis(400);
 
 impl Run {
-    /// Grants every client its operations for one step of a fault.
+    /// Refills every client's quota of operations. Called for each step of a fault: injection, hold
+    /// and recovery.
     pub(super) fn grant_load(&self) {
         let Some(writes) = self.settings.writes_per_step else {
             return;
@@ -38,8 +39,8 @@ impl Run {
         }
     }
 
-    /// Keeps the load running until the cluster has acknowledged a number of new writes equal to
-    /// the number of stacks, and local reads and status samples have been recorded.
+    /// Keeps the load running until the cluster has acknowledged as many new writes as there are
+    /// stacks. Also waits until local reads and status samples have been recorded.
     pub(super) async fn await_progress(&mut self) {
         let target = self.acknowledged() + self.settings.stacks;
         let began = Instant::now();

@@ -71,8 +71,9 @@ impl Run {
         // references.
         self.cloud.set_behaviour(&Behaviour::reliable()).await?;
         self.command(&["cluster", "resume", "--preview"]).await?;
-        // If many objects have vanished, the cluster keeps their ids until the operator approves
-        // their recreation. Resuming first would pass these ids to new dependents.
+        // Approve before resuming the cluster. If many objects have vanished, the cluster keeps
+        // their stale ids until the operator approves recreating them. Resuming first would pass
+        // those ids to new dependents.
         self.approve_all().await.map_err(Failure::Product)?;
         let journal = self.cloud.journal()?;
         let premature = effects_while_paused(&journal, rebootstrap.at_us, now_us());
@@ -161,11 +162,12 @@ impl Run {
         Ok(found)
     }
 
-    /// Returns the resources that may have an object according to the recovered state. The cluster
-    /// does not search for objects to adopt for these resources.
+    /// Returns the resources that may already have an object, according to the recovered state. The
+    /// new cluster does not try to adopt an object for such a resource.
     ///
-    /// The cloud's journal cannot identify all of them: a create that was in flight may never have
-    /// reached the cloud, and the calls of a Terraform provider carry no token.
+    /// The list is read from the cluster because the cloud's journal is not sufficient. A create
+    /// that was in flight may never have reached the cloud, and calls from a Terraform provider
+    /// carry no fencing token.
     async fn occupied_resources(&self) -> Result<ResourceNames, Failure> {
         let mut occupied = ResourceNames::new();
         for stack in self.all_stacks() {

@@ -76,7 +76,8 @@ pub struct Report {
     /// Number of the operator's other requests, such as approvals, by kind.
     #[serde(default)]
     pub interventions: BTreeMap<String, u64>,
-    /// Number of actions that stayed held in witness stacks until the harness approved, by action.
+    /// Number of actions that correctly waited for approval while a provider reported false state,
+    /// by kind of action. See `faults/lies.rs`.
     #[serde(default)]
     pub witness_holds: BTreeMap<String, u64>,
     /// Number of stacks that were resubmitted unchanged.

@@ -79,7 +79,7 @@ pub(super) struct Run {
     pub(super) cluster: Cluster,
     pub(super) cloud: CloudProcess,
     pub(super) outside: CloudConfig,
-    /// Must be dropped after the members.
+    /// The directory with the Terraform provider plugins. Must be dropped after the members.
     pub(super) plugins: Plugins,
     pub(super) openstack: OpenStackTarget,
     pub(super) configurations: ConfigurationTarget,
@@ -92,7 +92,8 @@ pub(super) struct Run {
     pub(super) injected: Vec<InjectedFault>,
     /// The stacks about which a provider is currently lying.
     pub(super) witnesses: Vec<Witness>,
-    /// Number of actions that were still held when their witness stack was retired, by action.
+    /// Number of actions that still waited for approval when the harness cleaned up `witnesses`, by
+    /// kind of action.
     pub(super) witness_holds: BTreeMap<String, u64>,
     /// Tasks that track the interrupted actions of lost members.
     watches: Vec<JoinHandle<Loss>>,
@@ -252,7 +253,8 @@ impl Run {
             Some(_) => self
                 .histories
                 .push(Arc::new(Mutex::new(StackHistory::new(LARGE)))),
-            // The released build supports neither configurations nor all OpenStack types.
+            // The released build lacks Terraform configurations and some OpenStack types, so start
+            // these clients only in runs without that build.
             None => {
                 tasks.extend(self.load_openstack(pacer)?);
                 tasks.extend(self.load_configurations(pacer)?);
@@ -279,8 +281,9 @@ impl Run {
         self.violation.push(message.to_owned());
     }
 
-    /// Keeps the current fault active for `duration`, or until the run is stopped. Grants the
-    /// clients operations for both the fault and the recovery that follows.
+    /// Keeps the current fault active for `duration`, or until the run is stopped. Refills the
+    /// clients' operation quotas, so that they send requests during both the fault and the
+    /// recovery.
     pub(super) async fn hold(&self, duration: Duration) {
         self.grant_load();
         self.stop.hold(duration).await;
@@ -387,7 +390,8 @@ impl Run {
                 Err(error) => Err(error),
             };
             match status {
-                // A member that has just started does not know yet how far behind it is.
+                // Check the applied index as well as `healthy`, because a member that has just
+                // started does not know yet how far behind it is.
                 Ok(status) if status.healthy && status.applied_index + MAX_LAG_ENTRIES >= end => {}
                 other => return Some(format!("member {n}: {other:?}")),
             }

@@ -22,9 +22,9 @@ use super::{
     run::{HANG_GUARD, POLL_INTERVAL},
 };
 
-/// Maximum number of requests with an unknown outcome per client, including the one in flight. Kept
-/// small because the linearizability search is exponential in their number, and a disaster makes it
-/// impossible to settle them.
+/// Maximum number of requests with an unknown outcome per client, including the request in flight.
+/// If the cluster is destroyed, these outcomes stay unknown forever. The limit is small because the
+/// linearizability search is exponential in the number of unknown outcomes.
 pub(super) const MAX_UNSETTLED: usize = 2;
 
 /// The rejection reason recorded for a request that was not applied and can no longer be applied.

@@ -245,8 +245,8 @@ impl Writer {
             },
         };
         let mut violation = None;
-        // A no-op rollback is answered without a log entry, so resending the request could create a
-        // revision that the history does not record.
+        // Do not resend rollbacks that changed nothing. Such a rollback is answered without a log
+        // entry, so the resent request could create a revision that the history does not record.
         let is_rollback = matches!(stack_request, StackRequest::Rollback { .. });
         let may_resend = matches!(outcome, Outcome::Ok { changed, .. } if changed || !is_rollback);
         if may_resend && self.chance.per_mille(100) {

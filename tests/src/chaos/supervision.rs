@@ -1,4 +1,5 @@
-//! Waits for stacks while acting as their operator, and records the consent that the harness gives.
+//! Waits for stacks to converge, and unblocks them as an operator would. Records the deletions that
+//! the harness's own requests permit, for the consent checker.
 
 use std::time::Instant;
 
@@ -15,8 +16,8 @@ use crate::{
     cloud::now_us,
 };
 
-/// Returns whether a stack needs no more actions. A stack with a held repair has the status
-/// `converged`, although its objects differ from the template.
+/// Returns whether a stack needs no more actions. The status alone is not enough: a stack whose
+/// drift repair waits for approval is `converged`, although its objects differ from the template.
 pub(super) fn is_in_sync(stack: &v1::Stack) -> bool {
     stack.status == "converged" && stack.held == 0
 }

@@ -144,8 +144,9 @@ impl<'a> History<'a> {
         labels.min().or_else(|| is_cleanup().then_some("cleanup"))
     }
 
-    /// Returns a log index that had been committed when the call arrived. Calls from Terraform
-    /// providers carry no token, so the tokens of earlier writes are used instead.
+    /// Returns a log index that had been committed when the call arrived. This is normally the
+    /// call's fencing token. Calls from Terraform providers carry no token, so the highest token of
+    /// any earlier write is used instead.
     fn log_position(&self, number: u64) -> u64 {
         let call = &self.calls[&number];
         if !is_by_provider(&call.instance) {
@@ -199,8 +200,8 @@ impl<'a> History<'a> {
         call.fault == Some(Fault::FailAfter) && !self.later_calls(create).any(confirms)
     }
 
-    /// Returns whether a create took effect only after a later assignment had probed for the object
-    /// and found no object.
+    /// Returns whether the create took effect too late: a later assignment had already probed for
+    /// the object and found nothing.
     fn is_duplicate(&self, create: u64) -> bool {
         let call = &self.calls[&create];
         self.calls.values().any(|probe| {

@@ -23,7 +23,7 @@ fn items(set: &[SetResource], remove: &[Text]) -> Vec<Item> {
         .collect()
 }
 
-/// The items of each staged change.
+/// The resources that each staged (multi-entry) change sets or removes, by request id.
 #[derive(Default)]
 pub(super) struct StagedItems(BTreeMap<RequestId, Vec<Item>>);
 
@@ -36,38 +36,43 @@ impl StagedItems {
     }
 }
 
-/// The consent in a stack. Resources are identified by name.
+/// Records which objects of a stack may be destroyed, and why. Resources are identified by name.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// The definitions of the newest revision.
     declared: BTreeMap<Text, Digest>,
-    /// Instances that a plan or an operator has listed.
+    /// Instances whose destruction was approved by an applied plan or by an operator.
     approved: BTreeSet<InstanceId>,
     /// Instances that an operator has marked as unhealthy.
     marked: BTreeSet<InstanceId>,
     /// Resources that a user or a scaling signal has removed.
     removed: BTreeSet<Text>,
-    /// Resources that a submission without a plan has changed, and their transitive dependents.
+    /// Resources that a user changed by submitting directly, without a plan, and their transitive
+    /// dependents. Such a submission implies consent to replace them.
     submitted: BTreeSet<Text>,
-    /// Resources that had settled when an automatic change reached them. Their pending change does
-    /// not follow from any submission.
+    /// Resources that were settled until drift or an automatic revision affected them. No user
+    /// asked for their pending change, so an earlier submission does not count as consent.
     repairing: BTreeSet<Text>,
-    /// Unsettled resources that are affected by any change other than a submission without a plan.
+    /// Unsettled resources whose pending change has a cause other than a direct submission, such as
+    /// drift or a plan. The state machine may hold their actions for approval.
     pub(super) disturbed: BTreeSet<Text>,
     /// Resources that the current entry changes automatically.
     newly_automatic: BTreeSet<Text>,
     /// Resources whose drift the current entry starts to repair.
     newly_drifted: BTreeSet<Text>,
-    /// Settled instances that drift reached after their approval.
+    /// Instances that were settled and then affected by drift. An approval from before the drift
+    /// does not permit replacing them.
     overtaken: BTreeSet<InstanceId>,
     /// Set if the current entry is a submission without a plan.
     is_submitting: bool,
-    /// Set until a change that started at an old feature level has converged.
+    /// Set if the stack has not converged since the cluster began to enforce consent. Changes from
+    /// before that point count as having consent.
     predates_consent: bool,
 }
 
 impl Ledger {
-    /// Returns a coverage label for the consent to destroy an instance, or `None` without consent.
+    /// Returns the reason why the instance may be destroyed, as a label for the coverage counters.
+    /// Returns `None` if the destruction has no consent.
     pub(super) fn consent(&self, entry: &Entry, id: InstanceId) -> Option<&'static str> {
         let resource = entry.after.instances[&id].resource;
         let name = &entry.after.resources[&resource].name;
@@ -92,7 +97,8 @@ impl Ledger {
         }
     }
 
-    /// Returns whether users asked for the resource's pending change, and for no other reason.
+    /// Returns whether a user's submission or removal is the only cause of the resource's pending
+    /// change.
     pub(super) fn is_plain(&self, model: &ReferenceModel, id: ResourceId) -> bool {
         let name = &model.resources[&id].name;
         match model.is_desired(id) {
@@ -175,7 +181,8 @@ impl Ledger {
         for instance in &self.marked {
             let row = entry.before.instances.get(instance);
             if let Some(row) = row.filter(|row| row.drift == Some(ReportedDrift::Marked)) {
-                // The deferred replacement becomes a part of this change.
+                // The instance was marked unhealthy, to be replaced by the stack's next change.
+                // That change is the one being recorded.
                 let name = &entry.before.resources[&row.resource].name;
                 self.disturbed.insert(name.clone());
                 self.repairing.clear();
@@ -196,8 +203,9 @@ impl Ledger {
         }
     }
 
-    /// Records a plan, which consents to exactly what the plan lists. Earlier changes that are still
-    /// queued keep their consent.
+    /// Records that a user applied a plan. A plan permits destroying only the instances that it
+    /// lists, and cancels the consent of earlier submissions unless the stack still has queued
+    /// changes.
     fn record_plan(
         &mut self,
         id: StackId,
@@ -246,7 +254,8 @@ impl Ledger {
         self.newly_automatic.insert(name.clone());
     }
 
-    /// Extends changes to the dependents that reference a changed resource.
+    /// Adds the transitive dependents of changed resources to the ledger's sets, because a change
+    /// also affects the resources that reference the changed resource.
     pub(super) fn propagate(&mut self, id: StackId, entry: &Entry, is_enforced: bool) {
         let mut automatic = std::mem::take(&mut self.newly_automatic);
         let mut drifted = std::mem::take(&mut self.newly_drifted);
@@ -268,7 +277,8 @@ impl Ledger {
             return;
         }
         add_dependents(&mut automatic, id, entry.after);
-        // Drift that is repaired by the entry of a submission may overlap with that submission.
+        // A single entry can both submit a change and start a drift repair. Either could then be
+        // the cause of a resource's change, so add nothing to `repairing`.
         let is_mixed = std::mem::take(&mut self.is_submitting);
         let automatic = automatic.into_iter().filter(|_| !is_mixed);
         self.repairing
@@ -277,7 +287,8 @@ impl Ledger {
         add_dependents(&mut self.disturbed, id, entry.after);
     }
 
-    /// Ends the changes of settled resources, and all consent of a converged stack except marks.
+    /// Removes settled resources from `repairing` and `disturbed`. Once the stack has converged,
+    /// discards all consent except for the instances that are marked unhealthy.
     pub(super) fn expire(&mut self, id: StackId, model: &ReferenceModel) {
         self.repairing.retain(|name| !is_settled(id, model, name));
         self.disturbed.retain(|name| !is_settled(id, model, name));

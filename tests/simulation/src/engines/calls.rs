@@ -368,8 +368,8 @@ pub fn random_failure(
     }
 }
 
-/// Selects the instances that the provider reports as needing replacement too. They need not
-/// actually depend on the replaced object.
+/// Selects arbitrary instances for the provider to report as also needing replacement when another
+/// object is replaced. These instances need not depend on the replaced object.
 ///
 /// Protected instances are excluded, because they would block the replacement forever.
 fn cascade_candidates(rows: &Rows) -> Vec<InstanceId> {

@@ -23,8 +23,8 @@ impl ReferenceModel<'_> {
         self.is_deleting(instance) && is_first && !row.tainted
     }
 
-    /// Returns whether a cascade requires the instance to be deleted before one of its
-    /// dependencies, or a plan deletes the instance first.
+    /// Returns whether the instance must be deleted early, either because a dependency is being
+    /// replaced delete-before-create or because a plan lists the instance in a `DeleteFirst` step.
     pub fn is_cascade_deleted(&self, instance: InstanceId) -> bool {
         if self.is_deleted_first(instance) {
             return self.is_deleting(instance) || self.is_idle_and_present(instance);

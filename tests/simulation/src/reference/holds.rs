@@ -1,5 +1,6 @@
-//! The reference model's view of held actions. The model trusts the consent that the rows record;
-//! the [oracle](crate::consent) checks that consent against the log.
+//! Computes which actions are held for an operator's approval. The reference model trusts the
+//! consent that is stored in the rows. The [oracle](crate::consent) separately checks consent
+//! against the log.
 
 use anneal_statemachine::row::Hold;
 
@@ -21,7 +22,8 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether a brake has suspended the repair of the instance's drift.
+    /// Returns whether drift repair is suspended for the instance, because many objects vanished at
+    /// once or because the drift keeps recurring.
     pub fn is_repair_held(&self, instance: InstanceId) -> bool {
         let hold = self.instances[&instance].consent.hold.as_deref();
         matches!(hold, Some(Hold::MassVanish | Hold::RecurringDrift))
@@ -35,8 +37,9 @@ impl ReferenceModel<'_> {
         matches!(observed, ObservedState::Present { .. }) && !self.in_flight(instance)
     }
 
-    /// Returns whether the instance has an outdated type. With consent, the state machine would
-    /// already have replaced the instance.
+    /// Returns whether the instance is ready to be replaced because its resource's type has
+    /// changed. This state implies missing consent: otherwise the state machine would already have
+    /// replaced the instance.
     fn is_type_change_due(&self, instance: InstanceId) -> bool {
         let id = self.instances[&instance].resource;
         !self.has_desired_type(instance)
@@ -44,7 +47,8 @@ impl ReferenceModel<'_> {
             && self.sees_all_as_settled(id)
     }
 
-    /// Returns whether the resource considers all of its dependencies settled.
+    /// Returns whether all dependencies of the resource are settled, according to the notifications
+    /// that the resource has received so far.
     pub fn sees_all_as_settled(&self, resource: ResourceId) -> bool {
         let mut upstream = self.resources[&resource].requires.iter();
         upstream.all(|upstream| self.sees_as_settled(resource, *upstream))

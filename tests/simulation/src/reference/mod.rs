@@ -254,8 +254,8 @@ impl<'a> ReferenceModel<'a> {
             .is_none_or(|cursor| resource <= cursor.through)
     }
 
-    /// If `upstream` has become unsettled and is still notifying its dependents, returns its
-    /// progress.
+    /// Returns the cursor that tracks which dependents have been notified that `upstream` is no
+    /// longer settled. Returns `None` if no such notification is in progress.
     pub fn unsettling(&self, upstream: ResourceId) -> Option<UnsettleCursor> {
         let mut all = self.stacks.values().flat_map(|stack| &stack.unsettling);
         all.find(|unsettling| unsettling.resource == upstream)

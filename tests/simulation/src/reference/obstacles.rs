@@ -234,8 +234,8 @@ impl ReferenceModel<'_> {
         unknown && !self.needs_operator(upstream) && !failed
     }
 
-    /// Returns the time until which a lost call may still take effect, or `None` unless a probe has
-    /// already found no object.
+    /// Returns the time until which a lost call may still take effect. Returns `Some` only after a
+    /// probe has looked for the object and found nothing.
     pub fn late_effect_until(&self, instance: InstanceId) -> Option<u64> {
         let row = self.instances[&instance];
         let effect = row.effect.as_ref().filter(|effect| effect.seen_absent)?;
@@ -282,8 +282,8 @@ impl ReferenceModel<'_> {
                 ..
             }
         );
-        // A tainted instance (one that was partially created or reported late) was not replaced by
-        // another instance, so it has no replacement to wait for.
+        // A deposed instance normally waits until its replacement has settled. A tainted instance
+        // (partially created or reported late) has no replacement to wait for.
         if deposed
             && !first
             && !row.tainted
@@ -334,8 +334,8 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether `downstream` delays the deletion of a dependency that is deleted before its
-    /// replacement.
+    /// Returns whether a delete-before-create replacement must wait for the dependent `downstream`
+    /// before deleting the old instance.
     pub fn blocks_early_delete(&self, downstream: InstanceId) -> bool {
         self.in_flight(downstream)
             || self.instances[&downstream].observed == ObservedState::Unknown
@@ -351,7 +351,7 @@ impl ReferenceModel<'_> {
                 ))
     }
 
-    /// Returns the resource's phase, or `None` if the resource is not counted.
+    /// Returns the resource's phase, or `None` if the resource is not desired and has no instances.
     ///
     /// A resource that is only waiting for a timer counts as `Waiting`, and phases do not change
     /// when the whole stack is blocked. The state machine could not track either case more
@@ -380,7 +380,8 @@ impl ReferenceModel<'_> {
             let exhausted = self.has_failed(RetrySubject::Resource(resource));
             let unknown = self.instances[&current].observed == ObservedState::Unknown;
             if exhausted && !unknown && self.is_obsolete(current) {
-                // The leftover object is still deleted, but that does not fix the failure.
+                // The resource has exhausted its attempts. Its obsolete instance will still be
+                // deleted, but the resource counts as failed regardless.
                 return Some(Phase::Failed);
             }
             let is_due = self.is_obsolete(current) || self.sees_all_as_settled(resource);

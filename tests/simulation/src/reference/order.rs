@@ -1,4 +1,4 @@
-//! The reference model's rules for the order that a plan dictates.
+//! The reference model's rules for plans that specify the order of their actions.
 
 use anneal_statemachine::command::{PlannedStep, StepActions};
 use anneal_statemachine::row::{AppliedPlan, ReportedDrift};
@@ -14,7 +14,8 @@ impl<'a> ReferenceModel<'a> {
         self.plan(resource).map_or(&[], |plan| &plan.order)
     }
 
-    /// Returns whether the last plan skipped the instance, whose inputs therefore do not count.
+    /// Returns whether the last plan skipped the instance and its definition is unchanged. Changes
+    /// to the input values of a skipped instance are ignored.
     pub fn is_skipped(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let plan = self.plan(row.resource);
@@ -22,7 +23,8 @@ impl<'a> ReferenceModel<'a> {
             && self.target_definition(row.resource).map(|it| it.0) == Some(row.definition)
     }
 
-    /// Returns whether the plan deletes the instance before any create or update that follows.
+    /// Returns whether a `DeleteFirst` step of the plan deletes the instance, ahead of the creates
+    /// and updates in later steps.
     pub fn is_deleted_first(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let lists = |step: &PlannedStep| matches!(&step.actions, StepActions::DeleteFirst(ids) if ids.contains(&instance));

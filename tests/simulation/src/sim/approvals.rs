@@ -1,4 +1,5 @@
-//! Simulates plans, automatic revisions, operators who approve, and drift checks that lie.
+//! Simulates the events that affect consent: plans, automatic revisions, operator approvals and
+//! false drift reports.
 //!
 //! This module must not depend on how the state machine decides about consent.
 
@@ -16,8 +17,9 @@ use crate::sim::plans::random_actions;
 use crate::users::stack_named;
 
 impl Sim {
-    /// Turns some changes into applied plans, scaling signals or automatic revisions. A plan lists
-    /// random instances, so that plans both overshoot and miss replacements.
+    /// Randomly labels a change as a direct submission, an applied plan, a scaling signal or an
+    /// automatic revision. A plan approves random instances, so it may include instances that need
+    /// no replacement and omit instances that do.
     pub fn choose_consent(&self, kind: &mut CommandKind, rng: &mut SimRng) {
         let change = match kind {
             CommandKind::ChangeStack(change) => change,
@@ -121,8 +123,8 @@ impl Sim {
         self.propose(CommandKind::Observe { items }).map(drop)
     }
 
-    /// Removes the consent settings that the cluster's feature level does not support yet, as a
-    /// proposer does.
+    /// Removes the consent settings that the cluster's feature level does not support yet. A real
+    /// member does the same before proposing a command.
     pub fn downgrade(&self, kind: CommandKind) -> CommandKind {
         let level = self.machine.state().feature_level();
         match self.config.consent && level < Feature::ConsentRequired.since() {

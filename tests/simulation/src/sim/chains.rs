@@ -1,4 +1,5 @@
-//! Proposes chunks of updates.
+//! Proposes chunks of updates. A chunk is a batch of assignments that a single engine runs in
+//! dependency order.
 
 use anneal_statemachine::command::{ActionResult, AssignItem, AssignWork, CommandKind};
 use anneal_statemachine::id::{EngineRef, ResourceId};
@@ -8,10 +9,12 @@ use crate::rng::SimRng;
 use crate::sim::Sim;
 
 impl Sim {
-    /// Extends an admissible update to a chunk. Returns `false` if nothing was proposed.
+    /// Proposes a chunk that consists of the valid update `first` and updates to a chain of its
+    /// dependents. Returns `false` if nothing was proposed.
     ///
-    /// The chain that the state machine suggests must be accepted. A random path may be rejected
-    /// from any step on, and the invariants check the accepted steps.
+    /// The chain is either suggested by the state machine or chosen at random. A suggested chain
+    /// must be accepted. A random chain may be rejected from any step on, and the invariants check
+    /// the accepted steps.
     pub(super) fn assign_chain(
         &mut self,
         first: &AssignItem,
@@ -88,7 +91,8 @@ impl Sim {
         self.register(at)
     }
 
-    /// Records how the followers that an entry is about to affect have ended.
+    /// Updates the coverage counters for the followers whose assignment `kind` is about to end. A
+    /// follower is an update that runs after an earlier update in the same chunk.
     pub(super) fn record_follower_coverage(&mut self, kind: &CommandKind) {
         let machine = self.machine.state();
         let is_follower =

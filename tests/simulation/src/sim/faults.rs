@@ -143,7 +143,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Returns the current instances of resources that have notified only some of their dependents.
+    /// Returns the current instances of resources that have become settled or unsettled, and have
+    /// not yet notified all their dependents of that change.
     fn partly_propagated(&self) -> Vec<InstanceId> {
         let model = self.reference();
         let telling = model.stacks.values().flat_map(|row| &row.settling);

@@ -250,8 +250,9 @@ impl Sim {
             return Ok(done);
         }
         *attempts += 1;
-        // Wait for retries even if a stack was resubmitted. Otherwise, a stack that keeps failing
-        // could prevent other stacks from being retried.
+        // Advance the clock to the next automatic retry even if a stack was resubmitted. Otherwise,
+        // a stack that fails and is resubmitted every time would keep the retries of other stacks
+        // from becoming due.
         let resubmitted = self.resubmit_failed_stacks(rely_on_retries)?;
         Ok((rely_on_retries && self.wait_for_retries()) || resubmitted)
     }
@@ -480,9 +481,11 @@ impl Sim {
         }
     }
 
-    /// Returns whether a resource is blocked by an exempt resource. This happens if it depends on
-    /// the exempt resource, needs a name that the exempt resource holds, or has an instance that an
-    /// exempt instance still depends on or that a plan deletes after the exempt resource.
+    /// Returns whether resource `id` is blocked by a resource in `exempt`, which need not converge.
+    ///
+    /// Four cases count. The resource depends on an exempt resource. An exempt resource holds a
+    /// name that the resource needs. An exempt resource still depends on an instance of the
+    /// resource. Or a plan orders the resource's deletion after an action on an exempt resource.
     fn is_blocked_by(
         &self,
         model: &ReferenceModel,

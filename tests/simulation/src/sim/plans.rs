@@ -1,5 +1,5 @@
-//! Simulates plans that dictate actions. The order of a plan is random, and so often contradicts the
-//! dependencies. The stack must converge nevertheless.
+//! Simulates plans that specify which actions to run and in which order. The order is random, so it
+//! often contradicts the dependencies. The stack must converge nevertheless.
 
 use anneal_statemachine::command::{
     Change, Consent, Difference, PlannedActions, PlannedStep, StepActions,
@@ -72,7 +72,7 @@ fn random_steps(
 }
 
 impl Sim {
-    /// Records which rules of a plan affect the current state.
+    /// Updates the coverage counters for the plan rules that apply in the current state.
     pub(super) fn record_plan_coverage(&mut self) {
         if !self.config.dictated_actions {
             return;
@@ -112,7 +112,8 @@ impl Sim {
         self.config.dictated_actions && self.reference().level >= Feature::Configurations.since()
     }
 
-    /// Applies an empty plan to a stack with skipped instances. Returns whether such a stack exists.
+    /// Finds a stack whose last plan skipped some instances, and applies an empty plan so that they
+    /// are no longer skipped. Returns whether such a stack exists.
     pub(super) fn plan_skipped_instances(&mut self) -> Result<bool, Violation> {
         let model = self.reference();
         let stack = model.stacks.values().find(|row| {

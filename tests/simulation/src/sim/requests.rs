@@ -26,7 +26,8 @@ impl ResourceLimitCheck {
     fn check(&self, sent: &SentRequest) -> Result<(), Violation> {
         let outcome = &sent.outcome;
         let exceeds_limit = self.after > self.before && self.after > self.limit;
-        // A rejected part reports the count so far. A rejected commit reports the final count.
+        // If a part of a staged change is rejected, the rejection reports the resource count up to
+        // that part. A rejected commit reports the final count.
         let is_part = matches!(sent.kind, CommandKind::StagePart(_));
         let counted = |count| match is_part {
             true => count > self.limit && count <= self.after,

@@ -63,7 +63,7 @@ impl Run {
     }
 
     /// Waits until a restarted member has appended at least [`ENTRIES`] new entries, and returns
-    /// their number.
+    /// how many it appended.
     async fn await_new_entries(&self, chosen: usize) -> Result<u64, Failure> {
         let client = self.client_of(chosen)?;
         let began = Instant::now();

@@ -22,7 +22,8 @@ pub(super) fn kinds() -> Vec<FaultKind> {
 
 impl Run {
     async fn inject_drift(&mut self) -> Result<FaultEvidence, Failure> {
-        // The cloud may be empty, or the cluster may delete the chosen objects first.
+        // Retry until at least one object was changed. An attempt does nothing if the cloud is
+        // empty, or if the cluster deletes the chosen objects first.
         let began = Instant::now();
         while began.elapsed() < HANG_GUARD && !self.stop.is_requested() {
             match self.tamper().await? {
@@ -37,7 +38,8 @@ impl Run {
     /// Removes or changes random objects, and returns how many.
     async fn tamper(&mut self) -> Result<u32, Failure> {
         let mut inventory = self.cloud.inventory().await?;
-        // Removing an object of a witness stack would end the hold that the stack must keep.
+        // Skip the witness stacks of `lies.rs`. Each must keep an action waiting for approval, and
+        // removing one of its objects would end that wait.
         inventory.retain(|object| !object.body.stack.starts_with(WITNESS_PREFIX));
         let mut done = 0;
         for _ in 0..MAX_OBJECTS {

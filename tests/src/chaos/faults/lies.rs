@@ -1,8 +1,9 @@
-//! Faults in which a provider lies, to test that Anneal asks before it destroys an object.
+//! Faults in which a provider reports false state, to test that Anneal waits for approval before it
+//! destroys an object.
 //!
-//! Each fault creates a *witness stack* that no client changes, so any deletion in that stack
-//! before an approval is a violation. The lie and the resulting hold stay in place during later
-//! faults, until the harness retires the stack.
+//! Each fault creates its own stack, called a *witness stack*. No client changes that stack, so any
+//! deletion in it before an approval is a violation. The provider keeps lying during later faults,
+//! and Anneal must keep holding the action until the harness deletes the stack.
 
 use std::{collections::BTreeSet, fs, path::PathBuf, time::Instant};
 
@@ -26,7 +27,8 @@ use crate::cloud::{CallEffect, JournalEvent};
 /// Prefix of the names of witness stacks.
 pub(super) const WITNESS_PREFIX: &str = "witness-";
 
-/// The resources that vanish together. The count exceeds the threshold for a mass disappearance.
+/// Names of the resources whose objects are all reported missing at once. Their number exceeds the
+/// threshold at which Anneal waits for approval instead of recreating missing objects.
 const VANISHING: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,13 +164,15 @@ impl Run {
         }
     }
 
-    /// Makes the cloud deny the objects that the lie is about.
+    /// Makes the cloud report objects of the witness stack as missing. `witness.lie` determines
+    /// which.
     async fn hide_objects(&self, witness: &mut Witness) -> Result<(), String> {
         for object in self.cloud.inventory().await? {
             let is_denied = match witness.lie {
                 Lie::NotFound => object.body.name == "base" && witness.hidden.is_empty(),
-                // Objects that vanish before the threshold is reached are recreated. Hiding the new
-                // objects too reaches the threshold however slowly the checks run.
+                // Anneal recreates missing objects until enough have vanished to require approval.
+                // Hide the recreated objects too, so that this threshold is reached even if drift
+                // checks run slowly.
                 Lie::MassNotFound => true,
                 Lie::AlwaysReplace => false,
             };
@@ -180,7 +184,8 @@ impl Run {
         Ok(())
     }
 
-    /// Fails as soon as an object of the stack has been deleted, because a hold may never follow.
+    /// Returns an error if an object of the witness stack has been deleted. This lets the caller
+    /// fail early, instead of waiting for a held action that may never appear.
     fn ensure_no_deletion(&self, witness: &Witness) -> Result<(), Failure> {
         let mut own = BTreeSet::new();
         for record in self.cloud.journal()? {
@@ -200,8 +205,8 @@ impl Run {
         Ok(())
     }
 
-    /// Verifies that each witness stack still has its hold, and then ends the lie, approves the
-    /// remaining actions and deletes the stack.
+    /// Verifies that each witness stack still has an action waiting for approval. Then stops the
+    /// provider's false reports, approves the remaining actions and deletes the stack.
     ///
     /// # Errors
     ///
@@ -233,7 +238,8 @@ impl Run {
         let gone = self.await_stacks(Situation::Routine, |stack| stack.name == *name);
         let describe = |pending| Failure::Product(format!("not deleted: {pending}"));
         gone.await.map_err(describe)?;
-        // Anneal has forgotten the objects that it recreated, so their originals remain.
+        // Remove the hidden objects directly. Anneal stopped tracking the ones that it recreated,
+        // so deleting the stack has left them behind.
         for id in &witness.hidden {
             self.cloud.remove(id).await?;
         }

@@ -131,8 +131,9 @@ impl InterruptedAction {
     }
 }
 
-/// Derives an action's recovery state from its resource's status. `left` means that the action has
-/// already been taken from the lost member, so an assignment to that member is a new one.
+/// Derives an action's recovery state from its resource's status. `left` is set once the lost
+/// member's original assignment has ended. Any later assignment to that member counts as a
+/// reassignment.
 fn recovery_state(
     instance: u64,
     row: Option<&v1::Resource>,

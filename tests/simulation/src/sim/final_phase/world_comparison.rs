@@ -83,7 +83,8 @@ impl Sim {
                     || !self.world.is_unreported_duplicate(o)
             })
             .collect();
-        // A mark that waits for the next change hides other drift.
+        // Skip an instance that is marked unhealthy and waits for the stack's next change to
+        // replace it. While the mark is set, other drift is not recorded.
         let is_marked = row.drift == Some(ReportedDrift::Marked);
         if is_marked || (row.drift.is_some() && drift == DriftPolicy::Report) {
             return Ok(());
