@@ -10,8 +10,8 @@ use crate::{
     TEST_TIMEOUT, Variables, eventually, free_port,
 };
 
-/// Label for the wait at cluster startup. Chaos runs look for this text in a panic message to
-/// recognize a startup timeout.
+/// Description of the condition that cluster startup waits for, which appears in the panic message
+/// on timeout. Chaos runs look for this text to recognize a startup timeout.
 pub(crate) const ALL_VOTE: &str = "all members vote";
 
 /// A running test cluster. Dropping the cluster kills its members and removes their directories.

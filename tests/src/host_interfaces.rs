@@ -5,7 +5,8 @@
 
 use std::sync::{Condvar, Mutex, PoisonError};
 
-/// The current users of the host's interfaces, which all have the same purpose.
+/// Has an entry for each live `InterfacesGuard`. The entries are either all browsers or all test
+/// networks.
 static USERS: Mutex<Vec<Purpose>> = Mutex::new(Vec::new());
 static RELEASED: Condvar = Condvar::new();
 
@@ -17,12 +18,12 @@ pub(crate) enum Purpose {
     Network,
 }
 
-/// Excludes users with a different purpose until the guard is dropped.
+/// While a browser holds this guard, no test network can be created, and vice versa.
 #[derive(Debug)]
 pub(crate) struct InterfacesGuard(());
 
 impl InterfacesGuard {
-    /// Blocks until no user with a different purpose remains.
+    /// Blocks until all guards that were acquired for the other purpose have been dropped.
     pub(crate) fn acquire(purpose: Purpose) -> Self {
         let users = USERS.lock().unwrap_or_else(PoisonError::into_inner);
         let users = RELEASED.wait_while(users, |users| users.iter().any(|it| *it != purpose));

@@ -58,7 +58,8 @@ pub fn events_without_calls<'a>(
             "updated" => &updated,
             _ => continue,
         };
-        // A token below the stack id belongs to an earlier stack with the same name.
+        // Fencing tokens and stack ids are both log indexes. A call whose token is below the
+        // stack's id was therefore made for an earlier stack with the same name.
         let resource_key = (event.stack.clone(), event.resource.clone());
         let before = last_event_index
             .insert(resource_key.clone(), event.index)

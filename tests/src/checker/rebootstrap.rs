@@ -1,5 +1,5 @@
-//! Checks for disaster recovery. A re-bootstrapped cluster must account for every cloud effect,
-//! except those that it could not have known about.
+//! Checks for disaster recovery. A cluster that was re-bootstrapped from surviving data must track
+//! every change made in the cloud, except for changes that it could not have known about.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,9 +49,10 @@ pub struct RecoveryPoint {
 }
 
 impl RecoveryPoint {
-    /// Returns whether the call was made before the recovery, under an assignment that is missing
-    /// from the recovered log. Calls from Terraform providers carry no token, so their assignments
-    /// always count as missing.
+    /// Returns whether the new cluster has no record of the call: the call was made before the
+    /// recovery, and its assignment is missing from the recovered log. Calls from Terraform
+    /// providers carry no fencing token to identify their assignment, so it always counts as
+    /// missing.
     pub(super) fn lost_assignment_of(&self, call: &Call) -> bool {
         call.in_us < self.at_us && (call.token > self.index || is_by_provider(&call.instance))
     }

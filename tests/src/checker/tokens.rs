@@ -1,5 +1,5 @@
-//! Detects fencing violations: calls accepted under a smaller token than the cloud had already seen
-//! for the instance.
+//! Detects fencing violations. The cloud must not accept a call for an instance after it has seen a
+//! higher fencing token for that instance.
 
 use std::collections::BTreeMap;
 

@@ -45,8 +45,8 @@ pub struct World {
     responses: HashMap<String, Object>,
     /// The largest fencing token seen, by tag.
     token_by_tag: HashMap<String, u64>,
-    /// The largest fencing token seen in a lookup of each name. Creating an object with that name
-    /// and a smaller token is rejected.
+    /// For each `(stack, resource name)`, the largest fencing token that a lookup by name has
+    /// carried. A later create with that name and a smaller token is rejected.
     token_by_name: HashMap<(String, String), u64>,
 }
 

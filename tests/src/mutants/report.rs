@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Outcome of running a detector on a mutant or on the unmodified code.
+/// Outcome of running the designated tests on a mutant or on the unmodified code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MutantOutcome {

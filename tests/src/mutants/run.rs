@@ -1,5 +1,5 @@
-//! Applies, builds and tests each mutant in turn, after checking that every detector passes on the
-//! unmodified code.
+//! Applies, builds and tests each mutant in turn. First checks that the tests which must catch the
+//! mutants (the detectors) pass on the unmodified code.
 
 use std::{
     collections::BTreeMap,

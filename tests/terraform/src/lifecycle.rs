@@ -164,7 +164,8 @@ impl Provider {
         }
     }
 
-    /// Converts an object to a type that has all attributes of the source.
+    /// Handles `MoveResourceState`, which moves an object to another resource type. The target type
+    /// must have all attributes of the source type.
     pub(crate) fn move_state(
         &self,
         request: MoveResourceStateRequest,
@@ -524,7 +525,8 @@ impl Provider {
 }
 
 /// Returns whether an update sends the write-only password. In the mode `keep_password`, the
-/// password is sent only if `value` changes, which plays the part of a version argument.
+/// password is sent only if `value` changes. This imitates providers that resend a write-only
+/// argument only when a companion version argument changes.
 fn sends_password(config: &Value, prior: &Value, planned: &Value) -> bool {
     !config.get("password").is_none_or(Value::is_null)
         && (mode() != "keep_password" || prior.get("value") != planned.get("value"))

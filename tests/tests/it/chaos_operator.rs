@@ -18,7 +18,8 @@ use serde_json::json;
 
 const STACK: &str = "s";
 
-/// The resource under test. The harness finds objects with odd names by name, so they can be adopted.
+/// The resource under test. The name has an odd number because the chaos harness's templates look
+/// up odd-numbered objects by name, which lets a restored cluster adopt them.
 const RESOURCE: &str = "r1";
 
 struct Fixture {
@@ -107,8 +108,9 @@ async fn adopted_object_that_needs_replacement_is_marked() {
     let mut fixture = Fixture::start();
     let anneal = fixture.cluster.anneal();
 
-    // The backup knows the instance but not its object, so the restored cluster adopts the object
-    // by its ownership tag, although the template has changed in the meantime.
+    // Make creates fail until the backup is taken, so that the backup records the instance but no
+    // object. The restored cluster then finds the object by its ownership tag and adopts it,
+    // although the template has changed in the meantime.
     let throttled = Behaviour {
         throttle: 1_000,
         ..Behaviour::reliable()

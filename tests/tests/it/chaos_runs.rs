@@ -69,8 +69,8 @@ async fn short_run(
         );
     }
     let all = report.all_operations();
-    // This holds on any machine, because the run waits for 8 acknowledged writes at least three
-    // times.
+    // The threshold is met even on a slow machine: the run waits for 8 more acknowledged writes at
+    // least three times, which makes at least 24.
     assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     let deletions = &report.ruling.deletions;

@@ -25,7 +25,8 @@ fn up(cluster: &Cluster, anneal: &Anneal, template: &str, observe_interval: &str
     anneal.ok(&["up", STACK, "-f", "stack.json", &interval]);
 }
 
-/// Runs a drift check, whose exit code depends on whether a hold has already taken effect.
+/// Runs a drift check. Ignores the exit code, which depends on whether an action is already held
+/// for approval.
 fn check(anneal: &Anneal) {
     anneal.run(&["stack", "check", STACK]);
 }
@@ -223,7 +224,8 @@ async fn mass_disappearance_is_held_until_the_objects_reappear() {
     await_converged(&anneal);
     assert_eq!(writes(&cloud), created);
 
-    // Anneal still owns the original objects.
+    // Deleting the stack empties the cloud, which shows that Anneal still owns the original
+    // objects.
     anneal.ok(&["stack", "delete", STACK, "--wait"]);
     assert_eq!(cloud.inventory().await.unwrap(), []);
 }

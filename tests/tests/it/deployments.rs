@@ -226,7 +226,8 @@ async fn deployments_run_in_order_while_the_server_runs_and_survive_crashes() {
     let first = world.published(&["addon SUSPEND", "app RESUME"]).await;
     assert_eq!(world.nova(Method::GET, &id).await, "ACTIVE");
     world.signal(&first, 0).await;
-    // `addon` uses the output of `app`, so a changed output would run it for UPDATE.
+    // `addon` uses the output of `app`. If resuming had changed that output, `addon` would be
+    // published with the action UPDATE.
     world.published(&["addon RESUME", "app RESUME"]).await;
     world.change(Method::POST, by_name, json!({})).await;
     world.until("s", "RESUME_COMPLETE").await;

@@ -139,7 +139,8 @@ fn staged_change_survives_leader_kill() {
     let template = json!({"heat_template_version": "2021-04-16", "resources": resources});
     fs::write(cluster.dir().join("large.json"), template.to_string()).expect("a template");
     let anneal = cluster.anneal();
-    // The entries that register the engines must not be mistaken for parts of the change.
+    // The test follows the progress of the staged change by counting log entries. Wait for the
+    // engines to register first, so that their entries are not counted.
     eventually("all engines are registered", TEST_TIMEOUT, || {
         let engines = anneal.json(&["engine", "list"])?;
         let is_complete = engines.as_array().is_some_and(|it| it.len() == 3);

@@ -232,7 +232,7 @@ fn forced_delete_spares_its_own_replacement() {
     await_blocked_by(&cluster, "moved", &new);
     assert!(new.exists());
 
-    // Follow the advice in the error.
+    // Set `deletion_policy: retain`, as the error message advises.
     let mut retained = at(&new);
     retained["data"]["deletion_policy"] = json!("retain");
     up(&cluster, "moved", retained);
@@ -247,7 +247,8 @@ fn forced_delete_removes_plain_files_of_its_own_stack() {
     resources["file"]["depends_on"] = json!("top");
     resources["top"] = forced_directory(&top);
     up(&cluster, "site", resources);
-    // The file stays declared, so only the forced delete can remove it.
+    // Keep the file in the template, so that only the forced deletion of its directory can remove
+    // the file.
     let mut remaining = file(&top.join("page"), "text");
     remaining["top"] = forced_directory(&cluster.dir().join("elsewhere"));
     remaining["file"]["drift"] = json!("report");

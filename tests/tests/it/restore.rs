@@ -84,8 +84,8 @@ fn restore_warns_about_certificates_and_revokes_them_on_request() {
     let revoking = [&key[..], &["--revoke-certificates"]].concat();
     restore(&mut cluster, "revoked", &revoking);
     wait_for_whoami(&admin, "issued before the cluster was restored");
-    // Certificate timestamps have a resolution of one second, so a certificate issued in the same
-    // second as the restore is also rejected.
+    // Retry until a new certificate is accepted. Certificate timestamps have a resolution of one
+    // second, so a certificate issued in the same second as the restore is still rejected.
     let variables = cluster.credentials().expect("certificates").variables();
     let (_, certificate) = &variables[1];
     let name = std::path::Path::new(certificate).file_stem();

@@ -110,8 +110,8 @@ fn template(url: &str, user_dir: &Path) -> Value {
             } },
             "talkative": { "type": "Anneal::Command", "properties": {
                 "create": with_secret("echo SECRET is wrong >&2; exit 1"),
-                // A member may restart during a retry. The subsequent probe then reports that the
-                // object does not exist.
+                // If a member restarts while the create is being retried, Anneal probes the object
+                // with this command. Exit code 1 reports that the object does not exist.
                 "read": "exit 1",
             } },
         },

@@ -239,8 +239,8 @@ fn gaps(
         },
     };
     if recording.end == End::Gone {
-        // The watch must extend to the first `deleted` event. Later events about the same stack are
-        // not required.
+        // The watch ended because the stack was deleted, so it must have delivered every event up
+        // to the first `deleted` event. Later events about the same stack are not required.
         let deletion = union.range(begins..).find(|(_, (event, _))| {
             event.kind == "deleted" && id.is_none_or(|id| id == event.stack_id)
         });
@@ -283,7 +283,8 @@ pub fn revisions(recordings: &[Recording]) -> (BTreeMap<(u64, u64), u64>, Vec<St
         let mut newest: BTreeMap<u64, u64> = BTreeMap::new();
         for event in recording.events().filter(|event| event.kind == "revised") {
             let suffix = event.text.trim_start_matches("revision ");
-            // The number may be followed by the author or the rollback target.
+            // The text starts with `revision N`, and may continue with the author or the rollback
+            // target.
             let digits = suffix.split(|c: char| !c.is_ascii_digit()).next();
             let digits = digits.unwrap_or_default();
             let Ok(revision) = digits.parse::<u64>() else {

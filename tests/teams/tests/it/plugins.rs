@@ -39,13 +39,15 @@ fn output(expression: &str) -> String {
     format!("output \"result\" {{ value = {expression} }}\n")
 }
 
-/// Returns a configuration whose output ends with the file's content, as a plugin reads it.
+/// Returns a configuration in which a provider plugin reads the file at `path` through a data
+/// source. The output value ends with the file's content.
 fn data_source(path: &str) -> String {
     let result = output("nonsensitive(sensitive(data.rehearsal_login.a.token))");
     format!("data \"rehearsal_login\" \"a\" {{ file = {path:?} }}\n{result}")
 }
 
-/// Returns configurations for which the member itself reads `path`, before contacting `ssh`.
+/// Returns configurations that make the member process, rather than a plugin, read the file at
+/// `path`. Those with a provisioner read the file before they connect to `ssh`.
 fn readers(path: &str, ssh: &TcpListener) -> [String; 5] {
     let port = ssh.local_addr().unwrap().port();
     let connection =
@@ -183,7 +185,8 @@ fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() 
     cluster.rejects("blue", &data_source("x"), "the type data.rehearsal_login");
     assert_eq!(cluster.take_starts(), [""; 0]);
 
-    // An uploaded plugin with a newer version would otherwise be preferred.
+    // Upload a broken plugin with a newer version. Without the policy, that plugin would be
+    // selected and the apply would fail.
     let uploaded = format!("terraform.d/plugins/{}", package("2.0.0"));
     project.write(&uploaded, "");
     write_executable(project.path(&uploaded), "#!/bin/sh\nexit 1\n");
@@ -204,7 +207,8 @@ fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() 
         cluster.rejects("red", &(source + THING), "host-access");
     }
 
-    // A template cannot attach provisioners through the property that configurations use.
+    // Terraform configurations pass their provisioners in the internal `$terraform` property. A
+    // template must not be able to attach provisioners by setting that property.
     project.write(
         "hot.yaml",
         &TEMPLATE.replace("name: hot", "name: hot, $terraform: {}"),
@@ -276,7 +280,8 @@ fn secret_supplies_a_sensitive_variable_unless_the_submission_does() {
 
     cluster.set_secret("red", "TF_VAR_password", "rotated-password");
     red.ok(&["plan", "-refresh=true", "-detailed-exitcode"]);
-    // A repair has no plan, so only the late evaluation can supply the new value.
+    // Delete the object to trigger a drift repair. A repair runs without a new plan, so it gets the
+    // rotated password only if the variable is evaluated when the action runs.
     cluster.project.cloud.remove("a");
     red.run(&["stack", "check", "app"]);
     eventually("the repair uses the new password", TEST_TIMEOUT, || {

@@ -30,7 +30,8 @@ impl SharedCluster {
             cluster.add(&["--host-id", &format!("host-{number}")]);
         }
         cluster.wait_for_voters(size);
-        // Only the permissions that the members set may protect their files.
+        // Open up the temporary directories, so that the members' files are protected only by the
+        // permissions that the members set themselves.
         for path in [dir.path(), cluster.dir()] {
             fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
         }

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use self::receiver::Receiver;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Planted in URLs, response bodies, properties and provider errors.
+/// A marker for detecting leaks. The tests put this string in URLs, response bodies, properties and
+/// provider errors.
 const SECRET: &str = "planted-secret";
 
 fn words(line: &str) -> Vec<&str> {
@@ -97,7 +98,8 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     run(&cluster, "up shop.yaml");
     assert_eq!(all.wait_for("stack.converged", "shop")["revision"], 1);
 
-    // The drift is repaired before the notification is sent.
+    // `stack.drifted` must be delivered even though the drift is repaired before the notification
+    // is sent.
     fs::write(&page, "edited").unwrap();
     cluster.anneal().run(&words("stack check shop"));
     assert_eq!(
@@ -111,7 +113,8 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     assert_eq!(held["resources"], json!(["data"]));
     assert_eq!(held["reasons"], json!(["replacement_held"]));
 
-    // The path is below a regular file.
+    // The create fails because `page` is a regular file, not a directory. The error contains
+    // `SECRET`.
     let properties = json!({"path": page.join(SECRET), "content": ""});
     write_template(
         &cluster,
@@ -162,12 +165,14 @@ fn notifications_survive_a_failover_while_the_receiver_is_down() {
         state["failed_attempts"].as_u64() >= Some(2)
     });
     assert_eq!(state["last_error"], "the receiver returned HTTP 503");
-    // `Retry-After` extends the first backoff of a second.
+    // The first retry normally follows after one second, but the receiver's `Retry-After` header
+    // asks for a longer delay.
     let attempts = receiver.requests();
     assert!(attempts[1].received_at - attempts[0].received_at >= Duration::from_secs(2));
 
-    // The leader dies before the commit delay has passed, so its successor must replay the events
-    // of a stack that no longer exists.
+    // The leader collects events for `COMMIT_DELAY` before it commits their notifications. Kill the
+    // leader within that time, so that the new leader must replay the events of a stack that no
+    // longer exists.
     let leader = cluster.leader();
     create_stack(&cluster, "brief");
     run(&cluster, "stack delete brief --wait");
@@ -277,7 +282,8 @@ fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
     assert_fails(&team, "webhook remove ci", "admin");
     assert_fails(&team, "webhook list --namespace other", "viewer");
 
-    // The member's local user would be allowed to look up the stack, and get a redirect.
+    // A webhook that targets the member's own API must get a 401. If the request were authenticated
+    // as the member's local user, it would find the stack and get a redirect.
     create_stack(&cluster, "shop");
     add(
         &cluster,

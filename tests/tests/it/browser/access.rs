@@ -77,7 +77,8 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
     let id = viewer_token.split('_').nth(1).expect("anneal_ID_SECRET");
     fixture.anneal(&format!("token revoke {id}"));
     browser.wait_for_text("Your session has ended").await;
-    // The reused sign-in code causes a 401, and revoking the token closes the open connection.
+    // Ignore two expected console errors: a 401 from reusing the sign-in code, and a network error
+    // from the connection that was closed when the token was revoked.
     fixture
         .finish_ignoring(&["status of 401", "net::ERR_"])
         .await;

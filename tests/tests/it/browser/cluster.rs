@@ -40,7 +40,8 @@ async fn cluster_page_shows_load_alarms_and_lost_quorum() {
     browser
         .wait_for_text("No leader: changes are unavailable")
         .await;
-    // No leader remains to expire the lease of the second member's engine.
+    // The page must show the killed member's engine as unreachable, even though no leader remains
+    // to expire the engine's lease.
     browser.wait_for_text_in(ENGINES, "2\tunreachable").await;
     fixture.visit("stacks").await;
     browser

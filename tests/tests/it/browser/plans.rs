@@ -47,9 +47,11 @@ async fn plan_shows_unknown_values_possible_replacements_and_stateful_objects() 
     }
     assert!(!browser.text().await.contains("null"));
 
-    // The plan's consent covers the possible replacement, so nothing is held.
+    // Applying the plan also approves the replacement that the plan lists as possible, so no action
+    // waits for a separate approval.
     browser.press("Apply plan").await;
-    // Expanding the group adds a revision of its own.
+    // Expect revision 3, because Anneal adds a revision once the members of the resource group are
+    // known.
     fixture.wait_for_status(3, "converged").await;
     assert!(fixture.exists("new") && fixture.exists("data-b"));
     assert!(!fixture.exists("old") && !fixture.exists("data-a"));

@@ -92,7 +92,8 @@ async fn drift_found_by_another_client_is_shown_beside_declared_value() {
   other: { type: OS::Heat::None }
   page: { type: Anneal::File, properties: { path: DIR/page, content: one } }";
     fixture.declare("up site --drift report", page);
-    // The value contains the separators that the member uses to join differences.
+    // The member reports all differences in a single string. Use content that contains that
+    // string's separators, to check that the UI still shows the difference correctly.
     let other = "two\", is 3; /mode: 4";
     fixture.write("page", other);
     fixture.cluster.anneal().run(&["stack", "check", "site"]);

@@ -1,5 +1,5 @@
-//! Tests a template change to an object that has drifted in a way that only a replacement reverts.
-//! No periodic drift check runs, so the update is usually the first to find the drift.
+//! Tests updating a template while its object has undetected drift that only a replacement can
+//! repair. Periodic drift checks are off, so the update is usually the first to find the drift.
 
 use std::{fs, path::Path};
 

@@ -50,7 +50,8 @@ fn restore(user: &KeystoneUser, snapshot: &str) -> (StatusCode, Value) {
     user.call(Method::POST, &format!("{snapshot}/restore"), json!({}))
 }
 
-/// Returns the paths of the stacks that hold the data of snapshots.
+/// Returns the API paths of the data stacks. A data stack is a hidden stack that holds the saved
+/// data of a snapshot, such as volume backups.
 fn data_stacks(user: &KeystoneUser) -> Vec<String> {
     let listed = user.call(Method::GET, "/stacks?show_hidden=true", Value::Null);
     let stacks = listed.1["stacks"].as_array().unwrap().iter();
@@ -119,7 +120,7 @@ fn snapshot_saves_restores_and_deletes_backups_and_images() {
     assert!(server.contains(image.as_str().unwrap()), "{server}");
     assert!(server.contains("correct horse"), "{server}");
 
-    // The original template must not discard the restored data.
+    // Updating the stack with its original template must keep the restored volumes and server.
     let updated = user.call(Method::PUT, &stack, original_request());
     assert_eq!(updated.0, StatusCode::ACCEPTED, "{updated:?}");
     user.wait_for("shop", "UPDATE_COMPLETE");
@@ -189,14 +190,16 @@ fn rejected_snapshot_leaves_neither_a_record_nor_data() {
     let admin = KeystoneUser::log_in(&cloud, "admin", address);
     let path = format!("{}/snapshots", create(&user));
 
-    // The data stack is rejected, because its backups would belong to the administrator's project.
+    // An administrator cannot take a snapshot of the user's stack, because the backups would belong
+    // to the administrator's project.
     let (status, error) = admin.call_in(&user.project, Method::POST, &path, json!({}));
     assert!(status.is_client_error(), "{status} {error}");
     assert!(error.to_string().contains("as a member"), "{error}");
     assert_eq!(data_stacks(&user), [""; 0]);
     assert_eq!(count(&cloud, "backups"), 0);
 
-    // The record is rejected after the data stack was created.
+    // The invalid snapshot name is rejected only after the hidden stack for the snapshot's data was
+    // created. That stack must be cleaned up.
     let (status, error) = user.call(Method::POST, &path, json!({ "name": "two\nlines" }));
     assert_eq!(status, StatusCode::BAD_REQUEST, "{error}");
     wait_until_data_stacks_are_deleted(&user);

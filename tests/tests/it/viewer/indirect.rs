@@ -128,7 +128,8 @@ async fn the_error_of_a_failed_deletion_is_redacted_in_the_stack_reason() {
         json!({"home": {"type": "Anneal::Directory", "properties": properties}})
     };
     create(&fixture, &home("old"), &["--wait"]);
-    // The provider's error names this file, but the provider cannot know that the name is secret.
+    // Name a file after the secret. Deleting the directory then fails with an error that quotes the
+    // name, which the provider cannot know to be secret.
     std::fs::write(root.path().join("old/PLANTED-\"ü\""), "").expect("a file");
     write_template(&fixture, &home("new"));
     let update = fixture.cli().run(&["up", "app", "-f", "app.json"]);

@@ -68,8 +68,8 @@ struct Api<'a> {
 /// Calls every route as a viewer, and checks that it is allowed or forbidden as listed in
 /// [`ROUTES`].
 pub(super) async fn call_all_as_viewer(fixture: &Fixture, transcript: &mut Transcript) {
-    // Create a standalone config as a target for `DELETE`. No other config can be deleted by
-    // itself, regardless of permissions.
+    // Create a standalone software config as a target for `DELETE`. Deleting any other config would
+    // fail regardless of the caller's permissions.
     let body = json!({ "name": "own", "config": "true" });
     let path = "/v1/default/software_configs";
     assert_eq!(

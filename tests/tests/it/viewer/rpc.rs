@@ -339,7 +339,8 @@ impl Transport {
         let (messages, status) = self.call(method, request).await;
         assert_eq!(status.code(), expected, "{described}: {status}");
         assert_eq!(messages.is_empty(), expected != Code::Ok, "{described}");
-        // The wire format contains strings and bytes verbatim.
+        // Protobuf encodes strings and bytes verbatim, so the encoded messages can be searched for
+        // secrets.
         let mut response: Vec<u8> = messages.iter().flat_map(|it| it.encode_to_vec()).collect();
         response.extend([status.message().as_bytes(), status.details()].concat());
         transcript.record(described, String::from_utf8_lossy(&response).into_owned());

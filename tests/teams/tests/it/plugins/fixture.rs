@@ -21,7 +21,8 @@ pub(super) struct Fixture {
     pub(super) project: Project,
 }
 
-/// Returns whether members can switch users. Tests that need to are skipped otherwise.
+/// Returns whether the test runs as root, which members need in order to switch users. Tests that
+/// rely on switching users are skipped otherwise.
 pub(super) fn is_root() -> bool {
     let is_root = rustix::process::geteuid().is_root();
     if !is_root {
@@ -114,7 +115,9 @@ impl Fixture {
         self.team(namespace).ok(&["output", "-raw", name]).out
     }
 
-    /// Returns the distinct `UID:TOKEN:MEMBER_TOKEN` of the plugins started since the last call.
+    /// Returns the distinct lines that plugins have logged at startup since the last call. Each
+    /// line is `UID:TOKEN:MEMBER_TOKEN`: the plugin's user id and the values of two environment
+    /// variables.
     pub(super) fn take_starts(&self) -> Vec<String> {
         let starts = self.project.read("../starts");
         self.project.write("../starts", "");

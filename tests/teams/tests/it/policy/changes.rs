@@ -128,7 +128,8 @@ fn tightened_policy_freezes_a_stack_without_touching_its_objects() {
 #[test]
 fn accepted_change_is_checked_again_before_execution_and_is_not_rolled_back() {
     let project = served();
-    // An empty pool delays the actions until the policy has changed.
+    // Restrict the namespace to a pool that has no engines, so that no action runs until the policy
+    // changes below.
     run(&project, "namespace set default --pool later");
     run(&project, "stack create app -f file.yaml");
     let careful = project.read("file.yaml").replace("/page", "/second");

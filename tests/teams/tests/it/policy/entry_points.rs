@@ -15,8 +15,9 @@ use tokio::runtime::Runtime;
 
 use super::{assert_contains, assert_forbidden, query, run, template, wait_for_output};
 
-/// The rule, flags that forbid the source under the `restricted` preset, flags that allow the
-/// source again, and the source.
+/// A test case: `(rule name, forbidding flags, allowing flags, stack source)`. The forbidding flags
+/// are added to the `restricted` policy preset to make the rule reject the source. The allowing
+/// flags make the policy accept the source again.
 type Case = (&'static str, &'static str, &'static str, &'static str);
 
 const COMMAND: &str = "resources: {a: {type: 'Anneal::Command', properties: {create: 'true'}}}";
@@ -136,7 +137,8 @@ impl Site {
             let previewed = self.client.preview(&submission).await.map_err(describe);
             let result = self.client.submit(&submission).await.map_err(describe);
             assert_eq!(previewed.as_ref().err(), result.as_ref().err());
-            // A validation creates no stack.
+            // Validation must fail with the same error as the submission. The `max-stacks` limit is
+            // the exception, because validation creates no stack.
             let expected = (result.as_ref().err()).filter(|it| !it.contains("max-stacks"));
             assert_eq!(validated.as_ref().err(), expected);
             result.map(drop)
@@ -219,13 +221,15 @@ fn every_rule_applies_to_templates_from_grpc_heat_and_the_ui() {
             let show = format!("stack show {name} --namespace {namespace}");
             wait_for_output(&site.project, &show, "converged");
         }
-        // Drift reads would count as provider calls of the next case.
+        // Restrict the namespace again to stop its drift checks. Their reads would be counted as
+        // provider calls of the next test case.
         let freeze = format!("namespace set {namespace} --preset restricted");
         run(&site.project, &freeze);
     }
 }
 
-/// These rules accept the submission, and then block its actions.
+/// Unlike the other policy rules, `--pool` and `--user` do not reject a submission. They block the
+/// stack's actions afterwards.
 #[test]
 fn pool_and_user_apply_to_templates_from_grpc_heat_and_the_ui() {
     let site = Site::start();

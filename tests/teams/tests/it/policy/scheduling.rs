@@ -49,7 +49,8 @@ fn actions_reads_and_plans_run_only_in_the_pool() {
     let log = project.read("log");
     assert!(log.lines().count() >= 12, "{log}");
     assert!(log.lines().all(|line| line == "blue"), "{log}");
-    // A provisioner pins the stack to the host that plans the stack.
+    // Also apply a Terraform configuration. Its provisioner pins the stack to the host that
+    // computed the plan.
     project.apply();
 }
 

@@ -52,7 +52,8 @@ fn configuration_is_replaced_and_destroyed_only_through_a_review() {
     ));
     assert_eq!(ann.json("stack outputs app")["zone"], "south");
 
-    // A variable that had its default value is part of the plan too.
+    // The approved plan used the default value of `size`, so overriding `size` at apply time makes
+    // the plan stale.
     let id = ann.request("app --var zone=south --var session=x");
     ben.ok(&format!("review approve {id} --yes"));
     ann.fails(

@@ -1,4 +1,5 @@
-//! Every way to change a stack without a review respects the approval rule.
+//! Tests that no entry point can bypass the policy's approval rule and change a stack without a
+//! review.
 
 use std::fs;
 
@@ -115,7 +116,8 @@ async fn rejects_http_requests(team: &Team) {
     }
 }
 
-/// Recreating `port` changes its id, which replaces the stateful directory.
+/// Template in which the path of the stateful directory `data` contains the id of `port`.
+/// Recreating `port` changes that id, which forces a replacement of the directory.
 const PORT: &str = r#"heat_template_version: 2021-04-16
 resources:
   port:

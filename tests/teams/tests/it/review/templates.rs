@@ -45,7 +45,8 @@ fn approved_plan_survives_failover_and_is_applied_exactly_once() {
         "{applied}"
     );
 
-    // After the deletion, the first plan matches the state of the cluster again.
+    // Deleting the stack restores the state for which the first review was planned. Applying that
+    // review a second time must still fail.
     team.approve_and_apply(&team.ci.request("--stack web --destroy"));
     team.ann.fails(&apply, "already applied");
     assert!(!team.exists("page"));
@@ -122,7 +123,8 @@ async fn second_credential_of_the_planner_cannot_approve() {
             "authorization",
             format!("Bearer {}", user.token).parse().unwrap(),
         );
-        // Only a member may supply this header.
+        // Claim to be `ben`. The claim must be ignored, because only a member may supply this
+        // header.
         metadata.insert_bin(
             "anneal-identity-bin",
             MetadataValue::from_bytes(b"\x0a\x08name:ben"),

@@ -1,4 +1,5 @@
-//! Requests that a member sends from its own process for a namespace.
+//! Tests for requests that the member process itself sends on behalf of a namespace, such as
+//! OpenStack API calls.
 
 use anneal_tests::openstack::OpenStack;
 use anneal_tests::{TEST_TIMEOUT, eventually};
@@ -53,7 +54,8 @@ fn openstack_uses_the_secrets_of_the_namespace_instead_of_the_members_credential
     for (name, value) in &of_team.variables {
         shared.set_secret("red", name, value);
     }
-    // These stacks leave cached sessions for the same, empty provider configuration.
+    // All three stacks have the same, empty provider configuration. The first two leave cached
+    // OpenStack sessions, which other namespaces must not reuse.
     shared.up("default", "net", network("plain-net")).unwrap();
     shared.up("red", "net", network("red-net")).unwrap();
     let error = shared.up("blue", "net", network("blue-net")).unwrap_err();
@@ -62,7 +64,8 @@ fn openstack_uses_the_secrets_of_the_namespace_instead_of_the_members_credential
     let before = inventory(&of_team);
     assert_contains(&before, "red-net");
 
-    // Only the member's cloud has this network.
+    // `plain-net` exists only in the member's cloud, so the constraint must fail for `red`, which
+    // has its own cloud.
     let parameter = json!({
         "type": "string",
         "default": "plain-net",

@@ -25,7 +25,8 @@ fn teams_cannot_read_each_others_files_and_credentials() {
     shared.set_secret("blue", "BLUE_TOKEN", "blue-credential");
     let homes = shared.host_dir().join("homes");
     let (red, blue) = (homes.join(RED), homes.join(BLUE));
-    // The process ends with the test, even if an assertion fails.
+    // Loop only while the temporary home directory exists, so that the process ends with the test
+    // even if an assertion fails.
     let stay = "while test -d \"$HOME\"; do sleep 1; done";
     let serve = format!("echo $RED_TOKEN | tee ~/token; echo $$ > ~/pid; {stay}");
     let planted = json!({
@@ -122,7 +123,8 @@ fn teams_cannot_read_each_others_files_and_credentials() {
         );
     }
 
-    // A rotated secret reaches the next read and the next restart, and changes nothing else.
+    // After a secret is rotated, the next `read` command and the next process restart get the new
+    // value. The rotation has no other effect.
     shared.set_secret("red", "RED_TOKEN", "new-credential");
     eventually("a read has the new secret", TEST_TIMEOUT, || {
         shared.run("red", &["stack", "check", "app"])?;

@@ -58,7 +58,8 @@ async fn watch_outlives_a_renewable_token_and_ends_with_a_static_token() {
         "both commands share a renewal"
     );
 
-    // The login is not sent if the command also names another endpoint.
+    // The CLI does not send the cached login token if `--endpoints` includes an endpoint that the
+    // user did not log in to.
     let other = Fixture::start(1, true, &issuer.config("corp"));
     let both = format!(
         "{},{}",

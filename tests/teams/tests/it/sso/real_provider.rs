@@ -1,4 +1,5 @@
-//! Signs in with Chromium at `oidc-provider`, over HTTPS with a private CA.
+//! Uses Chromium to sign in to a real identity provider (the Node.js package `oidc-provider`), over
+//! HTTPS with a private CA.
 
 use std::{fs, process::Command};
 
@@ -72,7 +73,7 @@ async fn cli_signs_in_with_both_flows_renews_and_signs_out() {
         assert_eq!(fixture.saved_logins().len(), saved);
         clear_cookies(&browser).await;
     }
-    // The second renewal needs the rotated refresh token.
+    // Renew twice. The second renewal works only if the new refresh token from the first was saved.
     for _ in 0..2 {
         let before = cli.ok(&["whoami"]).out;
         eventually("the expiry time advances", TEST_TIMEOUT, || {
@@ -111,7 +112,8 @@ async fn web_ui_signs_in_and_stays_live_after_the_token_expires() {
     let (fixture, _provider) = start();
     let (cli, browser) = (fixture.cli(0, &[]), Browser::open(1200, 800).await);
     cli.ok(&["stack", "create", "shop", "-f", "stack.yaml"]);
-    // Without an invalid token, the member would authenticate the browser as the local user.
+    // Send an invalid token to force a sign-in. With no token at all, the member would authenticate
+    // the browser as the local user.
     browser.devtools("Network.enable", json!({})).await;
     let headers = json!({ "headers": { "authorization": "Bearer nobody" } });
     browser

@@ -103,8 +103,8 @@ fn call_records_are_removed_once_results_are_committed() {
     let anneal = fixture.anneal();
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
     fixture.wait_for_output(&["stack", "explain", "stack"], &["it was done"]);
-    // An abandoned stack is never retried, so only the cleanup can remove the record of the failed
-    // call.
+    // Abandon the stack so that the failed call is never retried. Only the cleanup of leftover call
+    // records can then remove its record.
     anneal.ok(&["stack", "abandon", "stack"]);
     fixture.cluster.members[0].kill();
     fixture.cluster.members[0].restart();
@@ -118,7 +118,8 @@ fn call_records_are_removed_once_results_are_committed() {
     );
 }
 
-/// Checks that a refresh holds the replacement of the stack's only object, and approves it.
+/// Checks that a refresh finds that the stack's only object must be replaced, and that the
+/// replacement waits for approval. Then approves the replacement.
 fn approve_move_to_new_region(fixture: &MultiHostFixture) {
     let anneal = fixture.anneal();
     let checked = anneal.run(&["stack", "check", "stack", "--wait"]);
@@ -150,8 +151,9 @@ fn lost_create_is_attributed_to_its_original_region() {
     anneal.ok(&[&update[..], &file].concat());
     fs::remove_file(&wait).expect("failed to remove the wait file");
     fixture.wait_for_convergence("stack");
-    // A probe that started after the update has already moved the object. A probe that started
-    // earlier used the old region, so only the next refresh detects the change.
+    // The probe of the interrupted create races with the update. If the probe started after the
+    // update, the object has already moved to the new region. Otherwise the probe used the old
+    // region, and only the next refresh detects the change.
     if fixture.created().len() == 1 {
         approve_move_to_new_region(&fixture);
     }

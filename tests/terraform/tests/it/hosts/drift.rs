@@ -50,7 +50,7 @@ fn ignored_attributes_are_not_drift_and_survive_an_update() {
     fixture.set_value_of_first_object(7);
     assert!(!fixture.has_drifted("stack"));
 
-    // Changing `place` would replace the object.
+    // `place` is listed in `ignore_changes`. Otherwise, this change would replace the object.
     declare("value: 2, place: south, saw: [1]");
     assert_eq!((fixture.created().len(), fixture.updated().len()), (1, 0));
 

@@ -92,7 +92,8 @@ fn unchanged_attribute_does_not_replace_dependents_during_replacement() {
 #[test]
 fn protected_dependent_blocks_deletion_of_dependencies() {
     let fixture = MultiHostFixture::new(1, &[]);
-    // A submission is checked only against the protection that applied before it.
+    // Add `protect` in the same change as the replacement. The change is accepted, because the
+    // check at submission considers only protection that was already in effect.
     prepare_replacement(&fixture, "");
     declare(&fixture, "there", "protect: true,");
     assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);

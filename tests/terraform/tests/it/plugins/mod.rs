@@ -24,7 +24,8 @@ use tempfile::TempDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_terraform-provider-rehearsal");
 
-/// A root module with the test provider in `.terraform/providers`, and no other source.
+/// A Terraform root module that has the test provider installed in `.terraform/providers`.
+/// Providers cannot be installed from anywhere else.
 struct Workspace {
     dir: TempDir,
 }
@@ -42,7 +43,8 @@ impl Workspace {
         workspace
     }
 
-    /// Installs a script that runs the test provider with the assignments in `variables`.
+    /// Installs a wrapper script that runs the test provider with the environment variables in
+    /// `variables`, given as `NAME=VALUE`.
     fn install(&self, version: &str, variables: &str) {
         let dir = self.path(&format!(
             ".terraform/providers/{}/{version}/{}",
@@ -75,7 +77,7 @@ impl Workspace {
         Plugins::new(&requirements(""), &self.options()).unwrap()
     }
 
-    /// Returns plugins in which the default instance is configured.
+    /// Returns the module's plugins, with `config` applied to the default (unaliased) provider.
     fn configured(&self, config: Json) -> Plugins {
         let plugins = self.plugins();
         ok(plugins.configure(&instance(None), &value(config)));

@@ -98,7 +98,8 @@ fn a_stack_keeps_its_version_until_the_constraint_excludes_it() {
         "2.0.0"
     );
 
-    // Engines search the host directory, but not `.terraform`.
+    // The selected provider must have been copied to the host directory, because engines do not
+    // search `.terraform`.
     let sources = ProviderSources::in_folders(&workspace.path("host"), []);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let copies = runtime.block_on(installed(&sources)).unwrap();
