@@ -90,7 +90,8 @@ struct Index {
     protocol: u32,
     #[prost(message, optional, tag = "2")]
     capabilities: Option<ServerCapabilities>,
-    /// The length of each file by name. A power failure can leave a file empty.
+    /// The expected length of each schema file, by name. Used to detect a damaged cache, because a
+    /// power failure can leave a file empty.
     #[prost(btree_map = "string, uint64", tag = "3")]
     files: BTreeMap<String, u64>,
     #[prost(message, repeated, tag = "4")]
@@ -145,7 +146,8 @@ impl SchemaCache {
     pub fn open(host_dir: &Path, sha256: &str) -> Option<Self> {
         let folder = folder(host_dir, sha256);
         let index = Index::decode(&*std::fs::read(folder.join(INDEX)).ok()?).ok()?;
-        // An empty index decodes successfully, but has protocol version 0.
+        // This check also rejects an empty index file, which decodes successfully with protocol
+        // version 0.
         let version = Version::of(index.protocol)?;
         Some(Self {
             folder,

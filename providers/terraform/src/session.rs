@@ -32,16 +32,16 @@ use crate::working_directory::WorkingDirectory;
 /// newest version whose calls Anneal fully supports.
 pub const TERRAFORM_VERSION: &str = "1.11.0";
 
-/// Maximum number of cached acknowledged keys, a few MiB in total. An evicted key is simply
-/// acknowledged again.
+/// Maximum number of idempotency keys that a session remembers as acknowledged, a few MiB in total.
+/// Forgetting a key only causes a repeated acknowledgement.
 const ACKNOWLEDGED_MAX: usize = 50_000;
 
 /// Idle time after which a session is closed. Longer than the refresh interval, because restarting
 /// the largest providers takes seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// Idle time after which a plugin with renewed credentials stops. Each renewal starts another
-/// process, so the processes of earlier credentials must not accumulate.
+/// Idle timeout for plugins whose credentials are renewed regularly. Each renewal starts a new
+/// plugin process, so the timeout is short to keep old processes from piling up.
 const RENEWED_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection to a configured provider.
@@ -54,7 +54,8 @@ pub(crate) struct Session {
     acknowledge: Mutex<HashSet<String>>,
     /// Whether the session has been used since the last idle check.
     is_used: AtomicBool,
-    /// The [`reserved::renewed_name`] of the configuration. A newer session replaces this session.
+    /// The [`reserved::renewed_name`] of the provider configuration. When the credentials are
+    /// renewed, a new session with the same name replaces this session.
     renewed_name: Option<String>,
     sandbox: Option<PluginSandbox>,
 }
@@ -81,7 +82,8 @@ impl Session {
             !taken.insert(key.to_owned())
         };
         if !is_acknowledged && let Err(error) = self.client.acknowledge(key).await {
-            // The next engine to load the object repeats the acknowledgement.
+            // The failure is harmless, because the next engine to load the object sends the
+            // acknowledgement again.
             tracing::debug!(key, %error, "failed to acknowledge a stored provider response");
         }
     }
@@ -242,7 +244,8 @@ impl Sessions {
                     sandbox,
                 });
                 if renewed_name.is_some() || session.sandbox.is_some() {
-                    // Running calls keep their sessions until they finish.
+                    // Evict the sessions whose credentials the new session replaces. Running calls
+                    // hold their own references, so they are not interrupted.
                     let mut all = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
                     all.retain(|_, it| it.get().is_none_or(|it| !session.supersedes(it)));
                 }

@@ -20,8 +20,9 @@ pub(crate) struct StoredObject {
     /// Whether the object must be replaced because its create failed partway.
     #[prost(bool, tag = "4")]
     pub(crate) is_tainted: bool,
-    /// The idempotency key of the call that produced this state. When the record is later loaded,
-    /// the key identifies a response that has been persisted and can be acknowledged.
+    /// The idempotency key of the call that produced this state. Loading this record later proves
+    /// that the call's result was persisted. The engine then uses the key to let the plugin
+    /// supervisor discard its copy of the response.
     #[prost(string, tag = "5")]
     pub(crate) key: String,
     /// The provider's [`Realm`](crate::realm::Realm) when this record was written. Empty if
@@ -43,8 +44,8 @@ pub(crate) struct StoredObject {
     pub(crate) identity_schema_version: i64,
 }
 
-/// Prevents an object from being replaced until the configuration or the provider differs from that
-/// of the failed request.
+/// Blocks the replacement of an object after a failed call. The block is lifted when the resource's
+/// configuration or the provider changes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplaceGuard {
     /// The digest of the provider's executable and the resource's configuration, or `*` after a

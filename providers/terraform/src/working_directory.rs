@@ -44,7 +44,8 @@ impl WorkingDirectory {
             return Self::resolve(host_dir, wanted);
         };
         let resolved = sandbox.as_user(|| match Self::existing(wanted.to_owned()) {
-            // An inaccessible directory has no substitute, in which its files would seem deleted.
+            // Substitute an empty directory only if the wanted directory is missing. If it is
+            // merely inaccessible, a substitute would make the plugin see its files as deleted.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Self::resolve(&user.home, wanted)
             }

@@ -84,7 +84,8 @@ pub fn run(flags: &Flags) -> Result<(), String> {
 fn run_operation(testbed: &Testbed, operation: &str) -> Result<Duration, String> {
     let mut args = vec!["stack", operation, STACK];
     if operation != "delete" {
-        // Drift checks have their own limit, but the cloud cannot tell their calls from actions.
+        // Disable drift checks. They do not count towards the concurrency limit for actions, but
+        // the cloud would count their calls as if they did.
         args.extend(["-f", TEMPLATE, "--observe-interval", "0"]);
     }
     testbed.timed_with_wait(&args)

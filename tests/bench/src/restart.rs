@@ -166,7 +166,8 @@ fn kill_engine(testbed: &mut Testbed) -> Result<Duration, String> {
         let Some(name) = lost.and_then(|event| event["resource"].as_str()) else {
             return Ok(None);
         };
-        // Types with no external object are recreated without a probe.
+        // Wait for the lost action to run again. No probe precedes the retry, because this type has
+        // no external object.
         let shown = testbed.json(&["resource", "show", "slow", name])?;
         let runs = ["in_flight", "settled"].map(|phase| shown["phase"] == phase);
         Ok(runs.contains(&true).then_some(()))

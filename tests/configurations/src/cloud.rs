@@ -21,7 +21,8 @@ struct World {
     objects: BTreeMap<String, Value>,
     created: usize,
     changes: Vec<String>,
-    /// The response to each idempotency key. The provider retries slow requests.
+    /// The stored response for each idempotency key, so that a slow request that the provider
+    /// retries takes effect only once.
     responses: BTreeMap<String, Option<Value>>,
 }
 

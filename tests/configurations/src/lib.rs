@@ -182,7 +182,7 @@ impl Project {
         self.json(&["output", "-json", name])
     }
 
-    /// Returns how often each method of the test provider was called since the last call.
+    /// Returns how often each method of the test provider was called, and resets the counts.
     pub fn take_calls(&self) -> BTreeMap<String, usize> {
         let log = fs::read_to_string(self.path("../calls")).unwrap_or_default();
         self.write("../calls", "");

@@ -136,7 +136,8 @@ async fn execute_with_faults(
     }
     let mut state = lock(&state);
     let mut response = match (effects.before, effects.body) {
-        // Swift marks its own responses with a header instead of a body.
+        // Add `x-trans-id`, so that the injected response appears to come from Swift itself.
+        // Swift's responses are recognized by this header and not by their body.
         (Some(status), Some(body)) if entry.service == "object-store" => {
             ApiResponse::new(status, body).with_header("x-trans-id", "tx0")
         }

@@ -1,4 +1,7 @@
-//! The rules for updates that follow other updates in a chunk, stated in terms of rows alone.
+//! The reference model's rules for chained updates, computed from stored rows alone.
+//!
+//! A *chunk* is a batch of actions that an engine runs in dependency order without contacting the
+//! leader. A *follower* is an update that is not the first step of its chunk.
 
 use anneal_statemachine::command::{ActionResult, Input};
 use anneal_statemachine::digest::fingerprint;
@@ -27,7 +30,9 @@ pub fn is_success(action: Action, result: &ActionResult) -> bool {
     }
 }
 
-/// Returns why an engine must decline a follower that would use `inputs`, as a coverage label.
+/// Returns why an engine must not run a chained update with `inputs`: the inputs are not the
+/// expected ones, or they are already applied. Returns `None` if the update may run. The reason
+/// also serves as a label in the coverage statistics.
 pub fn decline_reason(
     model: &ReferenceModel,
     row: &InstanceRow,
@@ -42,7 +47,8 @@ pub fn decline_reason(
     }
 }
 
-/// Checks a follower that the last entry has assigned.
+/// Checks that the last log entry was allowed to assign the update of instance `id` as a later step
+/// of a chunk.
 pub fn check_follower(
     before: &ReferenceModel,
     after: &ReferenceModel,

@@ -40,7 +40,8 @@ pub struct Config {
     pub upgrade_at_step: Option<usize>,
     /// Relative frequency of steps that disrupt engines, expire leases or tamper with objects.
     pub disruption: u64,
-    /// Whether the history has dense dependency graphs and queues that span many entries.
+    /// Whether the run has dense dependency graphs, and work queues that take many log entries to
+    /// drain.
     pub deep: bool,
     /// Whether operators import existing objects.
     pub imports: bool,
@@ -50,11 +51,14 @@ pub struct Config {
     pub signals: bool,
     /// Whether operators abandon stacks, check stacks and mark objects unhealthy.
     pub operations: bool,
-    /// Whether providers lie, and changes are also planned, automatic or approved.
+    /// Whether the run exercises consent for destructive actions. Providers may then falsely demand
+    /// a replacement or report an object as missing, and changes also come from plans, automatic
+    /// revisions and approvals.
     pub consent: bool,
-    /// Whether most plans dictate actions and their order.
+    /// Whether most plans prescribe the exact actions and their order, as Terraform plans do.
     pub dictated_actions: bool,
-    /// Whether stacks are chains, which revisions edit throughout and the leader updates in chunks.
+    /// Whether each stack is a dependency chain. Revisions then edit most resources, so that the
+    /// leader assigns the updates in batches (chunks).
     pub chains: bool,
     /// Number of steps to run before fault injection stops.
     pub steps: u64,
@@ -217,8 +221,11 @@ impl Config {
         self
     }
 
-    /// Adds lying providers, plans, automatic revisions, opt-ins and approvals. Most histories also
-    /// have cascades, renames, marks, imports or hooks. Every fifth is upgraded partway through.
+    /// Exercises consent for destructive actions. Adds plans, automatic revisions, opt-ins,
+    /// approvals, and providers that falsely demand a replacement or report an object as missing.
+    ///
+    /// Most runs also get cascading replacements, renames, objects marked as unhealthy, imports or
+    /// hooks. Every fifth run upgrades the cluster's feature level partway through.
     pub fn with_consent(mut self, seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0xc025);
         let features: [fn(Self, u64) -> Self; 6] = [
@@ -248,7 +255,8 @@ impl Config {
         self
     }
 
-    /// Like [`Self::with_consent`], but most changes are plans that dictate actions.
+    /// Like [`Self::with_consent`], but most changes are plans that prescribe the exact actions, as
+    /// Terraform plans do.
     pub fn with_dictated_actions(self, seed: u64) -> Self {
         Self {
             dictated_actions: true,
@@ -256,7 +264,8 @@ impl Config {
         }
     }
 
-    /// Makes chunks of updates frequent, and combines them with hooks, consent or plans.
+    /// Makes the leader often assign dependent updates as a single batch (a chunk), in combination
+    /// with hooks, consent or plans.
     pub fn with_chains(mut self, seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0xc4a1);
         if rng.percent(40) {

@@ -1,7 +1,11 @@
-//! Writes call files atomically and durably, with few disk flushes.
+//! Writes the files that record apply calls, atomically and durably.
 //!
-//! A call holds an engine's slot while its files are flushed. A claim is therefore a hard link to a
-//! file that is already on disk, and concurrent calls share the flushes of the directory.
+//! A call's file first holds a *claim*, which names the supervisor that runs the call. The response
+//! later replaces the claim.
+//!
+//! A call uses engine capacity while it waits for the disk, so this module minimizes flushes. Each
+//! claim is a hard link to a file that is already on disk, and concurrent calls share a single
+//! flush of the directory.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -18,9 +22,9 @@ pub(super) const TEMP_PREFIX: &[u8] = b".unfinished-";
 /// Writes files that only the owner can read. A file is never modified, only replaced or removed.
 pub(super) struct CallFiles {
     dir: PathBuf,
-    /// The content of all claims of this supervisor.
+    /// The bytes that mark a call file as claimed by this supervisor. The same for every call.
     claim: Vec<u8>,
-    /// The file that claims link to.
+    /// A file that contains `claim`. A call is claimed by creating a hard link to this file.
     claim_path: PathBuf,
     claim_written: OnceCell<()>,
     directory_flush: GroupCommit,
@@ -43,7 +47,8 @@ impl CallFiles {
         let write_claim = || self.write(self.claim_path.clone(), self.claim.clone(), false);
         let written = self.claim_written.get_or_try_init(write_claim).await;
         let linked = written.and_then(|()| fs::hard_link(&self.claim_path, &path));
-        // The file system may lack hard links, or limit their number.
+        // Fall back to writing a copy, because the file system may not support hard links or may
+        // limit their number.
         if linked.is_err() {
             self.write(path, self.claim.clone(), true).await?;
         }
@@ -96,8 +101,9 @@ struct GroupCommit {
 }
 
 impl GroupCommit {
-    /// Runs `flush`, unless another flush starts after this call and succeeds. A flush that is
-    /// already running may have missed the caller's write.
+    /// Waits until a flush has covered the caller's earlier write. Skips `flush` if another
+    /// writer's flush starts after this call and succeeds. A flush that was already running does
+    /// not count, because it may have missed the write.
     async fn run(&self, flush: impl Future<Output = io::Result<()>>) -> io::Result<()> {
         let started_before = self.started.load(Ordering::SeqCst);
         let mut completed = self.completed.lock().await;

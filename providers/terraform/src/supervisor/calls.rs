@@ -206,8 +206,8 @@ impl CallStore {
                     None => {}
                 }
             }
-            // The call is lost only if the file is unchanged. Otherwise the call finished after the
-            // first read.
+            // No supervisor is running the call. Read the call's file again before reporting the
+            // call as lost, because the call may have finished since the first read.
             if self.local_calls(&name).is_none() && self.stored(&name)? == Some(stored) {
                 return Ok(outcome_response(State::Answered, lost_call_record()));
             }

@@ -42,8 +42,8 @@ pub struct Lifetime {
 impl Default for Lifetime {
     fn default() -> Self {
         Self {
-            // Short enough for a restart to happen during the 15 s in which a failing action is
-            // retried.
+            // A failing action is retried for 15 s. This value lets the plugin restart before those
+            // retries run out.
             min: Duration::from_secs(5),
             // Matches the shortest session duration that AWS STS issues.
             max: Duration::from_secs(15 * 60),
@@ -133,8 +133,8 @@ impl PluginGuard {
 
 fn is_auth_failure(path: &str, response: Bytes) -> bool {
     let diagnostics = match path.rsplit('/').next().unwrap_or_default() {
-        // Count every rejected configuration as an authentication failure, because the provider may
-        // cache the error.
+        // Count every rejected configuration as an authentication failure, so that the plugin is
+        // restarted. The running process may have cached the error.
         "Configure" | "ConfigureProvider" => {
             let response = DiagnosticsResponse::decode(response);
             return response.is_ok_and(|it| error_summary(&it.diagnostics).is_some());

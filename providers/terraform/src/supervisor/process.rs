@@ -114,7 +114,8 @@ pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Enters the sandbox, and restores the variables of the plugin protocol that [`command`] has set.
+/// Enters the sandbox and returns the command that runs the plugin. The sandbox may clear the
+/// environment, so the plugin protocol's variables from [`command`] are set again.
 fn sandboxed_command(executable: &Path, directory: &Path) -> io::Result<Command> {
     let mut command = sandboxed::enter(executable, directory)?;
     let names = [MAGIC_COOKIE.0, VERSIONS.0, SOCKET_DIR_VARIABLE].map(String::from);
@@ -181,7 +182,8 @@ impl PluginProcess {
         let mut child = command.spawn().map_err(spawn_error)?;
         if let Some(mut stdin) = child.stdin.take() {
             let settings = serde_json::to_vec(&sandbox).unwrap_or_default();
-            // The child reports missing or incomplete settings instead of a handshake.
+            // Write errors can be ignored. If the sandbox settings are missing or incomplete, the
+            // child prints an error in place of its handshake.
             tokio::spawn(async move { stdin.write_all(&settings).await });
         }
         let uid = sandbox.and_then(|it| Some(it.user.as_ref()?.uid));
@@ -313,7 +315,9 @@ pub(crate) fn command(
         }
     }
     if spec.is_sandboxed {
-        // Only the namespace's user may resolve the path, which can contain that user's links.
+        // Pass the working directory as an argument, so that the child enters it after switching
+        // users. The path may contain symbolic links that the namespace's user controls, which must
+        // not be followed with the member's permissions.
         let directory = spec.directory.as_deref().unwrap_or(Path::new("/"));
         command.arg(directory).stdin(Stdio::piped());
     } else if let Some(directory) = &spec.directory {

@@ -1,6 +1,7 @@
 //! Switches to a namespace's user and environment just before a plugin is executed.
 //!
-//! The supervisor keeps the member's identity, because it writes the call records of the host.
+//! Only the plugin switches. Its supervisor keeps running as the member's user, because the
+//! supervisor must write call records to the host directory.
 
 use std::fs::File;
 use std::io;
@@ -20,7 +21,7 @@ pub(super) const SOCKET_DIR_VARIABLE: &str = "PLUGIN_UNIX_SOCKET_DIR";
 /// Reads a [`ProcessSandbox`] from stdin, gives up all privileges, and returns the command for the
 /// plugin. The process must have a single thread.
 pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> {
-    // A parser error could quote a secret.
+    // Replace the parser's error with a fixed message, because the original could quote a secret.
     let sandbox: ProcessSandbox = serde_json::from_reader(io::stdin().lock())
         .map_err(|_| io::Error::other("the sandbox settings are malformed"))?;
     sandbox.restrict_children()?;
@@ -33,13 +34,15 @@ pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> 
             Some(user.gid),
         )?;
         let file = File::open(executable)?;
-        // `Command` would switch too late: a switch clears the parent-death signal.
+        // Switch users now instead of leaving that to `Command`. Switching clears the parent-death
+        // signal, so it must happen before that signal is set.
         let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
         set_thread_groups(&[])?;
         set_thread_res_gid(gid, gid, gid)?;
         set_thread_res_uid(uid, uid, uid)?;
         if !executable.exists() {
-            // The user cannot enter the plugin's directory, such as a mirror in root's home.
+            // The user cannot reach the executable by its path, for example in a mirror under
+            // root's home. Run it through the descriptor that was opened before the switch.
             fcntl_setfd(&file, FdFlags::empty())?;
             command = Command::new(format!("/proc/self/fd/{}", file.into_raw_fd()));
         }

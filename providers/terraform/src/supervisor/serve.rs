@@ -147,7 +147,8 @@ struct AcceptedConfig {
 
 struct Supervisor {
     spec: PluginSpec,
-    /// Set by the first engine. An engine with another sandbox uses another supervisor.
+    /// The plugin's user and secrets, as sent by the first engine to connect. The value never
+    /// changes, because each distinct sandbox has its own supervisor.
     sandbox: OnceLock<ProcessSandbox>,
     /// The directory in which the plugin creates its socket.
     sockets: ShortPath,
@@ -341,7 +342,8 @@ impl Supervisor {
                 Status::invalid_argument(format!("cannot parse the encryption key: {error}"))
             })?),
         };
-        // Without valid settings, a sandboxed plugin fails to start.
+        // Ignoring invalid settings here is safe, because a plugin that requires a sandbox refuses
+        // to start without them.
         if let Ok(sandbox) = serde_json::from_slice(&request.sandbox) {
             self.sandbox.get_or_init(|| sandbox);
         }

@@ -107,9 +107,10 @@ fn objects(
     }
 }
 
-/// Returns the kinds of template value accepted for a Terraform type. String types also accept
-/// numbers and booleans, so that this crate performs the conversion and `true` does not become
-/// `True`.
+/// Returns the kinds of template value accepted for a Terraform type.
+///
+/// String types also accept numbers and booleans, so that such values reach this crate unconverted.
+/// The generic conversion follows Heat, and would turn `true` into `"True"` instead of `"true"`.
 fn kinds(of: &Type) -> Vec<Kind> {
     match of {
         Type::String => vec![Kind::String, Kind::Number, Kind::Boolean],

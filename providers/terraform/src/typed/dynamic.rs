@@ -20,8 +20,9 @@ impl ConfigBuilder<'_> {
         of.clone()
     }
 
-    /// Converts a value for a dynamically typed attribute. Where the value does not fit the
-    /// `recorded` type, as after `ignore_changes` kept an older part, the type is inferred.
+    /// Converts a value for a dynamically typed attribute, using the type that the configuration
+    /// `recorded`. If part of the value does not fit that type, its type is inferred from the JSON.
+    /// This can happen when `ignore_changes` has kept part of an older value.
     pub(super) fn convert_dynamic(
         &self,
         path: &PropertyPath,
@@ -37,7 +38,7 @@ impl ConfigBuilder<'_> {
         match (json, recorded) {
             _ if self.is_unknown(path) => Value::dynamic(),
             (Json::Null, _) => Value::null(recorded.clone()),
-            // Numbers that JSON parsers would round travel as strings.
+            // A number is passed as a string if a JSON parser would round it.
             (Json::String(text), Type::Number) => {
                 Value::decimal(text).unwrap_or_else(|| Value::string(text))
             }

@@ -31,8 +31,9 @@ pub(crate) fn map_of<K: Into<Name>>(declared: &Type, entries: Vec<(K, Value)>) -
     Value::map(element, entries)
 }
 
-/// Resolves the dynamic parts of `declared` if all elements have the same type. Templates may mix
-/// types in such a collection, and then each element is encoded with its own type.
+/// Returns the element type for a collection. If `declared` has dynamic parts and all elements have
+/// the same type, returns that type. Otherwise returns `declared`. Templates may mix types in a
+/// dynamic collection, and each element is then encoded with its own type.
 fn element_type<'v>(declared: &Type, elements: impl Iterator<Item = &'v Value>) -> Type {
     let mut types = elements.map(Value::ty);
     match types.next() {

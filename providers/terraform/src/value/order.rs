@@ -1,8 +1,9 @@
 //! The order of set elements in stored states and attributes: strings lexicographically, numbers by
 //! value, and objects attribute by attribute.
 //!
-//! Fingerprints depend on this order, so the order must never change. The configuration language
-//! iterates over sets of objects in a different order.
+//! The order must never change, because it affects the fingerprints (digests of a resource's
+//! inputs) that Anneal stores to detect changes. Note that HCL iterates over sets of objects in a
+//! different order.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;

@@ -1,5 +1,5 @@
-//! The MessagePack payload that describes the refinements of an unknown value: a map with integer
-//! keys.
+//! Encodes and decodes refinements: facts about an unknown value, such as "not null" or a string
+//! prefix. The encoding is a MessagePack map with integer keys.
 
 use anneal_hcl_value::{Bound, Refinement};
 use rmp::{decode, encode};
@@ -26,7 +26,7 @@ const MAX_LENGTH: u8 = 6;
 pub(super) fn write(refinement: &Refinement) -> Result<Option<Vec<u8>>, Malformed> {
     let mut entries = Vec::new();
     let mut entry = |key: u8, write: &dyn Fn(&mut Vec<u8>) -> Result<(), Malformed>| {
-        // Keys below 128 are their own encoding.
+        // MessagePack encodes an integer below 128 as that single byte.
         let mut out = vec![key];
         write(&mut out).map(|()| entries.push(out))
     };

@@ -1,7 +1,8 @@
 //! Measures the CPU time of background drift checks.
 //!
-//! The checks run back to back, so the leader's rate limit determines their cost. That limit covers
-//! 100,000 objects within the default interval, and the result is an upper bound for such a stack.
+//! The checks run continuously, as fast as the leader's rate limit allows. That rate is enough to
+//! check 100,000 objects within the default interval. The result is therefore an upper bound on the
+//! cost for a stack of that size.
 
 use std::{
     fs, thread,

@@ -1,6 +1,8 @@
-//! Computes the *floor*: a time that no scheduler can beat without exceeding a limit.
+//! Computes the *floor*: the shortest possible duration of an operation, given its dependencies and
+//! the concurrency and rate limits. Measured times are compared with this bound.
 //!
-//! The floor counts only necessary calls, so additional calls make a run look worse, not better.
+//! The floor counts only the necessary API calls, so a run cannot improve its ratio by making extra
+//! calls.
 
 use std::time::Duration;
 

@@ -37,7 +37,8 @@ pub(super) fn run(flags: &Flags) -> Result<(), String> {
     let testbed = Testbed::with_flags(variables.collect(), &flags.members, &[&capacity])?;
     let groups = flags.objects().div_ceil(OBJECTS_PER_GROUP);
     testbed.write_file(TEMPLATE, &template(groups, "tiny", "m1.nano", false))?;
-    // Every object needs a write. Reads, and the time that a server takes to build, are left out.
+    // The lower bound on the duration assumes one write call per object. Reads, and the time that a
+    // server takes to build, are not counted.
     let engines = Demand {
         actions: groups * OBJECTS_PER_GROUP,
         depth: DEPTH,

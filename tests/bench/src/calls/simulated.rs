@@ -94,7 +94,8 @@ pub(super) fn run(flags: &Flags) -> Result<(), String> {
     setup.set_latency(flags.pace)?;
     let (objects, rate) = (flags.objects(), setup.rate_limit()?);
     let changed = (0..objects).filter(|at| is_changed(*at, objects)).count();
-    // Terraform's protocol plans an update from a refreshed state, which takes another call.
+    // Each step is `(operation, actions, calls per action)`. An update through a Terraform plugin
+    // takes two calls, because the object is read first.
     let steps = [
         ("create", objects, 1),
         ("update", changed, 1 + u64::from(is_hosted)),

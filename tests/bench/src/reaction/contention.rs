@@ -15,8 +15,9 @@ use crate::{
 
 /// Number of small stacks to time on the idle cluster.
 const SAMPLES: usize = 11;
-/// Time without small stacks after which the leader assigns a large stack in bulk. The first small
-/// stack then waits for the longest queues.
+/// How long to wait before submitting a small stack, in order to measure the worst case. After this
+/// long without small stacks, the leader assigns the large stack's actions in bulk, so the engines'
+/// queues are at their longest.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Prints the create time of a small stack on an idle cluster and while a large stack converges.

@@ -7,14 +7,16 @@ const STATE: &str = "terraform.tfstate";
 const IMPORT: [&str; 5] = ["stack", "import", "moved", "--tfstate", STATE];
 const BASE: &str = "resource \"rehearsal_thing\" \"base\" {\n  name = \"base\"\n}\n";
 
-/// Applies the configuration with `flags`, and leaves its objects in [`STATE`] only.
+/// Applies the configuration with `flags`, exports the state to [`STATE`], and abandons the stack.
+/// The objects still exist, but Anneal no longer manages them.
 fn move_out(project: &Project, flags: &[&str]) {
     project.ok(&[&["apply", "--yes"], flags].concat());
     let export = ["stack", "export", "app", "--show-secrets", "--tfstate"];
     project.ok(&[&export[..], &[STATE]].concat());
     project.ok(&["stack", "abandon", "app", "--wait=60s"]);
     project.cloud.take_changes();
-    // The mirror has the test provider only under the name that OpenTofu records.
+    // Rewrite the provider's address, because the mirror has the test provider only under
+    // `registry.opentofu.org`.
     let state = project.read(STATE);
     project.write(STATE, &state.replace("terraform.io", "opentofu.org"));
 }

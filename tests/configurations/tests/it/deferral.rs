@@ -1,4 +1,5 @@
-//! Applies that take several rounds, and the plugins that serve consecutive plans.
+//! Tests applies that need several rounds because some blocks can be planned only after others are
+//! applied. Also tests the reuse of plugin processes between plans.
 
 use anneal_test_configurations::Project;
 
@@ -40,7 +41,8 @@ fn deferred_object_is_not_replaced_without_a_reviewed_plan() {
         project.actions(&[]),
         ["rehearsal_thing.network: delete,create"]
     );
-    // `--yes` does not cover the replacement in the second round.
+    // The server's replacement is planned only after the network has been replaced. `--yes`
+    // approves only the first plan, so the apply stops before replacing the server.
     let output = project.fails(&["apply", "--yes", "--timeout", "60s"]);
     assert_eq!(
         project.cloud.take_changes(),

@@ -4,7 +4,8 @@
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{Launch, MemberProcess};
 
-/// The files of a configuration. Each `«a|b»` is a choice that an edit can switch.
+/// The names and contents of the test configuration's files. `«a|b»` marks two alternative texts,
+/// of which `write` picks one. Tests edit the configuration by picking differently.
 const FILES: [(&str, &str); 5] = [
     ("main.tf", MAIN),
     ("service/main.tf", SERVICE),
@@ -121,7 +122,8 @@ fn create(project: &Project) {
     project.assert_no_changes();
 }
 
-/// Returns a field of each plan in the member's log: `read` or `omitted` instances.
+/// Returns the counter `field` for each plan in the member's log. `field` is `read` or `omitted`,
+/// the number of resource instances that the plan read or skipped.
 fn counts(project: &Project, field: &str) -> Vec<usize> {
     let log = project.member.as_ref().unwrap().log();
     let plans = log
@@ -132,7 +134,8 @@ fn counts(project: &Project, field: &str) -> Vec<usize> {
     numbers.map(|it| it.parse().unwrap()).collect()
 }
 
-/// Writes the files with the choices that the bits of `choices` select.
+/// Writes the configuration. Bit N of `choices` selects the text for the Nth `«a|b»` marker: 0 for
+/// `a`, and 1 for `b`.
 fn write(project: &Project, mut choices: u64) {
     for (name, source) in FILES {
         let mut text = String::new();
@@ -198,7 +201,8 @@ fn incremental_and_full_plans_agree_over_random_edits() {
         }
         match random(6) {
             0 | 1 => project.ok(&["plan"]),
-            // A full plan changes the stack without updating the cache.
+            // `--refresh` forces a full plan, which changes the stack without updating the cache
+            // that incremental plans use.
             2 => project.ok(&["apply", "--yes", "--refresh"]),
             _ => project.apply(),
         };
@@ -222,7 +226,8 @@ fn changes_outside_the_configuration_reach_omitted_modules() {
     project.cloud.set_value("outside", 9);
     assert_plans("module.secret.terraform_data.first will be updated");
 
-    // The cache never sees the configuration without the module instance.
+    // Remove module instance `e` with a full plan, which bypasses the plan cache, and then restore
+    // the files. The cache sees no edit, but the plan must still recreate `e`.
     project.edit("e = 2,", "");
     project.ok(&["apply", "--yes", "--refresh"]);
     write(&project, 0);
@@ -294,8 +299,9 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
     project.edit("@SOUTH@", south.cloud.endpoint());
     create(&project);
 
-    // The first attempt lacks the stored object of `module.region`, and therefore reads through the
-    // `south` provider instance. Replaying that result would destroy both items.
+    // `module.region` keeps its first input, `north`. The first planning attempt has not loaded
+    // that stored value, so it reads the data source through the `south` provider. The next attempt
+    // must read again, because reusing that result would destroy both items.
     project.edit(r#"= "north""#, r#"= "south""#);
     project.edit(r#"region["north"]"#, "region[module.region.value]");
     project.assert_no_changes();

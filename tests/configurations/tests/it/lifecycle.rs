@@ -269,8 +269,8 @@ fn local_apply_does_not_continue_the_work_of_another_stack() {
     project.ok(&other);
 }
 
-/// Starts an apply of `a` and its dependent `b`. Returns once the provider has created `a`, and
-/// withholds its response until `../hang` is removed.
+/// Starts an apply of `a` and its dependent `b`, and returns once the provider has created `a`. The
+/// provider withholds its response until the file `../hang` is removed.
 fn start_hanging_apply() -> (Project, Child) {
     let project = Project::new("").with_provider().served();
     project.write("../hang", "");

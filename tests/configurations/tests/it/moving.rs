@@ -69,7 +69,8 @@ fn export(project: &Project) -> Value {
     serde_json::from_str(&project.read(STATE)).expect("the state is JSON")
 }
 
-/// Returns a project whose objects are recorded only in the returned state.
+/// Returns a project and its exported Terraform state. The objects exist, but no stack manages them
+/// any more.
 fn moved_out() -> (Project, Value) {
     let project = applied();
     let state = export(&project);
@@ -175,7 +176,8 @@ fn import_upgrades_objects_of_an_older_schema() {
     let attributes = base["attributes"].as_object_mut().expect("an object");
     let name = attributes.remove("name").expect("a name");
     attributes.insert("title".to_owned(), name);
-    // `serde_json` has rounded the large number.
+    // Restore the exact digits of `LARGE_NUMBER`, which `serde_json` rounded when parsing the
+    // state.
     let rounded: Value = LARGE_NUMBER.parse().expect("a number");
     let text = state.to_string();
     project.write(STATE, &text.replace(&rounded.to_string(), LARGE_NUMBER));

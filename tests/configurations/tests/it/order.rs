@@ -1,4 +1,5 @@
-//! The order of the actions in an apply, and the absence of actions that its plan does not show.
+//! Tests that an apply runs its actions in the right order, and runs no action that the plan did
+//! not show.
 
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
@@ -253,7 +254,7 @@ fn drift_of_a_skipped_dependent_is_not_healed_with_unreviewed_inputs() {
     project.cloud.set_value("b", 9);
     let check = project.anneal().run(&["stack", "check", ROOT]);
     assert!(check.out.contains("rehearsal_thing.b"), "{check:#?}");
-    // An apply waits for any repair that the check has started.
+    // Apply again only to wait for any drift repair that `stack check` may have started.
     project.ok(&targeted);
     assert_eq!(project.cloud.take_changes(), ["update a"]);
     assert_applies(&project, &[], &["update b"]);

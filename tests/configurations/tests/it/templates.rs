@@ -180,7 +180,8 @@ fn address_that_changes_in_place_replaces_the_workload() {
     project.ok(&["apply", "app.yaml", "--yes", &address_of(&new)]);
     assert_eq!(old.cloud.take_changes(), ["create app", "delete app"]);
     assert_eq!(new.cloud.take_changes(), ["create app"]);
-    // A deletion at the new address would have hit the replacement.
+    // The old and the new object have the same id. If the delete had been sent to the new cloud, it
+    // would have removed the new object.
     assert_eq!(new.cloud.object("app")["id"], id);
 }
 

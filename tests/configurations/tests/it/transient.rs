@@ -187,7 +187,8 @@ fn ephemeral_resource_is_opened_once_for_an_apply_and_closed() {
         }"#,
     );
     project.apply();
-    // The reviewed plan and the repeated plan each open the resource too.
+    // The ephemeral resource is opened three times: for the plan that is shown, for the plan that
+    // the apply repeats, and once for all five creates.
     let calls = project.take_calls();
     assert_eq!(calls["OpenEphemeralResource"], 3);
     assert_eq!(calls["CloseEphemeralResource"], 3);

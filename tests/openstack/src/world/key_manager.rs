@@ -115,7 +115,7 @@ fn list<'a>(
     objects: impl Iterator<Item = &'a Value>,
 ) -> ApiResult {
     let number = |name| request.query_param(name)?.parse::<usize>().ok();
-    // Barbican decodes the name of a secret a second time.
+    // Barbican URL-decodes the `name` filter twice for secrets, so a literal `+` becomes a space.
     let name = request.query_param("name").map(|name| match key {
         "secrets" => name.replace('+', " "),
         _ => name.to_owned(),

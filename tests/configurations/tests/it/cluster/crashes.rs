@@ -8,8 +8,9 @@ use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 use super::{Cluster, MEMBERS};
 
-/// While its gate file exists, the create of `b` stalls after changing the cloud. The delete of `a`
-/// stalls before changing the cloud.
+/// A chain of three resources with two calls that a test can stall. Each call blocks while the file
+/// in its `while_file` exists. The create of `b` blocks after creating the object, and the delete
+/// of `a` blocks before deleting the object.
 const SOURCE: &str = r#"
 resource "rehearsal_thing" "a" {
   name       = "a"
@@ -38,7 +39,8 @@ locals {
 "#;
 
 const CREATES: [&str; 3] = ["create a", "create b", "create c"];
-/// An adopted object is updated, because the cloud does not store all of its arguments.
+/// The expected changes if the create of `b` is lost and Anneal adopts the existing object. The
+/// extra update is needed because the cloud does not store all arguments of `b`.
 const ADOPTION: [&str; 4] = ["create a", "create b", "update b", "create c"];
 const DELETES: [&str; 3] = ["delete c", "delete b", "delete a"];
 
@@ -49,7 +51,8 @@ fn project() -> Project {
     project
 }
 
-/// A command whose provider call stalls after a given change of the cloud.
+/// A running CLI command that is blocked in a provider call. The call blocks once the cloud has
+/// seen a given change, such as `create b`, and resumes when the `gate` file is removed.
 struct Stalled {
     command: Option<Child>,
     gate: String,
@@ -146,7 +149,8 @@ fn killing_the_command_and_running_it_again_repeats_no_change() {
     });
 }
 
-/// Loses the host that is creating `b`. Returns the changes so far.
+/// Simulates the permanent loss of the host that is creating `b`. Returns the changes that the
+/// cloud has seen so far.
 fn lose_host_during_create(cluster: &mut Cluster) -> Vec<String> {
     let mut stalled = Stalled::start(cluster, "apply", "create b");
     stalled.kill_command();
@@ -182,7 +186,8 @@ fn object_that_cannot_be_found_is_not_created_again() {
     let present = format!("--present={}", object["id"].as_str().unwrap());
     let anneal = cluster.anneal();
     anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
-    // The lost engine may have been assigned `c` together with `b`.
+    // The lost engine may have been assigned `c` together with `b`. In that case, the outcome of
+    // `c` is unknown too and must be resolved.
     if anneal.run(&["apply", "--yes"]).code != 0 {
         anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.c", "--absent"]);
     }

@@ -116,7 +116,8 @@ fn directory_of_a_removed_host_starts_empty_after_a_review() {
     let unreviewed = cluster.anneal().run(&["apply", "--yes", "saved"]);
     assert!(unreviewed.err.contains("was lost"), "{unreviewed:#?}");
 
-    // The deletion of `b` must follow the directory, although `b` has no definition any more.
+    // Remove `b` from the configuration. Its deletion must still run on the host to which the
+    // working directory moves.
     let source = cluster.project.read("main.tf");
     let header = "resource \"terraform_data\" \"b\" {";
     let source = source.replace(header, &format!("{header}\n  count = 0"));
@@ -175,8 +176,8 @@ fn only_the_accepted_one_of_two_plans_changes_the_directory() {
     assert_eq!(log(&cluster), format!("one\n{accepted}"));
 }
 
-/// Waits until the cleanup on host 0 has examined the marker of a destroy, and asserts that the
-/// generated file still exists.
+/// Asserts that the directory cleanup on host 0 keeps the generated file `log.txt`. First waits
+/// until the cleanup has run, which removes the marker `destroyed.json`.
 fn assert_kept_by_cleanup(directory: &std::path::Path) {
     let stack = directory.ancestors().find(|it| it.join("lock").exists());
     let marker = stack.expect("the directory exists").join("destroyed.json");
@@ -193,7 +194,8 @@ fn directory_of_an_abandoned_stack_is_kept() {
     let anneal = cluster.anneal();
     anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
 
-    // The removal of a second stack's directory shows that a cleanup has run.
+    // Create and delete a second stack. Once its directory is gone, the cleanup has certainly run,
+    // and must have kept the abandoned stack's directory.
     cluster.make_leader(0);
     anneal.ok(&["apply", "--yes", "--stack", "other"]);
     let other = anneal.ok(&["output", "--stack", "other", "-raw", "cwd"]);

@@ -1,4 +1,5 @@
-//! The stack commands show a configuration in its own terms.
+//! Tests that the `stack` commands use Terraform's addresses and terms for a stack that was
+//! declared by a Terraform configuration.
 
 use anneal_test_configurations::Project;
 

@@ -35,7 +35,8 @@ fn project(body: &str) -> Project {
             .args(arguments)
             .arg(project.path(name)));
     }
-    // The format of `tls_private_key.private_key_pem`.
+    // Generate the RSA key in PEM format, as Terraform's `tls_private_key.private_key_pem` provides
+    // it.
     let arguments = ["-q", "-N", "", "-t", "rsa", "-b", "2048", "-m", "PEM", "-f"];
     run(Command::new("ssh-keygen")
         .args(arguments)

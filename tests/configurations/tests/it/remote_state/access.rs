@@ -1,4 +1,5 @@
-//! A submission reads no more of another stack than its caller can.
+//! Tests that a configuration or template can read another stack's outputs only if the submitting
+//! user may read them.
 
 use anneal_test_configurations::Project;
 use anneal_test_support::Anneal;
@@ -35,7 +36,7 @@ outputs:
   got: { value: { get_attr: [server, value] } }
 ";
 
-/// The plans of the configuration and of the template.
+/// The CLI arguments that plan the Terraform configuration and the YAML template, respectively.
 const PLANS: [&[&str]; 2] = [&["plan"], &["plan", "../web.yaml"]];
 
 /// Returns a project whose configuration and `../web.yaml` read `output`.

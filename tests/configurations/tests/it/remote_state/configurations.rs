@@ -1,4 +1,5 @@
-//! `terraform_remote_state` reads the stack that has replaced a state.
+//! Tests that `terraform_remote_state` reads its outputs from the Anneal stack that now takes the
+//! place of the referenced Terraform state.
 
 use anneal_test_configurations::Project;
 use serde_json::{Value, json};
