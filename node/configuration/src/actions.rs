@@ -19,8 +19,9 @@ use bytes::Bytes;
 use crate::applied::members_equal;
 use crate::stored::{Stored, applied_provider};
 
-/// Adds the deletion of each unfinished create whose definition is dropped. Such an instance is
-/// not in the prior state, but may have an object by the time that the plan is applied.
+/// Plans a deletion for each instance whose create has not finished and whose resource is no longer
+/// declared. Such an instance is not in the prior state, but may have an object by the time the
+/// plan is applied.
 pub(crate) fn add_unfinished_deletions(
     plan: &mut Plan,
     stored: &Stored<'_>,
@@ -60,7 +61,8 @@ pub(crate) fn add_unfinished_deletions(
     }
 }
 
-/// Returns the actions on managed objects. With `imports_all`, the prior state is a state file.
+/// Returns the planned actions on managed resources. Set `imports_all` if the prior state comes
+/// from a Terraform state file, whose objects must all be imported.
 pub(crate) fn managed(
     plan: &Plan,
     stored: &Stored<'_>,
@@ -93,7 +95,8 @@ pub(crate) fn managed(
             instances.push(planned);
         }
     }
-    // An undeclared object that has vanished has no change, but its instance must be removed.
+    // The plan lists no change for an object that was both removed from the configuration and
+    // deleted externally. Its stored instance must still be removed.
     let vanished = drift.into_values().filter(|it| it.action == Action::Delete);
     for change in vanished.filter(|change| plan.covers_instance(&change.address)) {
         let mut planned = existing(change, stored, InstanceAction::Delete);

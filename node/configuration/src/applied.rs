@@ -20,14 +20,16 @@ pub(crate) struct Applied(BTreeMap<InstanceAddress, AppliedConfig>);
 struct AppliedConfig {
     properties: Values,
     provider: ProviderInstance,
-    /// The stored provider configuration, with null in place of each of the `late` parts.
+    /// The stored provider configuration, with the values at the paths in `late` set to null.
     provider_config: Values,
-    /// The credentials that are evaluated for each call. A new token changes no object.
+    /// The paths of the credentials that are evaluated again for each provider call. Comparisons
+    /// ignore them, because a new token does not change any object.
     late: Vec<LatePath>,
 }
 
 impl Applied {
-    /// Leaves out the instances that were applied with another plugin than `programs` selects.
+    /// Collects the applied configurations from `stored`. Skips an instance if it was applied with
+    /// a different provider plugin from the plugin in `programs`.
     pub(crate) fn new(stored: &Stored<'_>, programs: &BTreeMap<ProviderAddress, Json>) -> Self {
         let settled = stored.managed();
         let settled = settled.filter(|(_, it)| it.is_settled && it.drift.is_none());
@@ -89,15 +91,17 @@ fn without(value: &Value, path: &[String]) -> Value {
     })
 }
 
-/// Compares an object with stored JSON, from which null arguments and absent blocks may be missing.
-/// Without a schema, any empty collection may be an absent block.
+/// Returns whether `object` equals the stored JSON, which may omit null arguments and absent nested
+/// blocks. If the schema `block` is `None`, any empty collection also matches a missing key,
+/// because it could be an absent block.
 pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Block>) -> bool {
     let is_known = |name: &String| name.starts_with('$') || object.get(name).is_some();
     let is_equal = |(name, value): (&anneal_hcl_value::Name, &Value)| {
         let nested = block.and_then(|block| block.blocks.get(&**name));
         match (stored.get(&**name), nested) {
             (None, _) if value.is_null() => true,
-            // An absent group is an object whose members are all absent.
+            // An omitted block with `Group` nesting is not null, but an object whose members are
+            // all null or empty.
             (None, Some(nested)) if nested.nesting == Nesting::Group => {
                 members_equal(value, &Values::new(), Some(&nested.block))
             }

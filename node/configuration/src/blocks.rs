@@ -9,7 +9,8 @@ use anneal_planner::configuration::{BlockGraph, PlannedInstance};
 
 use crate::stored::{Stored, managed_address};
 
-/// Returns an empty graph if nothing is deleted. A block that has moved is a single block.
+/// Builds the graph of configuration blocks that orders deletions. The graph is empty if nothing is
+/// deleted. The old and the new address of a moved block share a node.
 pub(crate) fn graph(plan: &Plan, stored: &Stored<'_>, instances: &[PlannedInstance]) -> BlockGraph {
     let deletes = |action: Action| action == Action::Delete || action.is_replace();
     if !plan.resources.iter().any(|it| deletes(it.action)) && plan.deposed.is_empty() {

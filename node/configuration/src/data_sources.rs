@@ -51,8 +51,9 @@ impl Recorder<'_> {
         responses
     }
 
-    /// A data source that may write files runs again even if its result is replayed, because
-    /// another preview may have rebuilt the plan's directory since the review.
+    /// Returns whether a read must be sent to the provider plugin. A result replayed from the
+    /// preview normally makes that unnecessary. A data source that may write files runs again
+    /// anyway, because another preview may have rebuilt the `plan/` directory in the meantime.
     fn needs_plugin(&self, request: &ReadRequest, is_replayed: bool) -> bool {
         let provider = &request.provider.config.provider;
         let writes_files = self.copies.is_some() && pin::uses_disk(provider);
@@ -60,7 +61,8 @@ impl Recorder<'_> {
     }
 }
 
-/// Returns `None` for an ephemeral resource, whose value must not be recorded.
+/// Returns the key under which a read's result is recorded. Returns `None` for an ephemeral
+/// resource, whose value must not be recorded.
 fn key(request: &ReadRequest) -> Option<String> {
     if request.address.resource.mode != ResourceMode::Data {
         return None;
@@ -92,7 +94,8 @@ impl Providers for Recorder<'_> {
         let forwarded = lookups.iter().filter(|it| it.3).map(|it| it.0.clone());
         let mut responses = self.read_plugins(forwarded.collect()).into_iter();
         let respond = |(request, key, reviewed, is_forwarded): (&ReadRequest, _, _, bool)| {
-            // Another stack's outputs are never replayed, because the client holds the record.
+            // Always read another stack's outputs again instead of replaying them. The recorded
+            // results come from the client, which could have altered them.
             if let Some(response) = self.sources.read(request) {
                 return response;
             }

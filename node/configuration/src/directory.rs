@@ -45,7 +45,7 @@ pub(crate) struct WorkingDirectory<'a> {
     pub(crate) apply_root: String,
     /// The value of `path.cwd`.
     pub(crate) cwd: String,
-    /// The pin of the stack's current revision.
+    /// The host and the upload that the stack's current revision is pinned to.
     pub(crate) pin: Option<Pin>,
     host: &'a str,
     copies: Option<Copies<'a>>,
@@ -132,13 +132,15 @@ impl<'a> WorkingDirectory<'a> {
         copies.plan.to_str().zip(copies.apply.to_str())
     }
 
-    /// Returns the pinned host, if the files of earlier applies are not available to this plan.
+    /// If the files of earlier applies are not available to this plan, returns the host that stored
+    /// them.
     pub(crate) fn lost_on(&self) -> Option<&str> {
         let (pin, copies) = self.pin.as_ref().zip(self.copies.as_ref())?;
         (!copies.has_earlier_files()).then_some(&pin.host)
     }
 
-    /// Stages the uploaded and the generated files, and returns the pin that installs them.
+    /// Stages the uploaded and the generated files. Returns this host and the upload's id, which
+    /// the new revision stores so that its actions can install the files.
     pub(crate) fn stage(&self) -> Result<Option<Pin>, SubmitError> {
         let upload = self.copies.as_ref().map(Copies::stage).transpose();
         Ok(upload.map_err(disk_error)?.map(|upload| Pin {
@@ -147,7 +149,8 @@ impl<'a> WorkingDirectory<'a> {
         }))
     }
 
-    /// Makes the cleanup examine the directory once the stack is deleted.
+    /// Records that a destroy was requested, so that the directory is considered for removal once
+    /// the stack is deleted.
     pub(crate) fn mark_destroyed(&self) -> Result<(), SubmitError> {
         let marked = self.copies.as_ref().map_or(Ok(()), Copies::mark_destroyed);
         marked.map_err(disk_error)

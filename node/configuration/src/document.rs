@@ -44,7 +44,8 @@ pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewS
     }
 }
 
-/// Renders the plan. `notes` are part of the text, because pipelines publish only the text.
+/// Renders the plan. `notes` are included in the rendered text, because CI pipelines publish only
+/// that text.
 pub(crate) fn write(
     configuration: &v1::Configuration,
     context: Context<'_>,

@@ -41,7 +41,7 @@ pub struct LateInputs {
     host_directory: PathBuf,
     limits: Limits,
     pool: PluginPool,
-    /// By [`LateSettings::apply`].
+    /// The values of each apply, keyed by the id in [`LateSettings::apply`].
     applies: Mutex<BTreeMap<String, Arc<Apply>>>,
 }
 
@@ -123,7 +123,8 @@ impl LateInputs {
     pub fn close(&self) {
         let applies = std::mem::take(&mut *lock(&self.applies));
         for apply in applies.values() {
-            // A running evaluation closes its resources when it drops the last reference.
+            // Skip a locked session. The evaluation that is using it closes its ephemeral resources
+            // on dropping the last reference.
             if let Ok(mut session) = apply.session.try_lock() {
                 session.close();
             }
@@ -136,7 +137,8 @@ impl LateInputs {
 
     /// Keeps the ephemeral variables of an apply that is about to be committed.
     pub(crate) fn keep(&self, id: &str, namespace: &str, name: &str, mut variables: InputValues) {
-        // Each evaluation reads the current secrets.
+        // Do not keep variables that come from the namespace's secrets, because each evaluation
+        // reads their current values.
         variables.retain(|_, input| !input.is_from_secret);
         let stack = StackKey::Planned(namespace.to_owned(), name.to_owned());
         *lock(&self.apply(id, stack).variables) = variables;

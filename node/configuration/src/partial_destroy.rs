@@ -34,12 +34,13 @@ pub(crate) fn keep_remainder(
     retained
 }
 
-/// Drops the deleted resources, the resources without an instance, and the data sources and
-/// conditions that reference a dropped resource.
+/// Returns the names of the resources that stay declared. Excludes deleted resources, resources
+/// without an instance, and the data sources and conditions that reference an excluded resource.
 fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
     let mut retained = stored.stack.declared.clone();
     retained.retain(|name| stored.current.contains_key(&**name));
-    // An object that has vanished has no planned change.
+    // An object that was deleted externally appears only in the plan's drift, so check that list
+    // too.
     let vanished = plan
         .drift
         .iter()

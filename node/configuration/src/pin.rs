@@ -36,7 +36,8 @@ pub(crate) fn is_needed(
         || arguments.any(|value| names_file(value, files, root, apply_top))
 }
 
-/// A plain word that matches a directory, such as `app`, is more likely a name than a path.
+/// Returns whether any string in `value` is a path into the working directory. A plain word that
+/// matches a directory, such as `app`, does not count, because it is more likely a name.
 fn names_file(value: &Value, files: &FileAccess, root: &Path, apply_top: &str) -> bool {
     let Some(text) = value.as_str() else {
         return value

@@ -1,8 +1,9 @@
 //! The record of a reviewed plan, and the rules by which the plan becomes stale.
 //!
 //! The client holds the record between the preview and the apply. The plan id is the record's
-//! digest. Engines keep working meanwhile, so the instances that were unfinished during the review
-//! may differ at the apply, as long as no further object is destroyed.
+//! digest. Engines keep working in the meantime. Instances that had pending work during the preview
+//! may therefore need different actions at the apply. That is allowed, as long as no additional
+//! object is destroyed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -38,7 +39,8 @@ pub(crate) struct Record {
     /// The time of the preview, in seconds since the Unix epoch.
     #[prost(int64, tag = "4")]
     pub(crate) time: i64,
-    /// The source of `uuid` and `bcrypt`. Also keeps the plan id from revealing a secret.
+    /// The random seed for the `uuid` and `bcrypt` functions. Also salts the plan id, so that the
+    /// id cannot reveal a secret.
     #[prost(bytes = "vec", tag = "5")]
     seed: Vec<u8>,
     /// Whether the plan relies on drift detection instead of reading unchanged objects.
@@ -116,7 +118,8 @@ impl Record {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |elapsed| elapsed.as_secs().cast_signed());
         let is_observed = request.stack.is_some_and(|it| it.observed_ms.is_some());
-        // Drift detection may have read files that are now lost.
+        // Do not rely on earlier drift checks if the working directory was lost, because they may
+        // have read files that no longer exist.
         let trusts = is_observed && !is_directory_lost && !request.header.refresh;
         Self {
             version: VERSION,
@@ -152,7 +155,8 @@ impl Record {
         )))
     }
 
-    /// Records the actions. Attributes that were unknown in the `reviewed` plan are not digested.
+    /// Records each planned action with a digest of its changed attributes. The digest omits the
+    /// attributes that were unknown in the `reviewed` plan.
     pub(crate) fn set_changes(
         &mut self,
         plan: &Plan,
@@ -219,7 +223,8 @@ impl Record {
         let Some(reviewed) = reviewed else {
             return false;
         };
-        // Finished work may have supplied an unknown value, which then needs a smaller change.
+        // Actions that finished after the review may have made an unknown value known. A reviewed
+        // replacement may then become an update, or the change may disappear.
         let may_shrink = !self.unfinished.is_empty() && !reviewed.unknown.is_empty();
         match now {
             Some(now) if is_same_action => now.digest == reviewed.digest,
@@ -234,7 +239,9 @@ impl Change {
         matches!(&*self.action, "replace" | "delete" | "forget")
     }
 
-    /// Unchanged attributes are left out, because some differ at every refresh.
+    /// Lists the unknown attributes of `planned`, and hashes the changed attributes that are not in
+    /// `skipped`. Unchanged attributes are left out, because some have a new value at every
+    /// refresh.
     fn describe(&mut self, planned: &ResourceChange, skipped: &[String]) {
         let mut hasher = blake3::Hasher::new();
         for (name, after) in planned.after.entries() {

@@ -24,7 +24,8 @@ pub(crate) fn read(config: &Value, host: &dyn Host) -> Response<Value> {
     }
 }
 
-/// Rejects a read that would be left to an engine, which does not know the data source.
+/// Rejects a `terraform_remote_state` data source that cannot be read until the apply. An engine
+/// would have to read it then, and engines do not implement this data source.
 pub(crate) fn reject_pending(compiled: &Compiled) -> Result<(), Diagnostic> {
     let pending = compiled.resources.iter().find(|resource| {
         let definition = resource.definition.as_ref();

@@ -43,7 +43,7 @@ use crate::{document, load, namespace, state_import};
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
                                every object.\nTo read them all, pass -refresh=true.";
 
-/// The `$program` of each provider.
+/// The plugin selected for each provider, as stored under the `$program` key.
 type Programs = BTreeMap<ProviderAddress, Json>;
 
 pub(crate) struct Run<'a> {
@@ -152,7 +152,8 @@ impl Run<'_> {
         record.sources = sources.digest(&record.seed());
         record.files = host.digests();
         record.data_sources = recorder.results.take();
-        // A replayed data source would not repeat its warnings.
+        // If the plan must be repeated, reuse the data source results only if there were no
+        // warnings. A replayed result would not report its warnings again.
         let reads = match has_warnings {
             true => &no_results,
             false => &record.data_sources,
@@ -257,7 +258,7 @@ impl Run<'_> {
         if self.request.terraform_state.is_none() {
             stored::assign_types(&mut state, stored, &plugins);
         }
-        // The plan reports an unavailable provider at the block that needs the provider.
+        // Ignore unavailable providers here. The plan reports each at the block that needs it.
         let providers = requirements.keys().chain(earlier.keys());
         let programs = providers.filter_map(|it| Some((it.clone(), plugins.program(it).ok()?)));
         let programs = programs.collect();

@@ -69,7 +69,8 @@ pub(crate) fn check_unchanged(plan: &Plan) -> Result<(), Diagnostic> {
     ))
 }
 
-/// An update that only changes which attributes are sensitive does not reach the provider.
+/// Returns whether the change creates, updates or replaces an object. An update that only changes
+/// which attributes are sensitive does not count, because the provider is not called.
 fn writes(change: &ResourceChange) -> bool {
     match change.action {
         Action::Update => change.before.known_equals(&change.after) != Some(true),

@@ -45,7 +45,8 @@ impl<'a> Stored<'a> {
         instances.filter_map(|instance| Some((managed_address(&instance.name)?, *instance)))
     }
 
-    /// Returns a warning for each object whose deletion continues whatever the plan shows.
+    /// Returns a warning for each object whose last delete attempt has an unknown outcome. Anneal
+    /// keeps retrying such a deletion, regardless of the plan.
     pub(crate) fn unknown_deletions(&self) -> impl Iterator<Item = Diagnostic> {
         let unknown = self.managed().filter(|it| it.1.is_deletion_unknown);
         unknown.map(|(address, _)| {
@@ -57,8 +58,9 @@ impl<'a> Stored<'a> {
         })
     }
 
-    /// Returns the objects, without their types, and the outputs. A create that has not returned
-    /// an object is left out, so that the plan shows the create again.
+    /// Builds the prior state from the stored objects and outputs. The objects get their schema
+    /// types later, in `assign_types`. An instance whose create has not returned an object is left
+    /// out, so that the plan shows the create again.
     pub(crate) fn state(&self) -> Result<State, Diagnostic> {
         let mut state = State::default();
         for (address, instance) in self.managed().filter(|it| !it.1.private.is_empty()) {
@@ -107,7 +109,8 @@ impl<'a> Stored<'a> {
     }
 }
 
-/// The bodies of outputs carry their own sensitivity, so attributes are never marked here.
+/// Attributes are never marked as sensitive here, because each compiled output expression records
+/// its own sensitivity.
 impl Lookup for Stored<'_> {
     fn stack_id(&self) -> Option<String> {
         None
@@ -126,7 +129,8 @@ impl Lookup for Stored<'_> {
     }
 }
 
-/// Returns `None` for the name of a data source or of an auxiliary resource.
+/// Parses a resource name as the address of a managed resource. Returns `None` for the name of a
+/// data source or of an auxiliary resource.
 pub(crate) fn managed_address(name: &str) -> Option<InstanceAddress> {
     let address = InstanceAddress::from_resource_name(name).filter(|_| !is_auxiliary(name))?;
     (address.resource.mode == ResourceMode::Managed).then_some(address)

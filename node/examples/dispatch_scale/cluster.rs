@@ -231,8 +231,8 @@ impl Cluster {
         }));
     }
 
-    /// Creates a stack of `count` resources. A third are inline, and a tenth of the rest are
-    /// host-bound.
+    /// Creates a stack of `count` resources. A third of them have an inline type, which needs no
+    /// provider call. Of the remaining resources, a tenth can run only on a specific host.
     fn declare(&mut self, count: u64) -> StackId {
         let resource = |position: u64| {
             let type_name = match position % 3 {

@@ -15,7 +15,7 @@ use anneal_store::replica::Replica;
 /// Number of stored events that a replay holds in memory.
 const REPLAY_PAGE: usize = 1000;
 
-/// The parts of an event that may leave the cluster.
+/// An event reduced to the fields that are safe to send to a webhook receiver.
 #[derive(Clone, Debug)]
 pub(crate) struct Occurrence {
     pub(crate) time_ms: u64,
@@ -24,7 +24,8 @@ pub(crate) struct Occurrence {
     pub(crate) stack: Text,
     pub(crate) revision: u64,
     pub(crate) resource: Option<Text>,
-    /// The message code. A static string cannot carry a provider's text.
+    /// The event's message code. The `'static` type guarantees that no text from a provider ends up
+    /// here.
     pub(crate) reason: &'static str,
 }
 
@@ -60,8 +61,8 @@ impl Occurrence {
     }
 }
 
-/// Returns the namespace and name of a live or recently deleted stack. A stack that exists only to
-/// clean up orphans has neither.
+/// Returns the namespace and name of a live or recently deleted stack. Returns `None` for a
+/// nameless stack that exists only to clean up orphaned objects.
 pub(crate) fn stack_name(state: &StateMachine, id: StackId) -> Option<(Text, Text)> {
     match state.stack(id).map(|stack| stack.row) {
         Some(row) => row
@@ -88,7 +89,8 @@ pub(crate) fn replay(
     mut visit: impl FnMut(Occurrence),
 ) -> io::Result<Replayed> {
     let list_stacks = |state: &StateMachine, index| {
-        // A deleted stack precedes a live stack of the same name.
+        // List deleted stacks first, so that their events are replayed before those of a newer
+        // stack with the same name.
         let stacks: Vec<_> = state
             .deleted_stacks()
             .filter(|(_, row)| *row.namespace == *namespace)

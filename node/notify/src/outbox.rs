@@ -20,9 +20,11 @@ use crate::{
 const MAX_QUEUED: u64 = 10_000;
 /// Age after which a failed notification is dropped. Covers an outage over a weekend.
 const MAX_AGE_MS: u64 = 3 * 24 * 60 * 60 * 1000;
-/// Bounds the size of the outbox record. At the limit, the oldest period ends early.
+/// Maximum number of quiet periods, during which a stack's repeated events are summarized. Bounds
+/// the size of the outbox record. At the limit, the oldest period ends early.
 const MAX_QUIET_PERIODS: usize = 500;
-/// The cursor is committed after this many unreported events, which bounds a new leader's replay.
+/// The cursor is committed after this many events even if none caused a notification. This limits
+/// how many events a new leader must replay.
 const CHECKPOINT_EVENTS: u64 = 20_000;
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(5 * 60);
@@ -33,7 +35,7 @@ pub(crate) struct Outbox {
     subscribed: Vec<i32>,
     /// Makes ids unique across webhooks, and across restores of the same backup.
     id_prefix: String,
-    /// The sequence numbers that have a record.
+    /// The sequence numbers of the queued notifications that have been committed.
     committed: Range<u64>,
     uncommitted: BTreeMap<u64, StoredNotification>,
     events_since_commit: u64,
@@ -53,7 +55,8 @@ impl Outbox {
 
     pub(crate) fn subscribe(&mut self, events: Vec<i32>) {
         self.subscribed = events;
-        // Commit the cursor, or a new leader would replay older events of the added types.
+        // Commit the cursor. Otherwise a new leader would resume from an older cursor, and report
+        // past events of the newly subscribed types.
         self.is_dirty = true;
     }
 
@@ -93,8 +96,9 @@ impl Outbox {
         }
     }
 
-    /// Queues a notification for each new review. Every review starts as pending, so a review that
-    /// has already been decided is included.
+    /// Queues a `PlanPending` notification for each review that has not been seen before. A review
+    /// that is already approved or rejected gets a notification too, because every review starts as
+    /// pending.
     pub(crate) fn observe_reviews(&mut self, reviews: Vec<Review>) {
         let ids = reviews.iter().map(|review| review.id.clone()).collect();
         let known = std::mem::replace(&mut self.stored.known_reviews, ids);
@@ -134,7 +138,7 @@ impl Outbox {
 
     pub(crate) fn record_delivery(&mut self, sequence: u64, now_ms: u64) {
         let before = self.stored.status.take().unwrap_or_default();
-        // The queue may have overflowed during the request.
+        // The notification may have been dropped while it was being sent, if the queue overflowed.
         let was_dropped = sequence < self.stored.head;
         self.stored.head = self.stored.head.max(sequence + 1);
         self.stored.status = Some(WebhookStatus {

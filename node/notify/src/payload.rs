@@ -22,7 +22,8 @@ pub(crate) fn render(
     .to_string()
 }
 
-/// Returns the payload type, and the predicate of a sentence about the stack.
+/// Returns the payload's event type and a phrase to follow the stack's name, such as
+/// `("stack.failed", "has a failure")`.
 fn describe(notification: &StoredNotification) -> (&'static str, &'static str) {
     let mut reasons = notification.reasons.iter();
     let is_deleted = reasons.any(|code| code == Message::StackDeleted.code());

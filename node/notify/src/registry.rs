@@ -159,7 +159,8 @@ fn parse_id(namespace: &str, name: &str) -> Result<WebhookId, WebhookError> {
 fn normalize(mut config: WebhookConfig) -> Result<WebhookConfig, WebhookError> {
     let url = reqwest::Url::parse(&config.url);
     let is_http = url.is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-    // The parser ignores line breaks, so it would join the URLs of a file with several lines.
+    // Reject line breaks explicitly. The URL parser ignores them, so it would read a file with
+    // several URLs as a single URL.
     if !is_http || config.url.len() > MAX_URL_BYTES || config.url.contains(char::is_whitespace) {
         return Err(WebhookError::InvalidUrl);
     }

@@ -12,8 +12,8 @@ use crate::{payload, signature::SigningKey};
 /// Time limit from the name lookup to the response headers. The response body is never read.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A failed attempt. Viewers can read the message, so no variant holds text: errors of the HTTP
-/// client may quote the URL.
+/// A failed delivery attempt. No variant holds the HTTP client's error text, which may quote the
+/// secret URL, because users with the viewer role can read this error.
 #[derive(Debug, thiserror::Error)]
 pub enum DeliveryError {
     #[error("the receiver returned HTTP {status}")]
@@ -89,7 +89,8 @@ pub(crate) async fn send(
         .timeout(REQUEST_TIMEOUT)
         .header(CONTENT_TYPE, "application/json")
         .header(USER_AGENT, concat!("anneal/", env!("CARGO_PKG_VERSION")))
-        // If the URL points at a member, that member must not trust the request's local user.
+        // The URL could point at an Anneal member. This header stops that member from trusting the
+        // request because of the local Unix user that sent it.
         .header(SANDBOX_HEADER, "1")
         .header("webhook-id", &notification.id)
         .header("webhook-timestamp", timestamp)

@@ -35,7 +35,7 @@ pub(crate) struct Update {
     /// Index of the last entry.
     pub(crate) index: u64,
     pub(crate) occurrences: Vec<Occurrence>,
-    /// Includes the events that are not occurrences.
+    /// Number of events in the batch, including those that webhooks do not report.
     pub(crate) event_count: u64,
     /// Whether a webhook or a review has changed.
     pub(crate) has_record_changes: bool,
@@ -120,7 +120,8 @@ impl<'a> Worker<'a> {
                 update = updates.recv() => match update {
                     Ok(update) if !update.is_gap => self.apply(&update)?,
                     Ok(_) | Err(RecvError::Lagged(_)) => {
-                        // The replay covers the buffered updates.
+                        // Discard the buffered updates, because the replay reads the same events
+                        // from storage.
                         *updates = updates.resubscribe();
                         self.replay().await?;
                     }
@@ -207,7 +208,8 @@ impl<'a> Worker<'a> {
     }
 
     fn start_attempt(&mut self) -> Result<(), Interruption> {
-        // A restored cluster starts paused, and may be only a copy of the live cluster.
+        // Send nothing while the cluster is paused. A cluster restored from a backup starts paused,
+        // and may be only a copy of a cluster that is still running.
         if self.replica.read(|state| state.is_paused()) {
             self.attempt_at = Instant::now() + RESUME_POLL_INTERVAL;
             return Ok(());

@@ -2,13 +2,16 @@
 
 use anneal_proto::v1::namespace_policy::AllowList;
 
-/// The pattern for all Terraform types, which leaves the decision to the list of providers.
+/// A pattern that matches all Terraform resource types. The allow-list of providers then decides
+/// which of them can be used.
 pub(crate) const PROVIDER_TYPES: &str = "@providers";
 
-/// The registries that serve the same providers, and that an address may omit.
+/// The public provider registries. They serve the same providers, so an address may omit them.
 const PUBLIC_REGISTRIES: [&str; 2] = ["registry.terraform.io/", "registry.opentofu.org/"];
 
-/// Returns whether the list is absent, or its last matching pattern is not an exclusion.
+/// Returns whether the list allows a name. The last pattern that matches decides, and denies the
+/// name if it is an exclusion. A name that matches no pattern is denied. An absent list allows
+/// everything.
 pub(crate) fn allows(list: Option<&AllowList>, matches: impl Fn(&str) -> bool) -> bool {
     list.is_none_or(|list| {
         let mut patterns = list.patterns.iter();
@@ -40,8 +43,8 @@ pub(crate) fn matches_type(pattern: &str, type_name: &str) -> bool {
     }
 }
 
-/// Matches a [`short_address`]. Only a lone `*` spans slashes, so that `acme*/*` cannot admit the
-/// registry `acme.example`.
+/// Matches a pattern against a [`short_address`]. A `*` does not match `/` unless it is the whole
+/// pattern. Otherwise `acme*/*` would also allow every provider from the registry `acme.example`.
 pub(crate) fn matches_address(pattern: &str, address: &str) -> bool {
     let short = short_address(pattern);
     let depth = |text: &str| text.matches('/').count();

@@ -145,8 +145,9 @@ impl Policy {
         Err(self.unlisted(Rule::Provisioners, "provisioner", kind))
     }
 
-    /// Checks a use of a member's host that no allow-list covers. `subject` completes the sentence
-    /// "the policy forbids …".
+    /// Checks that the policy lets stacks use a member's own files and cloud credentials. Call this
+    /// for access that the allow-lists of types, providers and provisioners do not cover. `subject`
+    /// describes the access, and appears in the error after "forbids".
     pub fn check_host_access(&self, subject: &str) -> Result<(), Violation> {
         if self.allows_host_access() {
             return Ok(());
@@ -190,7 +191,8 @@ impl Policy {
     }
 
     fn unlisted(&self, rule: Rule, noun: &str, name: &str) -> Violation {
-        // An administrator may paste the remedy into a shell, and the name comes from a template.
+        // Check the name for special characters before putting it in the suggested command. The
+        // name comes from a template, and an administrator may paste the command into a shell.
         let is_plain = |c: char| c.is_alphanumeric() || "_-.:/".contains(c);
         let argument = match name.chars().all(is_plain) {
             true => name,

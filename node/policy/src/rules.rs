@@ -5,13 +5,15 @@ use anneal_proto::v1::namespace_policy::{AllowList, Approval};
 
 use crate::allow_list::PROVIDER_TYPES;
 
-/// Limit per allow-list, because every action is matched against the patterns.
+/// Maximum number of patterns per allow-list. Limited because every action is matched against the
+/// patterns.
 const MAX_PATTERNS: usize = 256;
-/// Limit on a pattern, a pool or a user. Longer than any type name in use.
+/// Maximum length of an allow-list pattern, an engine pool name or a Unix user name, in bytes. Long
+/// enough for a pattern to spell out any resource type name in use.
 const MAX_NAME_BYTES: usize = 256;
 const PROVISIONERS: [&str; 3] = ["local-exec", "remote-exec", "file"];
-/// The types of the `restricted` preset. Each of these types either has no effects or needs a
-/// provider, and the preset allows no provider.
+/// The resource types that the `restricted` preset allows. They are safe to allow, because each
+/// either has no side effects or needs a provider, and the preset allows no provider.
 const RESTRICTED_TYPES: [&str; 3] = ["OS::*", "AWS::*", PROVIDER_TYPES];
 
 /// A policy that cannot be stored.

@@ -1,4 +1,4 @@
-//! Counts what the limits of a policy apply to.
+//! Counts the stacks and resources of a namespace, and checks them against the policy's limits.
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::Difference;
@@ -30,7 +30,8 @@ impl Usage {
 }
 
 fn declared_resources(state: &StateMachine, stack: StackId) -> u64 {
-    // The phase counts lag behind while a large change is applied in steps.
+    // While a large change is being applied in steps, the stack's cached counts are out of date.
+    // Count the declarations directly.
     if state.has_pending_changes(stack) {
         let declared = state.declared_after(stack, None);
         return declared.filter_map(|(_, row)| row?.definition).count() as u64;

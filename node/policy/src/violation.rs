@@ -54,7 +54,8 @@ impl Violation {
         Self { subject, ..self }
     }
 
-    /// Names the resource whose object needs the forbidden item, even for its deletion.
+    /// Adds to the message that the existing resource `name` needs the forbidden item. Even
+    /// deleting the resource's object would need the item.
     #[must_use]
     pub fn in_object(self, name: &str) -> Self {
         let subject = format!("{}, which the existing resource {name} needs", self.subject);

@@ -73,7 +73,8 @@ pub(crate) struct BatchingBucket {
 }
 
 impl BatchingBucket {
-    /// Creates a full bucket. A pause that approaches a second would lower the rate.
+    /// Creates a full bucket. `pause_ms` should be well below a second: the bucket holds only a
+    /// second's worth of tokens, so a longer pause would lower the rate.
     pub(crate) fn new(per_second: u64, pause_ms: u64) -> Self {
         Self {
             bucket: TokenBucket::new(per_second, 0),
@@ -82,8 +83,8 @@ impl BatchingBucket {
         }
     }
 
-    /// Returns the available tokens in thousandths, which make up at least a whole token, or else
-    /// the milliseconds to wait.
+    /// Returns the available tokens, in thousandths. If the bucket is paused or holds less than a
+    /// whole token, returns `Err` with the number of milliseconds to wait.
     pub(crate) fn available_parts(&mut self, now_ms: u64) -> Result<usize, u64> {
         if now_ms >= self.resumes_at_ms {
             let parts = self.bucket.available_parts(now_ms);

@@ -48,8 +48,9 @@ impl OverviewCache {
             changed = loop {
                 match changes.recv().await {
                     Ok(changes) if changes.all => break None,
-                    // A stack can shrink or disappear without being listed in `names`, so this
-                    // shortcut is safe only while no stack is tracked.
+                    // Skip a change that names no stack, but only while no layout is prefetched. A
+                    // prefetched stack must be checked after every change, because it can shrink or
+                    // disappear without being listed in `names`.
                     Ok(changes) if changes.names.is_empty() && prefetched.is_empty() => {}
                     Ok(changes) => break Some(changes.names.keys().copied().collect()),
                     Err(RecvError::Lagged(_)) => break None,

@@ -78,7 +78,8 @@ impl Api {
         let command = |request, stack| {
             self.replica.read(|state| {
                 let approval = still_held(state, stack, &message.actions);
-                // The actions of a repeated request were released by its first attempt.
+                // A retried request finds nothing to approve, because its first attempt has already
+                // released the actions. Report a change in that case too.
                 changed =
                     approval != Approval::default() || state.request_outcome(request).is_some();
                 CommandKind::Approve {
@@ -122,8 +123,9 @@ fn held_action(
     })
 }
 
-/// Selects the reviewed actions that are still held unchanged. In particular, approving a repair
-/// must not approve a replacement that was held after the operator's review.
+/// Builds an approval from the actions that the operator reviewed, skipping any action that is no
+/// longer held or has changed since. For example, if the operator reviewed a repair and the
+/// instance now needs a replacement, the replacement is not approved.
 fn still_held(state: &StateMachine, stack: StackId, reviewed: &[v1::HeldAction]) -> Approval {
     let mut approval = Approval::default();
     for action in reviewed {

@@ -19,7 +19,8 @@ impl Api {
         let checked = self.check_result(observer.check(stack).await).await?;
         operations::record_check(self, message, &checked).await;
         let mut reply = check_reply(checked);
-        // Search for a lost cluster's leftover objects only while the cluster is paused. A running
+        // If this cluster replaces a lost cluster, objects that the lost cluster created may be
+        // missing from the state. Search for them only while this cluster is paused. A running
         // cluster has already adopted them, or soon will.
         if self.replica.read(StateMachine::is_paused) {
             let found = find_leftovers(&self.submitter, stack, &message.name).await;

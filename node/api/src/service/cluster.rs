@@ -245,7 +245,7 @@ impl Cluster for Api {
         let unreachable = self.unreachable_without_leader().await;
         let engines = self.replica.read(|state| {
             // Hide the expired engine of a removed member, unless resources remain on its host. The
-            // operator then needs to see the host in order to forget it.
+            // operator then needs to see the host in order to run `anneal engine forget`.
             let is_relevant = |view: &EngineView<'_>| {
                 view.row.lease != LeaseState::Expired
                     || membership.get_node(&view.engine.member).is_some()
@@ -423,8 +423,9 @@ fn upgrade_error_status(error: RaiseError) -> Status {
 }
 
 impl Api {
-    /// Returns the members that do not respond, or none if a leader is active. Only a leader can
-    /// expire leases, so without a leader the stored leases of these members are outdated.
+    /// Returns the unreachable members if the cluster has no active leader, and an empty list
+    /// otherwise. Only a leader can expire leases, so without a leader the engines of these members
+    /// would still appear to be live.
     async fn unreachable_without_leader(&self) -> Vec<u64> {
         if self.replica.has_active_leader() {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! Collects the part of a server's metadata that its agent reads: the software deployments, and the
-//! agent's own configuration.
+//! Builds the metadata for the deployment agent that runs on a server, such as `os-collect-config`:
+//! the software deployments to apply, and the agent's own configuration.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,8 @@ pub(super) fn add_agent_metadata(
     }
     let mut config = map_attribute(&rows, server, CONFIG)?;
     if has_agent && !config.is_empty() {
-        // The template can declare further settings, such as the polling interval.
+        // Merge in the agent settings that the template declares, such as the polling interval.
+        // Generated settings take precedence.
         if let Some(Value::Object(declared)) = metadata.remove(CONFIG_KEY) {
             config = declared.into_iter().chain(config).collect();
         }
@@ -77,7 +78,8 @@ fn deployments_of(
     let targeting = state.instances_targeting(target);
     let deployments = targeting
         .filter(|other| state.namespace_of(*other) == Some(namespace))
-        // Deployments that an earlier release has stored are not indexed by their target.
+        // Also search the server's dependents, because deployments stored by an earlier release are
+        // missing from the index behind `instances_targeting`.
         .chain(state.dependent_instances(server))
         .chain(standalone_deployments(state, namespace, &id))
         .filter(|other| has_attribute(state, *other, DEPLOYMENTS))

@@ -70,7 +70,7 @@ struct PartialExplanation {
 /// A single reason in an explanation.
 struct Entry {
     reason: v1::Reason,
-    /// The failed attempt whose error message completes the reason.
+    /// Where to look up the provider's error message, which is later appended to this reason.
     error: Option<ErrorSource>,
     needs_approval: bool,
 }
@@ -198,7 +198,8 @@ impl Explainer<'_> {
     }
 
     /// Follows the chain of dependencies from `id` to the root cause: a resource that waits for no
-    /// other. `path` is the chain to follow, if one leads to a failure.
+    /// other. `path` is the chain that leads to a failed resource. If `path` is empty, each step
+    /// follows the most important unsettled dependency.
     fn dependency_entries(&self, id: ResourceId, path: &[ResourceId]) -> Vec<Entry> {
         let steps = match path.is_empty() {
             true => MAX_CHAIN_DEPTH,
@@ -292,7 +293,8 @@ fn explain_resource(
     });
     let replaced: Vec<Entry> = replaced.collect();
     let mut entries = Vec::new();
-    // A resource is not "settled" in the user's sense while a replaced instance remains.
+    // Omit the "settled" entry while a replaced instance still awaits deletion, because a user
+    // would not consider the resource finished. Drift is reported regardless.
     let has_drift = drift_reason(view.current.as_ref()).is_some();
     if wait != WaitReason::Settled || has_drift || replaced.is_empty() {
         entries.push(explainer.resource_entry(&view, &wait));

@@ -62,7 +62,8 @@ impl TerraformFacts {
         let Some(wanted) = desired.definition.or(created_from) else {
             return Ok(Value::Null);
         };
-        // Until an update succeeds, the object still belongs to the provider of its old definition.
+        // Read the provider configuration from the definition that was last applied. Until an
+        // update succeeds, the object still belongs to that definition's provider.
         let actual = self.replica.definition(created_from.unwrap_or(wanted))?;
         let wanted = self.replica.definition(wanted)?;
         let config = ProviderConfig::of(&actual.body).map_err(SubmitError::storage)?;

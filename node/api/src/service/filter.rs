@@ -61,13 +61,15 @@ impl<'r> ResourceFilter<'r> {
     }
 }
 
-/// Searches a resource's name and, in a Terraform configuration, the address that the name encodes.
+/// Returns whether a resource name contains `lowercase_part`, ignoring case. If the name encodes a
+/// Terraform address, the decoded address is searched too.
 fn name_contains(name: &str, lowercase_part: &str) -> bool {
     let name = name.to_lowercase();
     if name.contains(lowercase_part) {
         return true;
     }
-    // A name separates modules with slashes, and percent-encodes keys.
+    // Decode the name to a Terraform address. A resource name separates modules with slashes
+    // instead of dots, and percent-encodes instance keys.
     let is_encoded = name.starts_with("module.") || name.contains("[\"");
     let escapes = [
         ("/", "."),

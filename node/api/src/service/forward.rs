@@ -52,7 +52,8 @@ pub(crate) struct RemoteLeader {
     channel: Channel,
     /// The credential that the caller presented to this member.
     credential: Option<MetadataValue<Ascii>>,
-    /// The caller's identity. Every handler that reads this header overwrites a client's value.
+    /// The header that tells the leader who the original caller is. A client cannot forge the
+    /// header, because every handler that reads it first overwrites any value sent by a client.
     identity: Option<Box<MetadataValue<Binary>>>,
 }
 

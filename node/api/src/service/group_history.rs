@@ -1,5 +1,5 @@
-//! Reads the facts about a group that its resources do not show: whether a policy has scaled the
-//! group, and how often the group has been replaced.
+//! Reads the history of a resource group: whether a scaling policy has resized the group, and how
+//! often the group has been replaced. Neither can be derived from the group's resources.
 
 use anneal_definition::{
     ParameterValues,
@@ -18,8 +18,9 @@ pub(super) struct GroupHistory {
 }
 
 impl GroupHistory {
-    /// Returns the digest of the parameters that store the history of `name`, or `None` if `name`
-    /// cannot have a history. Most listings therefore do not read the parameters.
+    /// Returns the digest of the stack's parameters, in which the history of the group `name` is
+    /// stored. Returns `None` if `name` has no scaling policy or rolling update, and thus no
+    /// history. This spares most listings a read of the parameters.
     pub(super) fn source(state: &StateMachine, stack: StackId, name: &str) -> Option<Digest> {
         let has_policy = state.resource_named(stack, name).is_some_and(|group| {
             let key = RESOLVED_PREFIX.into();
@@ -50,8 +51,9 @@ impl GroupHistory {
     }
 }
 
-/// Returns whether `fragment` belongs to a member that a rolling update has added. Heat reports
-/// such a nested stack as updated, because each later batch updates it.
+/// Returns whether the template source `fragment` describes a group member that a rolling update
+/// has added. Heat reports the nested stack of such a member as updated, because each later batch
+/// of the rolling update updates it.
 pub(super) fn is_added_by_rollout(fragment: &str) -> bool {
     fragment.contains(ADDED_BY_ROLLOUT)
         && serde_json::from_str::<serde_json::Value>(fragment)

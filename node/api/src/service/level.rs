@@ -53,7 +53,7 @@ struct LevelEntry {
     action: Option<LastAction>,
     /// The hook at which the entry is waiting.
     hook: Option<Hook>,
-    /// The result of [`GroupHistory::source`].
+    /// Digest of the parameters that store the group's history, from [`GroupHistory::source`].
     history: Option<Digest>,
 }
 
@@ -64,8 +64,8 @@ struct NestedSummary {
     /// The first failed resource and its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
     are_new: bool,
-    /// Whether every managed object is marked unhealthy, which is the result of marking the
-    /// enclosing resource.
+    /// Whether every managed object is marked unhealthy. Marking a nested template or group
+    /// unhealthy marks all objects inside it.
     are_marked: bool,
     /// Whether at least one object is marked unhealthy.
     has_mark: bool,
@@ -240,7 +240,8 @@ fn next_entries(
                 let is_known = state.resource_named(stack, &own).is_some()
                     || state.declared(stack, &own).is_some();
                 if is_known {
-                    // The entry was already listed under its own name.
+                    // Skip these nested resources. Their parent is a resource itself, so it has
+                    // already been listed.
                     after = Some(last);
                     continue;
                 }

@@ -80,8 +80,8 @@ pub(super) async fn logs(
     if let Some(redactor) = &redactor {
         redactor.logs_request(instance, &mut message)?;
     }
-    // Redact the response on this member. A member that receives the forwarded request sees this
-    // member as the caller, not the original client.
+    // Redact the response here, even if another member reads the log. That member sees this member
+    // as the caller, so it cannot apply the original client's permissions.
     let mut reply = newest_logs(api, &log_source, &message, disclosure, was_forwarded).await?;
     if let Some(redactor) = &redactor {
         redactor.logs_reply(instance, &mut reply);

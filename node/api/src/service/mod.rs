@@ -91,7 +91,8 @@ pub(crate) struct Api {
     pub(crate) observer: tokio_watch::Receiver<Option<Observer>>,
     /// Cached stack overviews, shared by all clients.
     pub(crate) overviews: OverviewCache,
-    /// The backend of each stack, and whether the stack reads other stacks.
+    /// Caches each stack's Terraform backend, and whether the stack reads the outputs of other
+    /// stacks.
     pub(crate) summaries: SummaryCache,
     /// Held while a review is stored, so that concurrent requests cannot exceed a limit together.
     pub(crate) review_insertions: Arc<tokio::sync::Mutex<()>>,

@@ -120,7 +120,8 @@ impl Api {
             .read(|state| state.request_outcome(request).is_some())
     }
 
-    /// Checks that the policy is at the expected version, and that a new policy fits.
+    /// Checks that the policy is at the expected version, and that adding a new policy would not
+    /// exceed `MAX_POLICIES`.
     fn check_policy_slot(
         &self,
         before: &v1::NamespaceInfo,
@@ -140,7 +141,8 @@ impl Api {
         Err(status(Code::ResourceExhausted, "too_large", &message))
     }
 
-    /// Namespaces with the same Unix user could read each other's files and credentials.
+    /// Checks that no other namespace runs as the Unix user `user`. Namespaces that share a user
+    /// could read each other's files and credentials.
     fn check_user_is_unused(&self, namespace: &str, user: Option<&str>) -> Result<(), Status> {
         let Some(user) = user else { return Ok(()) };
         let account = |user: &str| {

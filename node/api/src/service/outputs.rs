@@ -120,8 +120,8 @@ impl OutputRenderer<'_> {
         let hidden = match sensitive.then(|| self.evaluate(output, SecretScope::Hidden)) {
             None => Vec::new(),
             Some(Ok(again)) if again.value == evaluated.value => again.sensitive,
-            // The value changed between the two evaluations, so the hidden parts are unknown. Mask
-            // the whole value.
+            // The output is evaluated a second time to locate its hidden parts. That evaluation
+            // failed or gave a different value, so mask the whole value.
             Some(_) => vec![String::new()],
         };
         let mut value = evaluated.value;
@@ -138,7 +138,8 @@ impl OutputRenderer<'_> {
         }
     }
 
-    /// The type of a masked value is omitted, because a type lists the keys of objects.
+    /// Returns the output's type as JSON. Returns an empty string if the value is masked, because
+    /// an object type would reveal the value's keys.
     fn type_json(&self, output: &stored::Output, is_masked: bool) -> String {
         let values = StackValues {
             replica: self.replica,

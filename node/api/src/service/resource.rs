@@ -55,7 +55,8 @@ pub(crate) struct ResourceSnapshot {
     /// or was marked healthy.
     drift_since: Option<u64>,
     deposed: Vec<InstanceId>,
-    /// The replaced instance whose reason completes the resource's own reason.
+    /// A replaced instance that must still be deleted. Its wait reason is appended to the
+    /// resource's reason.
     blocking_instance: Option<InstanceId>,
     /// Why the repair of the drift needs approval. Appended after the details of the drift.
     held_repair: Option<Message>,
@@ -234,8 +235,8 @@ fn next_retry_ms(state: &StateMachine, stack: StackId, wait: Option<&WaitReason>
     state.stack(stack)?.blocker.is_none().then_some(due_ms)
 }
 
-/// Returns why the repair of a resource's drift needs approval. The resource stays settled, so no
-/// wait reason reports the hold.
+/// Returns why the repair of a resource's drift needs approval. This needs a separate lookup,
+/// because the resource still counts as settled and its wait reason does not mention the approval.
 pub(super) fn held_repair(state: &StateMachine, view: &ResourceView<'_>) -> Option<Message> {
     let reason = state.hold_reason(view.current?.id)?;
     (!reason.is_destructive()).then(|| reason.message())

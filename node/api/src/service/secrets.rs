@@ -111,7 +111,8 @@ impl Api {
             .replica
             .read(|state| state.record(key.kind, &key.namespace, &key.name).cloned());
         if stored.as_ref().map(|record| &record.value) == value.as_ref() {
-            // A write would make the namespace's open reviews stale.
+            // Skip the write if the value is unchanged, because any write makes the namespace's
+            // open reviews stale.
             return Ok(Response::new(v1::ChangeReply::default()));
         }
         let action = if value.is_some() {
@@ -152,7 +153,8 @@ fn secret_key(namespace_name: &str, name: &str) -> Result<RecordKey, Status> {
     let is_identifier = name.starts_with(|first: char| !first.is_ascii_digit())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     if !is_identifier || name.len() > MAX_NAME_BYTES {
-        // The name is not repeated, because it may be a value that was passed by mistake.
+        // Do not quote the name in the error, because the user may have passed the secret's value
+        // as the name by mistake.
         return Err(invalid_argument(format!(
             "invalid secret name: use up to {MAX_NAME_BYTES} letters, digits and underscores, and \
              do not start with a digit"

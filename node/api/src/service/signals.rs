@@ -360,7 +360,8 @@ impl Api {
                 .resource_named(stack, name)
                 .and_then(|id| state.resource(id));
             Some(resource.map(|resource| {
-                // A replaced deployment can still be waiting for the result of its delete.
+                // Prefer an instance that is waiting for a signal, even a deposed instance. A
+                // replaced software deployment can still be waiting for the result of its delete.
                 let mut instances = resource
                     .current
                     .into_iter()

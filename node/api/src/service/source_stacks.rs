@@ -1,5 +1,5 @@
-//! Reads the outputs of a stack on behalf of another stack's submission, and finds the readers'
-//! changed sources.
+//! Lets a stack (the reader) use the outputs of another stack (its source), and finds the sources
+//! whose outputs have changed since they were read.
 //!
 //! Outputs are rendered exactly as for the `Outputs` call, so a submission can read no more than
 //! its caller can.
@@ -37,14 +37,14 @@ impl SummaryCache {
     }
 }
 
-/// The facts that connect a stack to other stacks.
+/// A stack's Terraform backend, and whether the stack reads the outputs of other stacks.
 #[derive(Clone)]
 struct Summary {
     backend: Option<Arc<str>>,
     has_sources: bool,
 }
 
-/// A stack that may be a source.
+/// A stack whose outputs may be the ones that a submission asks for.
 struct Candidate {
     id: StackId,
     namespace: String,
@@ -115,8 +115,9 @@ impl Api {
         found.filter(|it| has_role(header, Role::Viewer, &it.namespace))
     }
 
-    /// Prefers the reader's namespace, so that a stack in another namespace cannot displace a
-    /// source by declaring the same backend.
+    /// Finds the stack that declares the Terraform backend `backend`, among those that the caller
+    /// may view. A match in the submission's own namespace wins, so that a stack in another
+    /// namespace cannot take its place by declaring the same backend.
     fn find_by_backend(
         &self,
         header: &v1::SubmitHeader,
@@ -150,7 +151,8 @@ impl Api {
         ))
     }
 
-    /// An output is sensitive if any part of it is masked for a viewer.
+    /// Returns the outputs of stack `id`, withholding sensitive outputs unless `reads_secrets` is
+    /// set. An output is sensitive if any part of it would be masked for a viewer.
     fn permitted_outputs(
         &self,
         id: StackId,
@@ -183,7 +185,7 @@ impl Api {
         };
         let mut changed = Vec::<v1::ChangedSource>::new();
         for change in SourceStack::load_all(&values).filter_map(|it| self.source_change(&it)) {
-            // A reader can name the same source in several ways.
+            // Merge the entries for the same source stack, which can be referenced in several ways.
             let mut listed = changed.iter_mut();
             match listed.find(|it| it.namespace == change.namespace && it.name == change.name) {
                 Some(listed) => {

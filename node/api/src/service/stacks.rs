@@ -205,7 +205,9 @@ impl Stacks for Api {
         let message = on_leader!(self, request, StacksClient, resume, forward_without_timeout);
         let target = parse_verb_target(&message)?;
         let now = self.replica.stack(&target.namespace, &target.name);
-        // Resuming also undoes an unfinished suspension, unless that suspension is only paused.
+        // Resume has two meanings. If the stack is suspended or being suspended, undo the
+        // suspension. Otherwise unpause the stack. A stack that was paused partway through a
+        // suspension is only unpaused.
         let is_suspending = |id| self.replica.read(|state| state.is_suspending(id));
         if now.is_some_and(|now| now.options.suspended || (is_suspending(now.id) && !now.paused)) {
             let outcome = self.submitter.suspend(&target, false).await;
@@ -345,7 +347,8 @@ impl Stacks for Api {
             .replica
             .read(|state| history::page(state, id, &message))?;
         if let Some(redactor) = self.redactor(id, disclosure) {
-            // A revision created by the cluster stores its reason in the author field.
+            // Redact the author field, because a revision that the cluster created automatically
+            // stores its reason in that field.
             page.revisions
                 .iter_mut()
                 .for_each(|it| redactor.text(&mut it.by));

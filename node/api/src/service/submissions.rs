@@ -96,8 +96,8 @@ impl Api {
         }
     }
 
-    /// Previews a submission on the leader. The leader verifies a plan when the plan is applied, so
-    /// both steps must read the same objects.
+    /// Previews a submission on the leader. Previews run on the leader because it also verifies the
+    /// plan at apply time, and both steps must read the same objects.
     pub(crate) async fn handle_preview(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
@@ -177,7 +177,8 @@ impl Api {
         let outcome = leader.forward_without_timeout(chunks, send);
         outcome.await.map_err(|mut status| {
             if !uploaded.load(Ordering::Relaxed) {
-                // The leader had not begun to compile, so this submission did not crash it.
+                // Let the client retry. The upload was incomplete, so the leader had not begun to
+                // compile this submission and cannot have crashed because of it.
                 status.metadata_mut().remove(LEADER_LOST);
             }
             status
@@ -239,7 +240,8 @@ impl Api {
         if !permit.caller.is_member || header.grants.is_empty() {
             header.grants = permit.caller.grants.iter().map(grant_to_proto).collect();
         }
-        // A leader on an older release would plan without the restrictions of the planner role.
+        // Reject a caller with only the planner role until the cluster is upgraded. A leader on an
+        // older release would not enforce that role's restrictions.
         let namespace = anneal_planner::submit::namespace(&header.namespace).ok();
         if !permit.caller.has_role(Role::Operator, namespace)
             && self.replica.read(StateMachine::feature_level) < Feature::Namespaces.since()
@@ -280,7 +282,9 @@ impl Api {
             )));
         }
         let delegation = async {
-            // An administrator's own credentials would move the objects to another project.
+            // If the caller is an administrator from another project, keep the stack's stored
+            // credentials. Using the caller's credentials would move the objects to the caller's
+            // project.
             let is_foreign = external_user.is_foreign_to(&header.namespace).await?;
             let stack = self.replica.stack(&header.namespace, &header.name);
             let mut tags = header.tags.iter().flat_map(|tags| &tags.tags);

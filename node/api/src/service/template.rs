@@ -178,7 +178,8 @@ impl TemplateStream {
         for file in &head.files {
             let mut content = String::from_utf8_lossy(&file.content).into_owned();
             if self.redactor.is_some() {
-                // Any literal may be a secret, and this crate cannot parse the language.
+                // Withhold the whole file. Any literal may be a secret, and this crate cannot parse
+                // HCL to mask only the literals.
                 "# The source is shown only to operators.".clone_into(&mut content);
             } else if let Some(hidden) = &self.hidden_parameters {
                 hidden.text(&mut content);

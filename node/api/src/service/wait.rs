@@ -102,8 +102,8 @@ pub(super) fn action_limit(state: &StateMachine, policy: &Policy) -> Option<Mess
     (running >= limit).then_some(Message::NamespaceActionLimit { limit })
 }
 
-/// Explains why no engine accepts work. Engines also refuse work while their member shuts down, and
-/// undraining does not help then.
+/// Explains why no engine accepts work: the engines are either drained or stopped. The messages
+/// differ, because undraining does not help an engine whose member is shutting down.
 pub(super) fn out_of_service(state: &StateMachine, stack: &str) -> Message {
     match state.drained().is_empty() {
         true => Message::EnginesStopped {
@@ -113,8 +113,8 @@ pub(super) fn out_of_service(state: &StateMachine, stack: &str) -> Message {
     }
 }
 
-/// Formats a resource's wait reason. If a replacement failed and the previous definition is being
-/// recreated, the replacement's error follows.
+/// Formats a resource's wait reason. If a replacement failed and the object is being recreated from
+/// the previous definition, also includes the replacement's error.
 pub(super) fn format_resource_wait(
     wait: Message,
     view: &ResourceView<'_>,

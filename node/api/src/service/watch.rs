@@ -71,8 +71,9 @@ impl WatchScope {
         }
     }
 
-    /// Returns whether the watched stack was deleted. The stack's row may still exist, because a
-    /// late report can briefly restore it without a name.
+    /// Returns whether the watched stack was deleted. A row without a name counts as deleted: an
+    /// action result that arrives after the deletion can briefly restore the stack's row in that
+    /// form.
     fn is_deleted(&self, state: &StateMachine) -> bool {
         match self {
             Self::Stack(id) => state.stack(*id).is_none_or(|stack| !stack.row.owns_name),
@@ -173,7 +174,8 @@ pub(crate) async fn start(
 /// The log indexes up to which the history of a scope has been pruned.
 #[derive(Clone, Copy, Default)]
 struct PrunedHistory {
-    /// The highest log index at which any pruned stack's retained history starts.
+    /// The log index from which the history of all watched stacks is retained, or 0 if none was
+    /// pruned.
     starts_at: u64,
     /// The highest log index at which a stack was removed together with its history.
     removed_at: u64,
@@ -277,8 +279,8 @@ impl WatchTask {
 
     /// Drops the names of deleted stacks once all applied events have been sent.
     ///
-    /// The names cannot be dropped at the deletion event, because a late report can briefly bring a
-    /// deleted stack back without a name.
+    /// The names cannot be dropped at the deletion event, because more events may follow: a late
+    /// action result can briefly bring a deleted stack back without a name.
     fn forget_names(&mut self) {
         if !self.has_deleted_stacks {
             return;
@@ -431,8 +433,8 @@ impl WatchTask {
                  index {after}"
             ));
         }
-        // There is no record of which events in that entry were removed with the stack, so the
-        // cursor must be past the whole entry.
+        // The log entry at index `removed` removed a stack and its events. Which of the entry's own
+        // events were among them is not recorded, so the cursor must be past the whole entry.
         if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
                 "a stack and its history were removed at index {removed}, before the watch \

@@ -21,7 +21,8 @@ use crate::{
     status::{status, to_status},
 };
 
-/// Attempts of a write that conflicts with the leader's own updates of the webhook's queue.
+/// Maximum number of attempts for a write, which can conflict with the leader's own updates of the
+/// webhook's queue.
 const MAX_WRITE_ATTEMPTS: u32 = 5;
 
 #[tonic::async_trait]
@@ -98,7 +99,8 @@ impl Api {
             let writes =
                 self.replica
                     .read_at(|state, index| match state.request_outcome(request) {
-                        // The state machine answers a repeated request with the original outcome.
+                        // A retried request needs no writes, because the state machine returns the
+                        // original outcome.
                         Some(_) => Ok(Vec::new()),
                         None => prepare(state, index),
                     });

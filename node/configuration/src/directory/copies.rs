@@ -27,7 +27,8 @@ pub(super) struct Copies<'a> {
     storage: Storage,
     upload: Upload<'a>,
     manifest: Manifest,
-    /// `None` if `apply/` is missing, belongs to another stack, or the stack has left this host.
+    /// The manifest of the upload in `apply/`. `None` if `apply/` is missing, belongs to another
+    /// stack, or the stack has left this host.
     previous: Option<Manifest>,
     /// The entries of `plan/` that were copied from the same path in `apply/`.
     inherited: Tree,
@@ -35,7 +36,8 @@ pub(super) struct Copies<'a> {
 }
 
 impl<'a> Copies<'a> {
-    /// `pin` is `None` unless the stack's current revision is pinned to this host.
+    /// Locks `plan/` and rebuilds it for `upload`. `pin` is `None` unless the stack's current
+    /// revision is pinned to this host.
     pub(super) fn prepare(
         storage: Storage,
         upload: Upload<'a>,
@@ -73,8 +75,9 @@ impl<'a> Copies<'a> {
         self.storage.mark_destroyed(&self.upload.stack)
     }
 
-    /// Returns the entries of `apply/` that outlast this upload, with their old paths, by their new
-    /// paths. An uploaded file that an apply has modified is kept until the user changes the file.
+    /// Returns the entries of `apply/` that are kept with the new upload, as a map from the new
+    /// path to the old path and the entry. If an apply has modified an uploaded file, the modified
+    /// version is kept until the user uploads different content.
     fn survivors(&self) -> io::Result<BTreeMap<PathBuf, (PathBuf, Entry)>> {
         let mut survivors = BTreeMap::new();
         let Some(previous) = &self.previous else {

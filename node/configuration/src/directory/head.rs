@@ -1,9 +1,11 @@
-//! The part of a stack's head that refers to the working directory.
+//! Stores the host and the upload of the working directory in a stack's head, the part of its
+//! declaration that is not a resource.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-/// The location and the content of a stack's working directory.
+/// Ties a revision to its working directory: the host that stores the directory, and the upload
+/// that the directory must contain.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Pin {
     pub(crate) host: String,

@@ -23,7 +23,8 @@ pub(super) fn run_as<T>(sandbox: &Sandbox, work: impl FnOnce() -> io::Result<T>)
     sandbox.as_user(work).map_err(io::Error::other)?
 }
 
-/// Creates the top directory of a copy if necessary, and assigns the copy.
+/// Creates the top directory of a copy if necessary, and makes the sandbox's user the owner of the
+/// copy.
 pub(super) fn create(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     DirBuilder::new()
         .recursive(true)
@@ -42,8 +43,9 @@ pub(super) fn allow_passage(path: &Path, levels: usize, sandbox: &Sandbox) -> io
     Ok(())
 }
 
-/// Gives a copy to the sandbox's user, or back to the member. The top directory changes last, so an
-/// interrupted transfer is resumed.
+/// Changes the owner of a copy to the sandbox's user, or to the member's user if the sandbox has
+/// none. The top directory changes last, so that the next call detects and resumes an interrupted
+/// transfer.
 pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     let Some(directory) = tree::if_exists(File::open(top))? else {
         return Ok(());
@@ -58,7 +60,8 @@ pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     directory.set_permissions(Permissions::from_mode(PRIVATE))?;
     let (uid, gid) = (Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
     for path in tree::scan(top)?.into_keys().chain([".".into()]) {
-        // The previous owner may still be replacing entries with links.
+        // Never follow symbolic links. The previous owner may still be running, and could replace
+        // an entry with a link that leads outside the copy.
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
         let entry = match openat2(&directory, &path, flags, Mode::empty(), resolve) {
@@ -66,7 +69,7 @@ pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
             opened => File::from(opened?),
         };
         let metadata = entry.metadata()?;
-        // A file with several hard links may also exist outside the copy.
+        // Skip a file with several hard links, because it may also exist outside the copy.
         if metadata.uid() == previous && (metadata.is_dir() || metadata.nlink() == 1) {
             chownat(&entry, "", uid, gid, AtFlags::EMPTY_PATH)?;
         }

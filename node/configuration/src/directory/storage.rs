@@ -1,4 +1,4 @@
-//! The files of one stack on this host, and the step from a staged upload to `apply/`.
+//! Stores the files of a stack on this host, and installs staged uploads into `apply/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File};
@@ -78,7 +78,8 @@ impl Storage {
         }
     }
 
-    /// Returns `false` if a cleanup has removed the file since `lock` was opened.
+    /// Returns whether `lock` is still the lock file on disk. A cleanup may have removed the file
+    /// since `lock` was opened.
     pub(super) fn is_lock_file(&self, lock: &File) -> io::Result<bool> {
         let current = tree::if_exists(fs::metadata(self.path(LOCK)))?;
         Ok(current.map(|it| it.ino()) == Some(lock.metadata()?.ino()))
@@ -153,7 +154,8 @@ impl Storage {
         self.discard(&staged)
     }
 
-    /// Files that running actions have written since the plan are kept.
+    /// Removes the files in `apply/` that the `next` upload no longer contains. Files that running
+    /// actions have written since the plan are kept.
     fn remove_obsolete(
         &self,
         previous: &Manifest,
@@ -170,7 +172,7 @@ impl Storage {
         for path in candidates.iter().rev().filter(|it| !is_kept(it)) {
             let path = apply.join(path);
             if path.is_dir() && !path.is_symlink() {
-                // Fails if the directory contains generated files.
+                // Ignore the error: a directory that still contains generated files is kept.
                 let _ = fs::remove_dir(path);
             } else {
                 tree::remove(&path)?;
@@ -182,13 +184,14 @@ impl Storage {
     /// Removes a staged upload.
     pub(super) fn discard(&self, staged: &Path) -> io::Result<()> {
         tree::remove(staged)?;
-        // Fails while other uploads are staged.
+        // Ignore the error: the directory is kept while other uploads are staged.
         let _ = fs::remove_dir(self.path(STAGED));
         Ok(())
     }
 
-    /// Makes the cleanup examine the directory once `stack` no longer exists. The marker does not
-    /// permit a removal, because the destroy may still be rejected or followed by an abandon.
+    /// Writes a marker so that the directory is considered for removal once `stack` no longer
+    /// exists. The marker alone does not permit the removal, because the destroy may still be
+    /// rejected, or the stack may be abandoned instead.
     pub(super) fn mark_destroyed(&self, stack: &StackKey) -> io::Result<()> {
         let Some(_lock) = tree::if_exists(self.lock_files())? else {
             return Ok(());

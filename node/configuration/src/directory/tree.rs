@@ -9,7 +9,8 @@ use std::time::SystemTime;
 
 use anneal_provider::Sandbox;
 
-/// The entry of the top directory that is being written. A namespace's user cannot write elsewhere.
+/// Temporary name of an entry while it is being written. The entry is placed in the tree's top
+/// directory, because a namespace's Unix user cannot write outside the tree.
 const TEMPORARY: &str = ".anneal-partial";
 
 /// The properties by which a changed entry is recognized.
@@ -96,7 +97,8 @@ pub(super) fn create_directory(top: &Path, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Replaces an entry atomically with the result of `create`, because a script may be running.
+/// Replaces an entry with the file that `create` writes. The replacement is atomic, because the old
+/// file may be a running script.
 fn replace(
     top: &Path,
     path: &Path,
@@ -121,7 +123,8 @@ pub(super) fn write(top: &Path, path: &Path, content: &[u8], executable: bool) -
     })
 }
 
-/// Opens a scanned file, which the sandbox's user may have replaced since the scan.
+/// Opens a file found by a scan, and checks that it is still a regular file. The sandbox's user may
+/// have replaced the file since the scan.
 pub(super) fn open(path: &Path, sandbox: &Sandbox) -> io::Result<File> {
     let file = match sandbox.has_user() {
         true => sandbox.open_file(path)?,

@@ -157,7 +157,8 @@ impl Candidate {
         Ok(())
     }
 
-    /// Removes only the entries that Anneal creates. Returns `true` if a plan is running.
+    /// Removes the directory's obsolete files, touching only the entries that Anneal creates.
+    /// Returns `true` if the removal was postponed because a plan is running.
     fn remove(&self, stacks: &StoredStacks, was_destroyed: WasDestroyed<'_>) -> io::Result<bool> {
         let storage = &self.storage;
         let exists = |key: &StackKey| {
@@ -192,7 +193,8 @@ impl Candidate {
             for name in [PLAN, DESTROYED, LOCK] {
                 tree::remove(&storage.path(name))?;
             }
-            // Fails if the directory contains other files, or a plan has just started.
+            // Ignore the error: the directory is kept if it contains other files, or a plan has
+            // just started.
             let _ = fs::remove_dir(&storage.0);
         }
         Ok(false)

@@ -181,7 +181,8 @@ impl Evaluation<'_> {
     }
 
     fn plugins(&self, config: &Config, files: FileAccess) -> Result<Plugins, EvaluationError> {
-        // Only the member that planned the revision has the working directory.
+        // The working directory exists only on the member that planned the revision. Elsewhere, run
+        // the plugins in `/` and ignore the lock file.
         let is_directory = |path: &&Path| files.metadata(path).is_ok_and(|it| it.is_dir());
         let directory = Some(Path::new(&self.settings.directory)).filter(is_directory);
         let options = PluginOptions {

@@ -22,7 +22,8 @@ use crate::namespace;
 /// valid for 15 minutes.
 pub(super) const DATA_LIFETIME: Duration = Duration::from_secs(2 * 60);
 
-/// Number of replaced plugins whose ephemeral resources stay open for the calls that still run.
+/// Maximum number of replaced plugins that are kept alive, so that their ephemeral resources stay
+/// open for provider calls that are still running.
 const MAX_RETIRED: usize = 4;
 
 /// The results of earlier reads. Dropping this value closes the ephemeral resources, and blocks.
@@ -43,15 +44,16 @@ struct ReadResult {
 }
 
 impl Reads {
-    /// Makes the next evaluation read again whatever may hold expired credentials.
+    /// Expires the cached results that may contain outdated credentials, so that the next
+    /// evaluation reads them again.
     pub(super) fn expire_credentials(&mut self) {
         let expired = (self.results).extract_if(.., |_, it| !it.is_pinned || it.owner.is_none());
         let owners: Vec<_> = expired.filter_map(|(_, result)| result.owner).collect();
         owners.into_iter().for_each(|owner| self.retire(owner));
     }
 
-    /// Renews the ephemeral resources that are due. After a failure, the next evaluation opens the
-    /// resources again, unless their values are pinned.
+    /// Renews the ephemeral resources that are due. If a renewal fails, the next evaluation opens
+    /// them again, unless a resource has already used their values (`is_pinned`).
     pub(super) fn renew(&mut self) {
         let mut owners: Vec<_> = self
             .results
@@ -91,7 +93,8 @@ pub(super) struct LazyProviders<'a> {
     pub(super) policy: &'a Policy,
     pub(super) reads: RefCell<&'a mut Reads>,
     pub(super) remote_states: &'a BTreeMap<String, String>,
-    /// Whether the evaluation is for a resource, and not for a provider.
+    /// Whether the values that are read must stay the same for the rest of the apply. Set when
+    /// evaluating a resource's arguments, but not a provider's.
     pub(super) pins: bool,
     pub(super) unconfigured: RefCell<BTreeMap<ProviderInstance, Value>>,
 }
@@ -159,12 +162,12 @@ impl Providers for LazyProviders<'_> {
         Response::ok(())
     }
 
-    /// The plan has validated the provider's block.
+    /// Skips validation, because the plan has already validated the provider's block.
     fn validate_provider(&self, _provider: &ProviderAddress, _config: &Value) -> Response<()> {
         Response::ok(())
     }
 
-    /// The plan has validated the blocks.
+    /// Skips validation, because the plan has already validated the blocks.
     fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {
         requests.iter().map(|_| Response::ok(())).collect()
     }

@@ -11,8 +11,8 @@ use super::reads::{DATA_LIFETIME, Reads};
 /// How long a failure to evaluate a provider's arguments is reused.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(2);
 
-/// Minimum time between the renewals that failed calls cause. Most failures have other causes, and
-/// each new token starts a plugin process.
+/// Minimum interval between credential renewals triggered by failed provider calls. Most failures
+/// are not caused by expired credentials, and each new token starts a plugin process.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -20,7 +20,8 @@ pub(super) struct Session {
     /// Whether the apply has been seen as the stack's current revision.
     pub(super) is_committed: bool,
     reads: Reads,
-    /// The late arguments of each provider with their expiry time, by their description.
+    /// The evaluated arguments of each provider and their expiry time, keyed by the stored
+    /// description of the provider's late inputs.
     providers: BTreeMap<String, (Outcome, Instant)>,
     used: Option<Instant>,
     renewed: Option<Instant>,
@@ -29,7 +30,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Forgets the credentials that were derived from other secrets.
+    /// Records the namespace's current secrets. If they have changed, discards the cached
+    /// credentials, which may derive from the old secrets.
     pub(super) fn use_secrets(&mut self, secrets: &BTreeMap<String, String>) {
         if self.secrets != *secrets {
             self.secrets.clone_from(secrets);

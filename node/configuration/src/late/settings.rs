@@ -1,4 +1,5 @@
-//! The hidden parameter from which a member evaluates the late inputs of a revision.
+//! The settings that a member needs to evaluate a revision's late inputs, such as ephemeral values,
+//! during the apply. They are stored as a hidden stack parameter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +11,12 @@ use anneal_hcl_value::{Type, json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-/// The inputs of a plan that the head and the other parameters lack. **The format is stored.**
+/// The inputs of a plan that are needed to evaluate late inputs and are not stored elsewhere in the
+/// stack. **This format is persisted.**
 #[derive(Deserialize, Serialize)]
 pub(crate) struct LateSettings {
-    /// A random id. The later plans of an apply that defers blocks have the same id.
+    /// A random id for the apply. An apply that defers blocks needs several plans, which all share
+    /// this id.
     pub(crate) apply: String,
     /// Whether the plan has deferred blocks.
     pub(crate) continues: bool,
@@ -44,7 +47,8 @@ impl LateSettings {
         serde_json::from_str(parameters.get(LATE_KEY)?.value.as_str()?).ok()
     }
 
-    /// Stores a single string, because each string of a hidden parameter is masked in messages.
+    /// Stores the settings in `parameters` as a single JSON string. If they were stored as an
+    /// object, each of its strings would be treated as a secret and masked in messages.
     pub(crate) fn store(&self, parameters: &mut ParameterValues) {
         let parameter = ParameterValue {
             value: serde_json::json!(self).to_string().into(),
@@ -68,8 +72,9 @@ impl LateSettings {
     }
 }
 
-/// Returns whether a new revision needs the settings. Retained definitions, and the objects of
-/// earlier provider configurations, may have late inputs that the new declaration lacks.
+/// Returns whether a new revision must store `LateSettings`. Even if the new declaration has no
+/// late inputs, they may still be used by definitions kept from the old revision (`retains`), or by
+/// objects created with an earlier provider configuration.
 pub(crate) fn is_needed(new: &ParameterValues, old: &ParameterValues, retains: bool) -> bool {
     new.contains_key(LATE_KEY)
         || (retains && old.contains_key(LATE_KEY))

@@ -31,7 +31,8 @@ impl ModuleLoader for StoredLoader<'_> {
         Ok(sources.collect())
     }
 
-    /// A secret that was added after the plan must not replace a variable's default.
+    /// Returns the secret for `variable` only if the plan used a secret too. A secret that was
+    /// added after the plan must not replace the variable's default.
     fn secret(&self, variable: &str) -> Option<&str> {
         let was_planned = self.settings.secret_variables.contains(variable);
         namespace::secret(self.sandbox, variable).filter(|_| was_planned)
@@ -46,7 +47,8 @@ impl ModuleLoader for StoredLoader<'_> {
     }
 }
 
-/// Returns a source that sets the root variables that do not have their default values.
+/// Builds a `.tfvars.json` source from the stored values of the root variables that were set
+/// explicitly.
 pub(super) fn variables(parameters: &ParameterValues) -> InputSource {
     let given = (parameters.iter()).filter(|(name, it)| it.given && !name.starts_with('$'));
     let values: Map<_, _> = given

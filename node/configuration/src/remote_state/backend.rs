@@ -98,8 +98,8 @@ impl<'a> Backend<'a> {
         path.ancestors().nth(depth).map(normalized)
     }
 
-    /// Identifies a state by its object's key, because readers often spell out the key of a
-    /// workspace instead of setting `workspace`.
+    /// Identifies a state in a bucket by the full object key, including any workspace prefix.
+    /// `terraform_remote_state` blocks often specify that full key instead of setting `workspace`.
     fn bucket_object(&self) -> Result<String, String> {
         let is_default = self.workspace == DEFAULT_WORKSPACE;
         let (prefix, key) = match self.kind {
@@ -143,7 +143,8 @@ impl<'a> Backend<'a> {
     fn http_address(&self) -> Result<String, String> {
         let address = self.required("address")?;
         match address.contains('?') {
-            // The query may select the state, but may also contain a token.
+            // Reject a URL with a query string. The query cannot be dropped, because it may select
+            // the state, and cannot be stored, because it may contain a token.
             true => Err("`address` has a query".to_owned()),
             false => Ok(format!("http:{}@{}", url_location(address), self.workspace)),
         }

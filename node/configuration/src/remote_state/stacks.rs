@@ -35,7 +35,7 @@ pub(crate) struct SourceStacks<'a> {
     config: &'a Config,
     /// The root module as expressions see it.
     root: &'a str,
-    /// The sources by the references under which they are recorded.
+    /// The stacks read so far, keyed by `NAMESPACE/STACK` or by backend identity.
     read: RefCell<BTreeMap<String, SourceStack>>,
     warnings: RefCell<Diagnostics>,
 }
@@ -88,7 +88,8 @@ impl<'a> SourceStacks<'a> {
             },
         };
         self.mark_used(source, request)?;
-        // The result may be stored as a whole, so it must not carry secrets that nothing uses.
+        // Omit sensitive outputs that the configuration does not use, because the data source's
+        // whole result may be stored.
         let outputs = source.outputs().iter();
         let known = outputs.filter_map(|(name, output)| match output {
             SourceOutput::Known(output) if output.is_sensitive && !source.is_used(name) => None,
@@ -105,7 +106,8 @@ impl<'a> SourceStacks<'a> {
             return Ok(format!("{namespace}/{}", backend.required("stack")?));
         }
         let location = &self.configuration.location;
-        // A path that is built from `path.cwd` or `abspath` starts with the working directory.
+        // A path built from `path.cwd` or `abspath` starts with the working directory. Replace that
+        // prefix with the configuration's own location, on which backend identities are based.
         let absolute = backend
             .local_path()
             .ok()
@@ -119,7 +121,9 @@ impl<'a> SourceStacks<'a> {
         }
     }
 
-    /// A destroy falls back on the recorded outputs, so that a reader can outlive its source.
+    /// Finds the stack that `reference` names, and reads its outputs. A destroy falls back on the
+    /// outputs recorded earlier, so that a stack can still be destroyed after the stack that it
+    /// reads is gone.
     fn find(&self, backend: &Backend<'_>, reference: &str) -> Result<Option<SourceStack>, String> {
         let selector = match backend.kind {
             ANNEAL => SourceSelector::Reference(reference),
@@ -221,9 +225,12 @@ impl<'a> SourceStacks<'a> {
         digest.as_bytes().to_vec()
     }
 
-    /// Adds the stack's backend and the records of its sources to the new parameter `values`.
-    /// Returns a note for the plan if they differ from the stored ones, which makes the plan a
-    /// change. A plan that `retains` stored definitions also retains the records that they used.
+    /// Adds the stack's backend identity, and records of the outputs read from other stacks, to the
+    /// new parameter `values`. If either differs from the stored version, returns a note for the
+    /// plan, which then counts as a change.
+    ///
+    /// Set `retains` if the plan keeps some stored definitions. The old records that those
+    /// definitions used are then kept too.
     pub(crate) fn store(&self, values: &mut ParameterValues, retains: bool) -> Option<String> {
         let stored = self.request.stack.into_iter().flat_map(|it| &it.parameters);
         let stored = stored.filter(|(name, _)| is_record(name) || *name == BACKEND);
@@ -239,7 +246,8 @@ impl<'a> SourceStacks<'a> {
             records.extend(before.clone());
         }
         let backend = self.own_backend();
-        // Applying from another clone of a directory is not a change.
+        // Ignore `local` backends in the comparison. Their identity is a path, and applying from
+        // another clone of the directory must not count as a change.
         let is_remote = |identity: &&str| !identity.starts_with(LOCAL_PREFIX);
         let note = if records != before {
             Some("applying records the outputs that this stack now reads from other stacks.")

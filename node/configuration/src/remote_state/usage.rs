@@ -43,7 +43,8 @@ impl Usage {
     }
 
     fn add(&mut self, traversal: &Traversal) {
-        // The attribute follows `self`, the data source's name, or an instance key.
+        // Find the `outputs` step in `self.outputs`, `data.TYPE.NAME.outputs` or
+        // `data.TYPE.NAME[KEY].outputs`.
         let at = [0, 2, 3]
             .into_iter()
             .find(|at| traversal.attr(*at) == Some("outputs"));

@@ -66,7 +66,8 @@ impl Run<'_> {
         } = *session;
         let mut options = self.compile_options(session, plan, record);
         let mut compilation = self.declare(session, plan, &options)?;
-        // Late inputs are evaluated during the apply, and may read the files again.
+        // If the configuration reads files and has late inputs, pin the stack to this host. Late
+        // inputs are evaluated during the apply, and may read those files again.
         if options.host.is_none()
             && self.directory.copies().is_some()
             && !self.configuration.destroy
@@ -120,7 +121,8 @@ impl Run<'_> {
             true => self.declare_destroy(session, plan, options)?,
             false => anneal_hcl_compile::compile(context, plan, options)?,
         };
-        // Deferring a block also postpones the deletions that must wait for the block.
+        // Mark the blocks as deferred in the plan and compile again, because deferring a block also
+        // postpones the deletions that must wait for it.
         if !compilation.deferred.is_empty() {
             for block in compilation.deferred.into_keys() {
                 plan.defer(block, DeferralReason::UnknownValue);
@@ -170,7 +172,8 @@ impl Run<'_> {
         let (host, directory) = match self.directory.copies() {
             None => (None, Some(apply_root.clone())),
             Some(_) if self.keeps_directory() => (pinned, session.stored.directory()),
-            // A pin stays, because deleting an object may need the directory too.
+            // A stack that is already pinned to a host stays pinned, because deleting an object may
+            // need the working directory too.
             Some((_, top))
                 if pinned.is_some()
                     || pin::is_needed(config, plan, &self.files, plan_root, top) =>

@@ -6,7 +6,8 @@ use super::Run;
 use super::changes::Changes;
 
 impl Run<'_> {
-    /// Returns whether the stored definitions are deleted in the directory that they were applied in.
+    /// Returns whether this is a destroy that can run in the working directory of the earlier
+    /// applies.
     pub(super) fn keeps_directory(&self) -> bool {
         self.configuration.destroy && self.directory.lost_on().is_none()
     }

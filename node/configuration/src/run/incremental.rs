@@ -1,7 +1,8 @@
-//! Checks that the module interiors which a plan omits are still unchanged, and finds the interiors
-//! that the next plan can omit.
+//! Checks that the module interiors which a plan skips are still unchanged, and finds the interiors
+//! that the next plan can skip. An *interior* is the part of a child module that nothing outside
+//! that part depends on.
 //!
-//! An interior qualifies once a plan has evaluated the interior and needed no provider for any of
+//! An interior can be skipped once a plan has evaluated it without needing a provider for any of
 //! its instances. That result holds for as long as the interior's digest and its stored rows stay
 //! the same. The planner watches the rows, and this module compares the digests.
 
@@ -24,7 +25,8 @@ use crate::data_sources::Results;
 use crate::record::{Record, add};
 use crate::stored::managed_address;
 
-/// The conditions under which an interior was unchanged, and its contributions to the rest of a plan.
+/// Describes a module interior that a plan found unchanged: the digests that must still match for a
+/// later plan to skip it, and the data that such a plan still needs from it.
 struct Summary {
     address: ModuleInstance,
     digest: [u8; 32],
@@ -46,7 +48,8 @@ struct Contents {
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) data_sources: Results,
-    /// The shapes of the unchanged interiors that are included only for their edges.
+    /// The `shape` digests of unchanged interiors that are planned anyway, because their dependency
+    /// edges affect the order of deletions.
     represented: BTreeSet<[u8; 32]>,
 }
 
@@ -125,7 +128,9 @@ impl<'a> Run<'a> {
         let (unchanged, mut needed): (Vec<_>, Vec<_>) =
             self.omitted_modules().partition(is_unchanged);
 
-        // Deletions are ordered by block, so one interior can stand in for all of its shape.
+        // Ordering the deletions may need the dependency edges of a skipped interior. The order is
+        // per block, so planning a single interior is enough for all that have the same blocks and
+        // edges.
         let earlier = self.progress().map(|it| it.represented.clone());
         let mut represented = earlier.unwrap_or_default();
         let ordered = changes.filter(|_| !unchanged.is_empty());
@@ -149,8 +154,9 @@ impl<'a> Run<'a> {
         Ok(current.map_or_else(Vec::new, |it| summarize(plan, it, &session.programs)))
     }
 
-    /// Returns whether the plan has evaluated a block without its stored objects. The resulting
-    /// values may have selected the wrong provider instance, so the reads must not be replayed.
+    /// Returns whether the plan evaluated a block of a skipped interior, whose stored objects were
+    /// not loaded. The resulting values may have selected the wrong provider instance, so the next
+    /// attempt must not reuse this plan's data source results.
     fn plans_omitted_block(&self, plan: &Plan) -> bool {
         let omitted = self.omitted_modules();
         let omitted: BTreeMap<_, _> = omitted.map(|(_, it)| (&it.address, &it.contents)).collect();
@@ -160,7 +166,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Digests the inputs that the compiler does not know about.
+    /// Hashes the plan inputs that the compiler's digest of an interior does not cover.
     fn environment(&self, session: &Session<'_>, compiled: &Compiled) -> blake3::Hash {
         let mut hasher = blake3::Hasher::new();
         for parameters in [&session.stored.stack.parameters, &compiled.parameters] {
@@ -171,7 +177,8 @@ impl<'a> Run<'a> {
             }
             add(&mut hasher, &[]);
         }
-        // An argument that names an uploaded file pins the stack to its host.
+        // Include the uploaded paths, because an argument that names an uploaded file pins the
+        // stack to its host.
         add(&mut hasher, self.directory.apply_root.as_bytes());
         for path in self.request.files.keys() {
             add(&mut hasher, path.as_bytes());
@@ -180,7 +187,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Moves, imports, deferred blocks and late inputs may involve any instance of the stack.
+/// Returns whether the plan has no moves, imports, deferred blocks or late inputs. These may
+/// involve any instance of the stack, so a plan that has them cannot skip interiors.
 fn is_regular(plan: &Plan, changes: &Changes) -> bool {
     let mut all = plan.resources.iter().chain(&plan.drift);
     all.all(|it| it.previous_address.is_none() && it.import_id.is_none())
@@ -190,7 +198,8 @@ fn is_regular(plan: &Plan, changes: &Changes) -> bool {
         && (changes.compiled.iter()).all(|it| !it.parameters.contains_key(LATE_KEY))
 }
 
-/// Returns the blocks from which the previous values of the outputs are read, by module prefix.
+/// Returns the blocks that the stack's stored outputs reference, grouped by module prefix. They are
+/// needed to compute the outputs' previous values.
 fn read_by_outputs(stack: &StoredStack) -> BTreeMap<String, BTreeSet<String>> {
     let mut blocks = BTreeMap::<_, BTreeSet<_>>::new();
     let bodies = stack.outputs.iter();

@@ -1,8 +1,9 @@
 //! Summarizes the events of a stack's revision, so that neither a large stack nor a flapping
 //! resource floods a receiver.
 //!
-//! The first event of each type is released at once. Repetitions are counted and released when the
-//! period ends, and each period that ends with repetitions is followed by a longer period.
+//! The first event of each type is sent at once. Further events of that type are only counted
+//! during a *quiet period*, and are sent as a summary when the period ends. Each period that had
+//! such repetitions is followed by a longer period.
 
 use anneal_proto::v1::{StoredNotification, StoredQuietPeriod, WebhookEvent};
 use anneal_statemachine::message::Message;
@@ -25,7 +26,8 @@ pub(super) fn start(first: &Occurrence, now_ms: u64) -> StoredQuietPeriod {
     }
 }
 
-/// Returns 0 if the clock was set back, which would otherwise extend the period.
+/// Returns the time left in the quiet period. Returns 0 if the clock was set back to before the
+/// period's start, which would otherwise extend the period.
 pub(super) fn remaining_ms(period: &StoredQuietPeriod, now_ms: u64) -> u64 {
     let elapsed_ms = now_ms.checked_sub(period.start_ms);
     elapsed_ms.map_or(0, |elapsed_ms| period.length_ms.saturating_sub(elapsed_ms))
@@ -43,7 +45,8 @@ pub(super) fn add(period: &mut StoredQuietPeriod, occurrence: &Occurrence) {
             .position(|summary| summary.event() == event)
     };
     let has = |event| position(event).is_some() || period.notified.contains(&(event as i32));
-    // A stack gets stuck as a result of the failure or hold that the receiver already learns of.
+    // Drop a "stuck" event if this period already reports a failure or a held action, which is the
+    // reason why the stack is stuck.
     if occurrence.reason == Message::Stuck.code()
         && (has(WebhookEvent::Failed) || has(WebhookEvent::Held))
     {
@@ -73,7 +76,8 @@ pub(super) fn release(period: &mut StoredQuietPeriod, now_ms: u64) -> Vec<Stored
     let mut is_due = false;
     for summary in &period.deferred {
         if !period.notified.contains(&summary.event) {
-            // The recovery from a new problem is not a repetition.
+            // After a new kind of problem, the next `Converged` event reports a recovery. Forget
+            // the earlier `Converged`, so that the next is not delayed as a repetition.
             period
                 .notified
                 .retain(|event| *event != WebhookEvent::Converged as i32);

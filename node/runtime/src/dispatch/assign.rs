@@ -33,9 +33,9 @@ const MAX_PENDING_BATCHES: usize = 2;
 /// resolve.
 const COMMIT_FAILURE_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Retry interval for work that is due but could not be assigned for some other reason. Polling is
-/// needed because only the earliest due time is known, so such work hides the due times of later
-/// work.
+/// Polling interval while some work is due but cannot be assigned. The dispatcher knows only the
+/// earliest due time. While that time is in the past, it cannot tell when other work becomes due,
+/// so it must poll.
 const BLOCKED_WORK_RETRY: Duration = Duration::from_secs(1);
 
 /// Delay before selecting again when a selection stopped early because it found only work that no

@@ -1,16 +1,18 @@
-//! Decides when inline actions are assigned in bulk, which favours throughput over latency.
+//! Decides when inline actions, which need no provider call, are assigned in bulk. Bulk mode
+//! favours throughput over latency.
 //!
 //! Each log entry costs every member a network round trip and a disk flush. With short engine
-//! queues, entries are small and this overhead is about a third of the total. Short queues only
-//! reduce latency for other stacks, so a large stack running alone gets long queues. A newly active
-//! stack waits once for the queues to drain. Time is passed in as an argument.
+//! queues, entries are small and this overhead is about a third of the total cost. The only benefit
+//! of short queues is lower latency for other stacks, so a large stack running alone gets long
+//! queues. If another stack then becomes active, it waits once for those queues to drain. Time is
+//! passed in as an argument.
 
 use std::time::{Duration, Instant};
 
 /// Consecutive inline actions assigned to one stack before bulk mode starts.
 const MIN_CONSECUTIVE_ACTIONS: usize = 1_024;
-/// Minimum time since another stack was served, which keeps queues short in a busy cluster. A pause
-/// of this length also ends bulk mode.
+/// Bulk mode starts only if no other stack has been assigned work for this long, which keeps queues
+/// short in a busy cluster. A pause of this length in assignments also ends bulk mode.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Tracks consecutive turns given to one stack. `K` is the stack id.

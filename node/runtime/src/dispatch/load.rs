@@ -225,7 +225,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
     /// congestion window.
     pub fn record_round_trip(&mut self, engine: E, round_trip: Duration, now: Instant) {
         self.change(engine, LoadKind::Inline, |load| {
-            // The long queues of bulk mode would distort the estimate of the base round trip.
+            // Ignore samples taken with the long queues of bulk mode, which would distort the
+            // estimate of the base round-trip time.
             if load.bulk_window <= load.window.size() {
                 load.window.record_rtt(round_trip, now);
             }

@@ -127,7 +127,8 @@ impl Scheduler {
     fn track(&mut self, instance: InstanceId, mut tracked: TrackedAssignment) {
         if let Some(key) = tracked.chunk_key() {
             let remaining = self.chunk_calls.entry(key).or_default();
-            // The chunk's first call was rejected, so this call carries the chunk's load.
+            // Normally only a chunk's first call counts as engine load. If the state machine
+            // rejected that call, count this call instead.
             if remaining.is_empty() && !tracked.counts_as_load {
                 self.selector.add_load(tracked.engine, tracked.load_kind);
                 tracked.counts_as_load = true;

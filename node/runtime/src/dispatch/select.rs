@@ -123,7 +123,9 @@ impl Selector {
     pub fn declare(&mut self, schema: &TypeSchema) {
         self.rates.declare(&schema.name, schema.limits);
         let (name, mut profile) = type_profile(schema);
-        // A worker's probe may report no differences for an update that never started.
+        // Never group the updates of a worker type into a chunk. If the engine is lost, every step
+        // of the chunk is probed, and a worker's probe may report no differences even though the
+        // update never started.
         profile.forms_chains = false;
         self.profiles.insert(name, profile);
     }
@@ -261,8 +263,9 @@ impl Selector {
         self.rates.allowance(type_name) > 0 && self.loads.least_loaded(load_kind, offers).is_some()
     }
 
-    /// Returns the next stack to serve and its credit. Overdue stacks go first, but only for half
-    /// of a selection, so that stacks whose work never fits cannot starve the rest.
+    /// Returns the next stack to serve, and the number of items that it may take. Stacks that
+    /// missed their last turn go first, but only for half of a selection, so that stacks whose work
+    /// never fits cannot starve the rest.
     fn next_turn(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -354,7 +357,8 @@ impl Selector {
             last_seen = Some(work);
             let taken = self.select_work(ctx, work, &policy, batch);
             if taken == 0 {
-                // Usually this turn has taken the last free slot, so the remaining work cannot fit.
+                // At the first item that cannot be assigned, end the turn if no engine has capacity
+                // for the stack. Usually this turn has just taken the last free slot.
                 if skipped == 0 && !self.has_capacity_for_stack(ctx, stack, batch) {
                     break true;
                 }
@@ -406,9 +410,9 @@ impl Selector {
         limit.saturating_sub(view.running + pending)
     }
 
-    /// Returns whether the stack is limited to a share of the inline capacity in favour of small
-    /// stacks. Provider calls are exempt: they wait for an external system and do not delay other
-    /// work.
+    /// Returns whether the stack may use only part of the engines' capacity for inline actions, so
+    /// that small stacks do not queue behind it. The limit does not apply to provider calls, which
+    /// wait for an external system and do not delay other work.
     fn is_share_limited(&self, ctx: &SelectionContext<'_>, stack: StackId) -> bool {
         let is_inline = |type_name: &Text| self.load_kind(type_name) == LoadKind::Inline;
         self.small_stacks.is_other_active(&stack, ctx.now)
@@ -428,7 +432,8 @@ impl Selector {
             return 0;
         };
         view.labels.extend(policy.pool_label.clone());
-        // Every step of a chunk counts as a running action.
+        // Do not form chunks if the namespace limits concurrent actions, because every step of a
+        // chunk counts as running, even while it waits.
         view.chunkable &= policy.free_slots.is_none();
         if view.not_before_ms > ctx.now_ms {
             return 0;

@@ -1,7 +1,8 @@
 //! Exports a stack that was applied from a Terraform configuration. Such a stack has no template,
-//! so the document contains only what a client needs to write a state file.
+//! so the document contains only the data that a client needs to write a state file.
 //!
-//! Fragments and bodies are passed on as stored, because the API knows nothing about the language.
+//! The source fragments of resources and the compiled expressions of outputs are exported as
+//! stored, because this crate cannot interpret the Terraform language.
 
 use anneal_planner::submit::{StackReader as _, SubmitError, read_fragment};
 use anneal_proto::stored::v1 as stored;
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{CHUNK_BYTES, ExportWriter};
 
-/// An instance that may have an object.
+/// An instance to export, because its object exists or may exist in the external system.
 struct ExportedInstance {
     id: InstanceId,
     name: Text,
@@ -108,7 +109,8 @@ impl ExportWriter {
         Ok(objects)
     }
 
-    /// Describes an output by its body, and by the known attributes that the body references.
+    /// Returns the export entry of an output: its compiled expression (`body`), and the known
+    /// values of the attributes that the expression references.
     fn output(&self, output: &stored::Output) -> Value {
         let lookup = self.replica.lookup(&self.registry, self.stack);
         let attributes = output.references.iter().filter_map(|reference| {

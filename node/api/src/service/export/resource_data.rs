@@ -1,5 +1,5 @@
-//! Builds the `resource_data` of an exported resource: the values that the next owner can neither
-//! read from the cloud nor generate again.
+//! Builds the `resource_data` of an exported resource: the values that a system which adopts the
+//! resource can neither read from the cloud nor generate again.
 //!
 //! Every value is a string, because Heat stores resource data as text.
 

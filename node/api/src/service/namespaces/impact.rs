@@ -31,7 +31,8 @@ const HOST_TYPES: [&str; 4] = [
 #[derive(Default)]
 pub(super) struct Impact {
     pub(super) warnings: Vec<PolicyWarning>,
-    /// The stacks whose change in progress the policy would fail, and so roll back.
+    /// The stacks to pause before the policy is stored. Each has a change in progress that would
+    /// fail under the new policy and then be rolled back.
     to_pause: Vec<Text>,
 }
 
@@ -48,7 +49,8 @@ pub(super) async fn assess(
     warnings.extend(exceeded_limits(&policy, before));
     warnings.extend(api.replica.read(|state| empty_pool(state, &policy)));
     let (replica, registry) = (api.replica.clone(), api.registry.clone());
-    // The namespace's job queue is not used, because its own submissions could block the request.
+    // Scan on a separate thread instead of in the namespace's job queue, where the namespace's own
+    // submissions could block this request.
     let scan = tokio::task::spawn_blocking(move || {
         let compliance = Compliance {
             policy: &policy,
@@ -104,7 +106,9 @@ impl Impact {
         Ok(())
     }
 
-    /// Must run before the policy is stored, because a policy must never cause a deletion.
+    /// Pauses the stacks that would roll back under the new policy. Must run before the policy is
+    /// stored, because a rollback can delete objects, and setting a policy must never cause a
+    /// deletion.
     pub(super) async fn pause_stacks(&self, api: &Api, namespace: &str) -> Result<(), Status> {
         for name in &self.to_pause {
             let context = ChangeContext {
@@ -188,7 +192,8 @@ fn empty_pool(state: &StateMachine, policy: &Policy) -> Option<PolicyWarning> {
     is_empty.then(|| warning(Rule::Pool, "", message))
 }
 
-/// Returns a host without an engine of the pool, to which a resource of the stack is bound.
+/// Finds a resource of the stack whose host has no engine in the policy's pool, and returns that
+/// host.
 fn host_outside_pool(state: &StateMachine, policy: &Policy, stack: StackId) -> Option<Text> {
     policy.pool.as_ref()?;
     let engines = (state.engines()).filter(|it| policy.allows_engine(&it.row.labels));

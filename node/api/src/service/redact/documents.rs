@@ -39,7 +39,8 @@ impl Redactor {
     }
 
     pub(super) fn scan_head(&self, head: &Head) -> Result<(), SubmitError> {
-        // The modules of a Terraform configuration have no hidden parameters of their own.
+        // Skip a Terraform configuration. Unlike nested templates, its modules have no hidden
+        // parameters of their own.
         if anneal_definition::head_language(&head.template).is_some() {
             return Ok(());
         }

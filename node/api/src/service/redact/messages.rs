@@ -20,7 +20,8 @@ pub(super) fn redact(wire: &mut v1::CodedMessage, scrub: impl Fn(&mut String)) {
             }
             *wire = coded(&message);
         }
-        // Events of the kind `begun` have no code.
+        // The message has no known code, as with the synthetic `begun` events. Drop its arguments
+        // and mask only its text.
         None => wire.arguments.clear(),
     }
     scrub(&mut wire.text);

@@ -89,8 +89,8 @@ struct Loaded {
 struct Batch {
     /// Retained revisions, newest first.
     revisions: Vec<Revision>,
-    /// The oldest of `revisions` and its time in Unix milliseconds, or `None` if it is the stack's
-    /// first revision. The secrets of earlier revisions are unknown.
+    /// How far back secrets are known: the oldest of `revisions`, and its time in Unix
+    /// milliseconds. `None` if `revisions` goes back to the stack's first revision.
     horizon: Option<(Revision, u64)>,
     /// Digests of the template heads of `revisions` that have not been read yet.
     unread_heads: Vec<Digest>,
@@ -149,7 +149,8 @@ impl Redactor {
             batch.unread_heads.extend(*head);
             self.load_parameters(*parameters);
         }
-        // If the stack was deleted in the meantime, its parameters may have been missing.
+        // This read also confirms that the stack still exists. If the stack was deleted in the
+        // meantime, the parameters loaded above may be incomplete.
         let credentials = self.replica.read(|state| {
             let namespace = &state.stack(self.stack)?.row.namespace;
             Some(credentials::of_namespace(state, namespace))
@@ -197,7 +198,8 @@ impl Redactor {
         for (name, mut parameter) in parameters.into_iter().flatten() {
             if parameter.hidden && !is_internal_parameter(&name) {
                 if let Some(credentials) = parameter.value.as_object_mut() {
-                    // The plugin and its directory are stored with the credentials, but are public.
+                    // The provider plugin and its directory are stored in the same parameter as the
+                    // credentials. They are public, so do not treat them as secrets.
                     credentials.retain(|key, _| !RESERVED_KEYS.contains(&key.as_str()));
                 }
                 self.loaded.borrow_mut().secrets.add_value(&parameter.value);

@@ -168,7 +168,8 @@ impl Redactor {
         if event.physical_id.is_empty() {
             return;
         }
-        // Only the instance's current id has a recorded sensitivity. Earlier ids do not.
+        // Mask the event's physical id unless it is still the instance's current id. For earlier
+        // ids, there is no record of whether they were secret.
         let instance = InstanceId(event.instance);
         let is_current = self.replica.read(|state| {
             let id = state

@@ -220,8 +220,9 @@ impl Masking<'_> {
     pub(super) fn document(&mut self, source: &mut Value) {
         let providers = source.get_mut("providers").and_then(Value::as_object_mut);
         for provider in providers.into_iter().flat_map(Map::values_mut) {
-            // Credentials can have any key, so the whole configuration is masked. Its strings are
-            // not searched for elsewhere, because most are region and project names.
+            // Mask the provider's whole `config`, because any key can hold a credential. Do not add
+            // its strings to the secrets that are masked in other text, because most are region and
+            // project names.
             if let Some(config) = provider.get_mut("config") {
                 self.literals(config, false);
             }
@@ -294,8 +295,9 @@ impl Masking<'_> {
                 }
             }
         }
-        // Secret properties such as HTTP headers also hold ordinary strings, so only the values
-        // of hidden parameters are searched for elsewhere.
+        // Mask both kinds of keys here, but add only the values of hidden parameters to the secrets
+        // that are masked in other text. Secret properties such as HTTP headers also hold ordinary
+        // strings.
         self.keys(properties, &hidden_keys, true);
         self.keys(properties, &secret_keys, false);
         for name in terraform_types {

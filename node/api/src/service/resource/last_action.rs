@@ -15,8 +15,8 @@ pub(super) fn last_action(
     let (complete, failed, in_progress) = ("complete", "failed", "in_progress");
     let present = current.filter(|row| matches!(row.observed, ObservedState::Present { .. }));
     let completed_action = match present {
-        // Report both cases as a check, because neither reading an external object nor marking a
-        // resource healthy changes an object.
+        // Report a resource that was marked healthy, or that only references an external object, as
+        // checked. Neither action changes an object.
         Some(row) if row.marked_healthy || row.traits.is_reference() => "check",
         Some(row) if row.updated_s > 0 => "update",
         Some(_) => "create",

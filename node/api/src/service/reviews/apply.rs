@@ -85,7 +85,8 @@ fn state_after(error: Option<&Status>, is_first_attempt: bool) -> Option<ReviewS
         None => Some(ReviewState::Applied),
         Some(error) if is_stale(error) => Some(ReviewState::Stale),
         Some(error) if matches!(error.code(), Code::Unavailable | Code::Internal) => None,
-        // The approval is unused only if no earlier attempt can have committed the change.
+        // This attempt was rejected. Return the review to `approved` only if this was the first
+        // attempt, because an earlier attempt may have committed the change.
         Some(_) => is_first_attempt.then_some(ReviewState::Approved),
     }
 }

@@ -17,12 +17,13 @@ use crate::{
 };
 
 const DEFAULT_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
-/// Limits the age of the data source results that an approved plan applies.
+/// Maximum lifetime of a review. An approved plan is applied with the data source results from
+/// planning, so this also limits how old those results can be.
 const MAX_LIFETIME_MS: u64 = 7 * DEFAULT_LIFETIME_MS;
 /// Length of a review's id, in hexadecimal digits.
 const ID_DIGITS: usize = 16;
 
-/// A plan, and the data that binds a later submission to the plan.
+/// A computed plan, with the data needed to apply exactly that plan later.
 struct Planned {
     /// The redacted plan.
     plan: v1::ReviewedPlan,
@@ -68,7 +69,8 @@ impl Api {
         let created_ms = now_ms();
         let entry = Entry {
             review: v1::Review {
-                // The id is random, so that a client cannot reuse the id of a plan that was read.
+                // Use a random id. If clients could choose the id, they could store another plan
+                // under the id of a plan that a reviewer has already read.
                 id: format!("{:0ID_DIGITS$x}", rand::random::<u64>()),
                 state: ReviewState::Pending.into(),
                 planned_by: planner.name.clone(),
@@ -139,7 +141,8 @@ impl Api {
     }
 }
 
-/// Removes the client's own plan, and its influence on how the plan is presented.
+/// Removes any plan id and plan record that the client supplied, and resets the display options, so
+/// that the client cannot influence how reviewers see the plan.
 fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     submission.texts.retain(|it| it.kind() != Kind::PlanRecord);
     let header = submission.header.get_or_insert_default();
@@ -150,7 +153,8 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     submission
 }
 
-/// Turns a submission into the submission that applies exactly the plan of `summary`.
+/// Adds the plan id from `summary` and the plan `record` to `submission`, so that submitting it
+/// later applies exactly that plan.
 fn bind(
     submission: &mut v1::SubmitWhole,
     summary: &v1::PreviewSummary,
@@ -172,8 +176,9 @@ fn bind(
     Ok(())
 }
 
-/// Adds variables that are not stored. The stored values take precedence, and the plan record
-/// detects any other difference in a variable that is not ephemeral.
+/// Adds variables that are supplied at apply time instead of being stored with the review. Stored
+/// values take precedence. If an added value changes a non-ephemeral variable, the comparison with
+/// the plan record detects the change.
 pub(super) fn add_variables(header: &mut v1::SubmitHeader, variables: Vec<v1::VariableSource>) {
     if let Some(configuration) = &mut header.configuration {
         configuration.variables.splice(..0, variables);

@@ -47,7 +47,8 @@ impl Unplanned<'_> {
         }
     }
 
-    /// Describes the reviewed way to reach the same result.
+    /// Returns instructions for making the same change through a review, for use in an error
+    /// message.
     fn alternative(self, namespace: &str, stack: &str) -> String {
         let plan = |stack: &str, flags: &str| {
             format!(
@@ -124,7 +125,8 @@ fn review_required(message: String) -> Status {
 
 impl Api {
     async fn required_approval(&self, namespace: &str) -> Result<Approval, Status> {
-        // Only an established leader is sure to have applied the latest policy.
+        // Use a linearizable read unless this member is the established leader. Any other member
+        // may not have applied the latest policy yet.
         let is_current = matches!(
             *self.replica.leadership().borrow(),
             LeadershipView::Leading(_)
@@ -163,8 +165,9 @@ impl Api {
         )))
     }
 
-    /// Resolving a resource with a physical id imports an object, but no plan can end the hold.
-    /// Where reviews are required, only administrators may therefore supply an id.
+    /// Checks that only an administrator resolves an on-hold resource with a physical id, if the
+    /// namespace requires reviews. Supplying an id imports an object. That import cannot go through
+    /// a review, because a plan cannot resolve an on-hold resource.
     pub(in crate::service) async fn check_resolution(
         &self,
         request: &Request<v1::ResolveRequest>,
@@ -172,7 +175,8 @@ impl Api {
         let (permit, message) = (Permit::from_request(request)?, request.get_ref());
         let namespace = anneal_planner::submit::namespace(&message.namespace).map_err(to_status)?;
         let imports = matches!(&message.verdict, Some(v1::resolve_request::Verdict::Present(id)) if !id.is_empty());
-        // The ordinary permission check rejects a caller from another namespace.
+        // A caller without access to the namespace passes here, because the ordinary permission
+        // check rejects that caller.
         if !imports
             || !permit.covers(namespace)
             || permit.caller.has_role(Role::Admin, Some(namespace))
@@ -212,7 +216,9 @@ impl Api {
             return Err(review_required(refusal));
         }
         if header.configuration.is_some() {
-            // The client holds the record of this plan, so only the apply's own plan is reliable.
+            // For a Terraform configuration, check for destructive changes in the plan that the
+            // apply itself computes. The record of the previewed plan comes from the client, so it
+            // cannot be trusted.
             return self.submit_as_leader(received, Some(refusal)).await;
         }
         for _ in 0..MAX_ATTEMPTS {
@@ -224,13 +230,15 @@ impl Api {
         Err(to_status(SubmitError::TooBusy(MAX_ATTEMPTS)))
     }
 
-    /// Plans a template and applies exactly that plan, so that an unforeseen replacement is held.
+    /// Plans a template, and fails with `refusal` if the plan is destructive. Otherwise applies
+    /// exactly that plan, so that any replacement that the plan did not predict waits for approval.
     async fn submit_if_harmless(
         &self,
         mut received: ReceivedSubmission,
         refusal: &str,
     ) -> Result<SubmitOutcome, Status> {
-        // A full preview omits internal resources.
+        // Turn off `in_full`, because that kind of preview omits internal resources, which must be
+        // checked too.
         received.header.in_full = false;
         loop {
             let plan = collect(self.preview_as_leader(received.clone()).await?);
@@ -243,7 +251,8 @@ impl Api {
             if plan_id == now {
                 return self.submit_as_leader(received, None).await;
             }
-            // The client's preview may have read every object.
+            // The client's plan id differs, possibly because its preview refreshed every object.
+            // Plan once more with a refresh before reporting the plan as stale.
             if std::mem::replace(&mut header.refresh, true) {
                 return Err(to_status(SubmitError::PlanStale { plan_id, now }));
             }

@@ -122,7 +122,8 @@ impl Reviews for Api {
         permit::check(&mut request)?;
         let caller = Permit::from_request(&request)?.caller;
         let identity = Identity::attach(&self.replica, &mut request)?;
-        // The leader does not know the roles of a forwarded caller, so they are checked first.
+        // Check the caller's role before forwarding, because the leader does not know the roles of
+        // the original caller.
         let entry = self
             .find_review(&request.get_ref().namespace, &request.get_ref().id)
             .await?;

@@ -67,7 +67,8 @@ pub(super) fn is_destructive(header: &v1::SubmitHeader, plan: &v1::ReviewedPlan)
 pub(super) fn weakens_stack(header: &v1::SubmitHeader, stack: Option<&CurrentStack>) -> bool {
     let new = header.options.unwrap_or_default();
     let old = stack.map(|it| it.options.clone()).unwrap_or_default();
-    // A rollback returns to the last settled revision, and deletes the objects of all later ones.
+    // Enabling rollback on an unsettled stack can delete objects: a rollback returns to the last
+    // settled revision, and deletes the objects of all later revisions.
     let is_unsettled = stack.is_some_and(|it| it.settled_revision != it.revision);
     let rolled_back = old.on_failure == anneal_statemachine::command::OnFailure::Rollback;
     (old.protect && new.protect == Some(false))
@@ -151,7 +152,8 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
         .collect()
 }
 
-/// Returns the submitted documents, followed by a document for each other input.
+/// Returns all inputs of a submission as text documents: the uploaded files, followed by the
+/// parameters, the variables and any nested stack update.
 pub(super) fn sources(submission: v1::SubmitWhole) -> Vec<v1::TextPart> {
     let (header, mut sources) = (submission.header.unwrap_or_default(), submission.texts);
     sources.retain(|it| it.kind() != v1::text_part::Kind::PlanRecord);

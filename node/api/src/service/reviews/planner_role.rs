@@ -72,7 +72,8 @@ impl Api {
     }
 }
 
-/// New source could declare a stored hidden parameter as visible, and print the value in pieces.
+/// Rejects a plan that combines new source with the stack's stored parameters. The new source could
+/// declare a hidden parameter as visible, and print its value in pieces to evade redaction.
 fn check_stored_parameters_are_safe(received: &ReceivedSubmission) -> Result<(), Status> {
     let header = &received.header;
     let has_source = !received.document.data.is_empty() || !received.files.is_empty();
@@ -97,8 +98,9 @@ fn is_plan_only(header: &v1::SubmitHeader) -> bool {
     })
 }
 
-/// Data sources, imports and file functions run during a plan. Without a policy that confines them,
-/// they would give a planner the member's own permissions.
+/// Checks that the namespace's policy sets a Unix user or forbids host access. Data sources,
+/// imports and file functions run during a plan. Without such a policy, a caller with only the
+/// planner role could run them with the member's own permissions.
 fn check_isolation(namespace: &str, policy: &Policy) -> Result<(), Status> {
     if policy.user.is_some() || !policy.allows_host_access() {
         return Ok(());

@@ -30,7 +30,8 @@ const MAX_CLOSED: usize = 100;
 
 /// A review as of one read.
 pub(super) struct Entry {
-    /// The state accounts for expiry and for later changes of the stack.
+    /// The review, with its state updated if it has expired or its stack has changed since
+    /// planning.
     pub(super) review: v1::Review,
     /// The other stored fields; `stored.review` is unset.
     pub(super) stored: v1::StoredReview,
@@ -134,7 +135,8 @@ impl Entry {
     }
 }
 
-/// Returns the value for `StoredReview::credentials_version`.
+/// Returns the version of the last change to the namespace's secrets, or 0 if they never changed.
+/// Stored as `StoredReview::credentials_version`.
 pub(super) fn credentials_version(state: &StateMachine, namespace: &str) -> u64 {
     credentials::last_change(state, namespace).map_or(0, |record| record.version)
 }
@@ -243,7 +245,8 @@ impl Api {
         Ok(())
     }
 
-    /// Discards the inputs of stale and expired reviews. The next call makes up for a failure.
+    /// Discards the inputs of stale and expired reviews. A failure is only logged, because the next
+    /// call repeats the cleanup.
     pub(super) async fn clean_up_reviews(&self, namespace: &str) {
         let writes = self.replica.read(|state| cleanup(state, namespace));
         if !writes.is_empty()
@@ -258,7 +261,8 @@ impl Api {
         writes: Vec<RecordWrite>,
         audit: Option<RecordAudit>,
     ) -> Result<u64, Status> {
-        // Only an entry with a request id is audited. Clients' ids are compared in the record.
+        // Generate a request id, because only log entries with a request id are audited. Client
+        // retries are detected separately, through the request ids stored in the review's record.
         let request = Some(RequestId(*uuid::Uuid::now_v7().as_bytes()));
         let reply = self.commit(CommandKind::WriteRecords {
             request,

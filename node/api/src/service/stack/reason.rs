@@ -32,8 +32,8 @@ const MAX_NAMED_RESOURCES: usize = 3;
 /// the scan must be cheap.
 const MAX_RESOURCES_SCANNED: usize = 1000;
 
-/// Returns the reasons for the stack's status, most important first. The reasons quote no provider,
-/// so they need no redaction.
+/// Returns the reasons for the stack's status, most important first. They contain no text from
+/// providers, so they need no redaction.
 pub(crate) fn status_reason(
     state: &StateMachine,
     view: &StackView<'_>,
@@ -131,8 +131,8 @@ fn summarize_phase(state: &StateMachine, view: &StackView<'_>, phase: Phase) -> 
     })
 }
 
-/// A replaced instance whose deletion has failed. No phase counts the failure, because the
-/// instance's resource may be settled.
+/// A replaced instance whose deletion has failed. The stack's count of failed resources omits this
+/// failure, because the resource itself may be settled on its new instance.
 struct FailedDeletion {
     resource: Text,
     instance: InstanceId,
@@ -244,8 +244,9 @@ fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
 }
 
 impl Api {
-    /// Extends a stack's reason with the details that quote a provider: the first held action, and
-    /// the error of a failed deletion. The details are redacted according to `disclosure`.
+    /// Extends a stack's reason with details that may contain text from a provider: the first held
+    /// action, and the error of a failed deletion. The details are redacted according to
+    /// `disclosure`.
     pub(crate) fn add_provider_details(&self, stack: &mut v1::Stack, disclosure: Disclosure) {
         let id = StackId(stack.id);
         let position = |stack: &v1::Stack, code| {

@@ -98,7 +98,8 @@ impl Api {
                 let outcome = submitter.commit_delegated(&received, items).await;
                 outcome.map_err(to_status)
             }
-            // The plan of a retried request is stale if the first attempt was committed.
+            // Check whether an earlier attempt of this request was committed. If so, the retry
+            // fails with a stale plan, but the client must get the original outcome.
             Err(error) => {
                 let outcome = submitter.committed_outcome(&received).await;
                 outcome.map_err(to_status)?.ok_or(error)
@@ -151,7 +152,8 @@ async fn request_plan(
     Ok(tonic::Response::new(items))
 }
 
-/// Returns whether the member itself has responded. Errors of the transport have no reason.
+/// Returns whether `error` came from the remote member rather than from the transport. Only a
+/// member's errors have a `reason` in their details.
 fn is_from_member(error: &Status) -> bool {
     v1::ErrorDetail::decode(error.details()).is_ok_and(|detail| !detail.reason.is_empty())
 }

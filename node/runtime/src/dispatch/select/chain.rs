@@ -1,9 +1,10 @@
-//! Decides when the updates along a dependency chain are assigned as one chunk.
+//! Decides when the updates along a dependency chain are assigned as a chunk: a sequence that a
+//! single engine runs without contacting the leader.
 //!
-//! A chunk saves two commits per link, but all its objects must be probed if the engine is lost.
-//! Chunks are therefore used only where commits dominate: in long chains of fast updates.
-//! Stateful types are left out. Some probe with user-written commands or requests, which may
-//! misjudge an object whose update never started.
+//! A chunk saves two log commits per update, but all its objects must be probed if the engine is
+//! lost. Chunks are therefore used only where commits dominate the time: in long chains of fast
+//! updates. Stateful types are excluded. Some of them are probed with user-written commands or
+//! requests, which may misjudge an object whose update never started.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::dispatch::load::LoadKind;
 
 /// Minimum number of updates in a chunk. A shorter chunk would save only milliseconds.
 const MIN_CHAIN_STEPS: usize = 8;
-/// Duration of a call above which two more commits make no noticeable difference.
+/// Provider calls slower than this are not chained, because saving two log commits per call would
+/// make no noticeable difference.
 const SLOW_CALL: Duration = Duration::from_millis(500);
 
 impl Selector {
@@ -34,7 +36,8 @@ impl Selector {
         candidate: &Candidate,
         limit: usize,
     ) -> Vec<WorkView> {
-        // A stack with enough ready work to fill a batch already shares its commits.
+        // Do not chain updates if the stack has enough ready work to fill a batch, because each log
+        // commit is then already shared by many actions.
         let is_narrow = ctx.machine.stack(first.stack).is_some_and(|stack| {
             stack.row.options.parallelism.is_none() && stack.counts.ready < MAX_BATCH_ITEMS as u64
         });
@@ -57,8 +60,9 @@ impl Selector {
         }
     }
 
-    /// Returns whether the type suits a chunk right now. A type with a limit never qualifies,
-    /// because the waiting steps of a chunk would use up the limit.
+    /// Returns whether updates of this type may currently be part of a chunk. A type with a rate or
+    /// concurrency limit never qualifies, because the waiting steps of a chunk would use up the
+    /// limit.
     fn can_chain(&mut self, type_name: &str) -> bool {
         let profile = self.profiles.get(type_name);
         profile.is_some_and(|profile| profile.forms_chains && !profile.is_slow)

@@ -18,7 +18,9 @@ pub(super) struct TurnPolicy {
 }
 
 impl Selector {
-    /// `full` avoids counting the actions of a namespace again for each of its waiting stacks.
+    /// Returns the policy's constraints on the stack's turn. `full` caches the namespaces that have
+    /// reached their concurrency limit, so that their running actions are not counted again for
+    /// each stack.
     pub(super) fn turn_policy(
         &self,
         machine: &StateMachine,
@@ -31,7 +33,8 @@ impl Selector {
                 return 0;
             }
             let pending = |id| self.pending_per_stack.get(&id).copied().unwrap_or(0);
-            // A stack that only cleans up orphans has no name, and is not listed.
+            // `stack` is added explicitly below, because `stacks_after` lists only named stacks. A
+            // stack that exists only to clean up orphaned objects has no name.
             let named = machine.stacks_after(policy.namespace(), "");
             let stacks = named.filter(|id| *id != stack).chain([stack]);
             limit.saturating_sub(stacks.map(|id| machine.running_in(id) + pending(id)).sum())

@@ -13,7 +13,8 @@ use anneal_statemachine::view::Work;
 use super::{SelectionContext, Selector, is_small};
 use crate::dispatch::load::LoadKind;
 
-/// Number of cursors per stack. A type with this fraction of the ready work gets its own cursor.
+/// Number of cursors per stack. A type that makes up at least `1 / STRIPES` of the ready work gets
+/// its own cursor.
 const STRIPES: usize = 8;
 /// Maximum number of ready items to spread the cursors over, which bounds how long the state lock is
 /// held.
