@@ -1,4 +1,5 @@
-//! Plans of Terraform configurations that need no member, and the settings of plans.
+//! Plans a Terraform configuration without starting a member, and reads the planning settings from
+//! the environment.
 
 use anneal_configuration::{Configurations, Settings};
 use anneal_definition::{Files, Limits};
@@ -11,7 +12,7 @@ use anneal_proto::v1;
 use anneal_provider::{Sandbox, default_host_dir};
 
 /// Plans the configuration in the header's `local_directory` for a stack that does not exist yet.
-/// The plan can only be displayed. Blocks.
+/// The plan can be displayed but not applied. This function blocks.
 ///
 /// # Errors
 ///

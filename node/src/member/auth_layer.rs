@@ -78,11 +78,12 @@ impl AuthLayer {
         let connection = connection
             .ok_or_else(|| Status::internal("the request has no connection information"))?;
         let needs = required_access(request.uri().path());
-        // An unknown method may belong to a later release.
+        // Report an unknown method as unimplemented, because the client may be from a later
+        // release.
         let needs = needs.ok_or_else(|| Status::unimplemented(""))?;
         if needs == RequiredAccess::Public {
-            // Public calls are not tracked, so that unauthenticated clients cannot protect a
-            // connection from eviction.
+            // Do not register a public call as open. A connection with an open call is never
+            // evicted, so unauthenticated clients could otherwise hold on to connection slots.
             return Ok(None);
         }
         if connection.certificate.is_some() {
@@ -191,8 +192,8 @@ impl AuthLayer {
             .authenticate(&connection, request.headers())
             .is_err()
         {
-            // Unauthenticated calls are not tracked, so they cannot protect a connection from
-            // eviction.
+            // Do not register an unauthenticated call as open, because that would protect its
+            // connection from eviction.
             return Ok(None);
         }
         let is_http1 = request.version() < Version::HTTP_2;

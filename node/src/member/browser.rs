@@ -54,8 +54,9 @@ enum SignInCredential {
     },
 }
 
-/// Starts single sign-on. The browser holds the pending login, so that unauthenticated requests
-/// occupy no memory on the member. The provider accepts only registered redirect URIs.
+/// A request to start single sign-on. The state of the pending login is kept in the browser, so
+/// that unauthenticated requests occupy no memory on the member. The browser may choose
+/// `redirect_uri`, because the identity provider accepts only registered URIs.
 #[derive(Deserialize)]
 struct SignOnRequest {
     issuer: String,

@@ -29,7 +29,8 @@ fn directories(replica: &Replica) -> WorkingDirectories {
     WorkingDirectories::new(&default_host_dir(), &replica.addressee().cluster_id)
 }
 
-/// Returns the function with which engines install the files of a stack's newest revision.
+/// Returns the callback that engines run before an action, to update the stack's working directory
+/// to its newest revision.
 pub(super) fn prepare_host(replica: &Replica) -> PrepareHost {
     let (directories, stacks) = (directories(replica), StoredStacks::new(replica.clone()));
     Arc::new(move |namespace: &str, name: &str| directories.update(&stacks, namespace, name))
@@ -61,7 +62,8 @@ async fn clean_up_repeatedly(replica: &Replica) {
     }
 }
 
-/// Returns whether the cleanup must be repeated soon.
+/// Runs a single cleanup pass. Returns `true` if some work was postponed, so the pass must be
+/// repeated soon.
 async fn clean_up(replica: &Replica) -> io::Result<bool> {
     let directories = directories(replica);
     let stacks = StoredStacks::new(replica.clone());
@@ -75,7 +77,8 @@ async fn clean_up(replica: &Replica) -> io::Result<bool> {
     if cleanup.is_empty() {
         return Ok(false);
     }
-    // A replica that lags behind would mistake a new stack for a deleted stack.
+    // Catch up with the leader first. A replica that lags behind would mistake a new stack for a
+    // deleted stack.
     if replica.linearize().await.is_err() {
         return Ok(true);
     }
@@ -83,14 +86,16 @@ async fn clean_up(replica: &Replica) -> io::Result<bool> {
     spawn_blocking(move || cleanup.run(&stacks, &|id| was_destroyed(&replica, StackId(id)))).await?
 }
 
-/// Returns whether the events prove that the stack was deleted and never left an object behind. Such
-/// an object may be a file in the working directory. An incomplete history proves nothing.
+/// Returns whether the stack's events prove that it was deleted without leaving any object behind.
+/// Only then may its working directory be removed, because a retained object could be a file in
+/// that directory. Returns `false` if the event history is incomplete.
 fn was_destroyed(replica: &Replica, stack: StackId) -> io::Result<bool> {
     replica.read_then(
         |_| (),
         |(), rows| {
             let mut page = rows.events(Some(stack), (0, 0), PAGE_EVENTS)?;
-            // A stack's id is the index of the log entry that created the stack.
+            // Check that the history starts at the stack's creation. A stack's id is the index of
+            // the log entry that created the stack.
             if page.first().is_none_or(|first| first.index != stack.0) {
                 return Ok(false);
             }

@@ -1,4 +1,5 @@
-//! Routes the evaluation of each stored body to the language that compiled the body.
+//! Evaluates each stored body (a compiled definition or output) with the evaluator of its source
+//! language, HOT or Terraform.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -85,7 +85,9 @@ impl Service<Request<Body>> for PortService {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> ResponseFuture {
-        // A member sent this request for a namespace, from a socket of the member's own user.
+        // The header marks a request that a member sent on behalf of a namespace, such as a
+        // webhook. Its socket belongs to the member's own Unix user, so the request must not get
+        // that user's local access.
         if request
             .headers()
             .contains_key(anneal_provider::SANDBOX_HEADER)

@@ -53,7 +53,7 @@ fn registration_state(context: &Context) -> Registration {
     match membership.get_node(&context.replica.member_id()) {
         Some(node) if node.address == context.address => Registration::Current,
         Some(_) => Registration::NeedsUpdate,
-        // A member that has never been admitted has seen no membership.
+        // An empty membership means that this member has never been admitted, so it must register.
         None if membership.nodes().next().is_some() => Registration::NotListed,
         None => Registration::NeedsUpdate,
     }

@@ -6,7 +6,8 @@ use anneal_statemachine::id::StackId;
 use anneal_store::replica::Leadership;
 use async_trait::async_trait;
 
-/// Lets the dispatcher request automatic rollbacks and expansions from the submitter.
+/// Lets the dispatcher ask the submitter to roll back a stack, or to recompile its template once
+/// deferred values are known.
 pub(super) struct Revisions(pub(super) Submitter);
 
 #[async_trait]

@@ -1,7 +1,8 @@
-//! Tracks whether small stacks were served recently, so that large stacks can be throttled.
+//! Tracks whether small stacks were assigned work recently, so that large stacks can be throttled
+//! in their favour.
 //!
-//! A large stack delays all other stacks in the log, in `apply` and on the CPU, but the delay is
-//! only noticeable for small stacks. Time is passed in as an argument.
+//! A large stack competes with all other stacks for the Raft log, the state machine and the CPU.
+//! The resulting delay is only noticeable for small stacks. Time is passed in as an argument.
 
 use std::time::{Duration, Instant};
 

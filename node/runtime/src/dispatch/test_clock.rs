@@ -43,7 +43,8 @@ pub async fn serve(replica: &Replica, file: Option<&Path>) -> Infallible {
     }
 }
 
-/// Jumps from timer to timer, so that a timer that starts during the skipped period also fires.
+/// Advances the clock by `ms`, stopping at each timer on the way. A single jump would miss the
+/// timers that are started during the skipped period.
 async fn skip(replica: &Replica, leadership: &Leadership, ms: u64) -> Result<(), ProposeError> {
     let mut remaining_ms = ms;
     wait_until_idle(replica, leadership).await;
@@ -53,7 +54,7 @@ async fn skip(replica: &Replica, leadership: &Leadership, ms: u64) -> Result<(),
         let jump_ms = next_ms.map_or(remaining_ms, |next_ms| remaining_ms.min(next_ms - now_ms));
         leadership.skip_ms(jump_ms);
         remaining_ms -= jump_ms;
-        // The entry persists the new time and wakes the dispatcher.
+        // Propose a log entry to persist the new time and wake the dispatcher.
         replica
             .propose_until_applied(leadership, CommandKind::FireDeadlines)
             .await?;

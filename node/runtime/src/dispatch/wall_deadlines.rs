@@ -1,8 +1,8 @@
 //! Ends `Anneal::Wait` resources at their wall-clock deadline.
 //!
-//! Timeouts are scheduled in state time, which stands still while the cluster is down or the
-//! leader's machine is suspended. A wait that spans such a gap would end late, so this task sends
-//! the wait a signal at the original deadline.
+//! Timeouts are scheduled on the state machine's clock, which stands still while the cluster is
+//! down or the leader's machine is suspended. A wait that spans such a gap would end late, so this
+//! task signals the resource at its original deadline.
 
 use std::time::Duration;
 
@@ -14,9 +14,11 @@ use anneal_store::replica::{Leadership, ProposeError, Replica};
 use futures_util::future::try_join_all;
 use serde_json::json;
 
-/// Interval between checks. A check without a due wait only compares the two clocks.
+/// Interval between checks. Unless a wait is due, a check only compares the state machine's clock
+/// with the wall clock.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Lag of the state time that is not worth a correction, in milliseconds.
+/// How far the state machine's clock may fall behind the wall clock before waits are corrected, in
+/// milliseconds.
 const TOLERATED_LAG_MS: u64 = 500;
 /// Maximum number of concurrent proposals. Many waits can be due after a long outage.
 const MAX_CONCURRENT_SIGNALS: usize = 256;
@@ -50,7 +52,8 @@ pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), 
     }
 }
 
-/// Returns the waits that are scheduled to end after their deadline, ordered by that deadline.
+/// Returns the `Anneal::Wait` instances whose timeout on the state machine's clock would fire after
+/// their wall-clock deadline, ordered by that deadline.
 fn delayed_waits(replica: &Replica, now: Stamp) -> Vec<(u64, InstanceId)> {
     let scheduled: Vec<_> = replica.read(|machine| {
         let waiting = machine.waiting_instances();

@@ -31,8 +31,8 @@ pub(crate) enum ProviderOperation<'a> {
     ReadExternal(ReadRequest<'a>),
     /// Imports an existing object.
     Import(ImportRequest<'a>, &'a IgnoredPaths),
-    /// Adopts the object that a lost cluster created for the same resource, or creates the object
-    /// if none exists.
+    /// Adopts the object that a previous cluster created for the same resource before its state was
+    /// lost. Creates the object if none exists.
     Adopt(LookUpRequest<'a>, &'a IgnoredPaths),
 }
 

@@ -65,8 +65,9 @@ pub(super) async fn add_dependents(
                  replacement_policy for both resources"
             ));
         }
-        // The dependent's policy propagates to its dependencies, like Terraform's
-        // `create_before_destroy`.
+        // A dependent must stay until its own replacement exists, so do not delete this object
+        // first either. Terraform propagates `create_before_destroy` to dependencies in the same
+        // way.
         Some(_) => *may_share_name = false,
         None => {}
     }

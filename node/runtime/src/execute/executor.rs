@@ -90,7 +90,8 @@ impl Executor {
             let result = match self.prepare(action, chunk) {
                 PreparedStep::Dropped => None,
                 PreparedStep::Finished(result) => Some(result),
-                // A waiting delete reads its servers, which blocks.
+                // A delete that waits for signals from servers must check whether the servers still
+                // exist. That blocks, so it cannot run inline.
                 PreparedStep::Call(request) if request.snapshot.continues_delete() => break,
                 // Configuring the provider may read a data source, which also blocks.
                 PreparedStep::Call(request) if request.has_computed_config() => break,
@@ -269,7 +270,7 @@ impl Executor {
                 signal_wait: Some(_),
                 ..
             }) => {}
-            // An unhealthy or missing object does not settle either.
+            // Dependent steps must not start after an unhealthy or missing object either.
             ActionResult::Done(ReportedObject {
                 unhealthy: true, ..
             })
@@ -395,7 +396,9 @@ impl Executor {
         call_progress: Option<Arc<CallProgress>>,
     ) -> anneal_provider::CallContext {
         let assignment = &request.snapshot.assignment;
-        // If a test has skipped time, the conversion is too late until the next heartbeat.
+        // Limit the deadline to the action's full timeout from now. After a test skips time,
+        // `to_boot_time` uses an outdated clock offset until the next heartbeat, and would return a
+        // deadline too far in the future.
         let timeout_ms = assignment.not_after_ms.saturating_sub(assignment.since_ms);
         let latest = BootTime::now().plus_ms(timeout_ms);
         let not_after = self.engine.to_boot_time(assignment.not_after_ms);

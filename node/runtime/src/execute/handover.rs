@@ -107,9 +107,9 @@ impl Handover<'_> {
         }
     }
 
-    /// Releases the attachments of a replacement that is being rolled back while it is still
-    /// running, as Heat does. Failures are ignored, because the subsequent delete also releases the
-    /// attachments.
+    /// Releases the attachments of a replacement whose create is interrupted by a rollback, so that
+    /// the old object can take them back. Heat does the same. Failures are ignored, because
+    /// deleting the replacement also releases the attachments.
     async fn release_to_predecessor(&self, own: Prior<'_>) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;

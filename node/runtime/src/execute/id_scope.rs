@@ -28,8 +28,8 @@ pub(super) struct Scopes {
     type_name: Text,
     instance: InstanceId,
     owner: ScopeOwner,
-    /// The instance's scope, if known. Reporting an unscoped value leaves the stored scope
-    /// unchanged.
+    /// The scope in which the instance's physical id is unique. If the scope is unknown, this value
+    /// is unscoped, and reporting it leaves the stored scope unchanged.
     own: ReportedScope,
 }
 

@@ -126,7 +126,8 @@ async fn checked_import(
         unknown: &[],
         config: &ctx.config,
     });
-    // Without a plan, the import could lead to an unintended replacement.
+    // Fail the import if planning fails, because only the plan shows whether the imported object
+    // would be replaced.
     let planned = planned.await.map_err(|failure| Failure {
         message: format!(
             "cannot import {id} because planning failed: {}",
@@ -136,7 +137,8 @@ async fn checked_import(
         ..failure
     })?;
     match planned.action {
-        // The update after the import keeps the object's values at the ignored paths.
+        // Allow the import if only paths in `ignore_changes` would force a replacement. The update
+        // that follows the import leaves those values unchanged.
         PlannedAction::Replace { because }
             if !because.is_empty() && because.iter().all(|path| ignored.covers(path)) =>
         {

@@ -1,4 +1,4 @@
-//! Prepares this host for the actions that a placement assigns to the host.
+//! Prepares this host's files before an action runs on a resource that is pinned to the host.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 use super::executor::Executor;
 
 /// Brings the files that a stack keeps on this host up to date with the stack's newest revision.
-/// The arguments are the stack's namespace and name. Blocks.
+/// The arguments are the stack's namespace and name. The function blocks.
 pub type PrepareHost = Arc<dyn Fn(&str, &str) -> io::Result<()> + Send + Sync>;
 
 /// Calls [`PrepareHost`] if the assignment's resource is placed on a host.

@@ -18,8 +18,9 @@ use anneal_statemachine::view::{AssignmentView, Dependencies};
 
 use super::ledger::AssignedAction;
 
-/// Maximum time for which an update may wait in a chunk. Its deadline runs from the assignment, and
-/// the results of the earlier steps may not have been checked against the newest revision yet.
+/// Maximum time that an update may wait for the earlier steps of its chunk before it must be
+/// assigned again. The wait counts against the update's timeout. Also, the results of the earlier
+/// steps may not have been checked against the newest revision yet.
 const MAX_FOLLOWER_WAIT: Duration = Duration::from_secs(1);
 /// An update may spend at most `1 / FOLLOWER_WAIT_DIVISOR` of its timeout waiting in a chunk.
 const FOLLOWER_WAIT_DIVISOR: u32 = 50;
@@ -46,7 +47,8 @@ pub(crate) enum DeclineReason {
     /// An earlier step in the same chunk did not succeed, or is waiting for a signal.
     #[error("instance {0}, an earlier step in the same chunk, is not ready")]
     Predecessor(InstanceId),
-    /// An update in a chunk is not needed, or was assigned for other values.
+    /// An update that was assigned ahead of time in a chunk is no longer needed, or the earlier
+    /// steps produced different input values than expected.
     #[error("the earlier steps in the same chunk did not produce the expected values")]
     UnexpectedInputs,
     /// Another instance still depends on the instance to be deleted.
@@ -135,7 +137,7 @@ impl ActionSnapshot {
 /// The signals that an instance is waiting for.
 #[derive(Clone, Debug)]
 pub(crate) struct AwaitedSignals {
-    /// The waits that consume signals from the same inbox.
+    /// The `Anneal::Wait` instances that consume signals from the same stack inbox.
     pub(crate) inbox_readers: Vec<InstanceId>,
     /// The instances whose signals are passed to the provider.
     pub(crate) sources: Box<[InstanceId]>,
@@ -269,8 +271,10 @@ fn predecessors_of_lost_create(
     let required = row.requires.iter();
     let required = required.filter_map(|id| Some(machine.instance(*id)?.row));
     let required: Vec<&InstanceRow> = required.collect();
-    // Exclude inline instances. A lost one counts as absent immediately, even though later steps
-    // may already have used its value, and recreating it may yield a different value.
+    // An absent dependency proves that the lost create never started, unless its type is inline
+    // (has no external object). An inline instance whose result was lost counts as absent
+    // immediately, even though later steps may already have used its value. Recreating it may yield
+    // a different value.
     let never_created = |it: &&InstanceRow| {
         it.observed == ObservedState::Absent && !it.seen_present && !it.traits.derived_id
     };

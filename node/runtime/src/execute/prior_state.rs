@@ -31,7 +31,8 @@ impl PriorState {
                     ..Self::default()
                 })
             }
-            // A range scan costs several point reads, and seals the write buffer.
+            // Skip the range scan for attributes if the instance has none. A scan costs as much as
+            // several point reads, and seals the write buffer.
             _ if !snapshot.has_attributes => Self::with_attributes(rows, instance, Vec::new()),
             Action::Delete | Action::Update | Action::Probe => Self::load(rows, instance),
         }

@@ -169,8 +169,8 @@ impl ProviderRequest {
             Action::Probe => request.prepare_probe(rows, progress)?,
         };
         if moved_from.is_some() {
-            // The probe reads the object's old location, so whatever it finds cannot be the result
-            // of the lost update.
+            // The provider configuration now targets another location, but the probe reads the old
+            // location. An object found there cannot be the result of the lost update.
             request.discard_target();
         }
         let ended = match ended {
@@ -194,7 +194,8 @@ impl ProviderRequest {
         let no_op = || Some(ActionResult::Done(ReportedObject::default()));
         Ok(match snapshot.assignment.action {
             Action::Delete if self.external_id.is_some() => no_op(),
-            // The resource may now reference this same object through `external_id`.
+            // Skip the delete if the resource's new definition references this same object through
+            // `external_id`.
             Action::Delete => match (snapshot.desired, &snapshot.assignment.physical_id) {
                 (Some(desired), Some(id)) if desired != snapshot.assignment.definition => {
                     let referred = external_id_of(desired)?;
@@ -230,7 +231,8 @@ impl ProviderRequest {
         }))
     }
 
-    /// Discards the target of the lost action, so that the probe cannot report a match.
+    /// Forgets the state that the lost action was meant to produce, so that the probe cannot
+    /// conclude that the action succeeded.
     fn discard_target(&mut self) {
         if let Some(used) = self.used.take() {
             self.secrets = used.secrets;
@@ -267,8 +269,8 @@ impl ProviderRequest {
             self.snapshot.assignment.target_fingerprint,
             &self.snapshot.lost_predecessors,
         ) {
-            // The target is known if every reference resolves to an instance that the lost create
-            // required.
+            // No fingerprint was recorded. The lost create's inputs are still known if every
+            // reference resolves to an instance that the create depended on.
             (None, Some(LostPredecessors::Present(required))) => {
                 let mut sources = self.snapshot.sources.values();
                 sources.all(|source| {
@@ -387,8 +389,8 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns the request that takes the place of [`Self::operation`] if the action continues a
-    /// waiting delete.
+    /// If the action continues a delete that is waiting for signals, returns the request to send
+    /// instead of [`Self::operation`].
     pub(super) fn continued_delete(&self) -> Option<ContinueDeleteRequest<'_>> {
         let request =
             ContinueDeleteRequest::new(&self.definition.type_name, self.prior(), &self.signals);

@@ -1,5 +1,5 @@
-//! Continues a delete that waits for the agents on servers, after checking which of the servers
-//! still exist.
+//! Continues the delete of a software deployment that is waiting for signals from the agents on its
+//! servers. First checks which of those servers still exist.
 
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;

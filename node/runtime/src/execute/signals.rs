@@ -6,8 +6,8 @@ use anneal_store::replica::Rows;
 
 use super::preflight::ActionSnapshot;
 
-/// Returns the waits of the stack whose inbox is among `sources`. Those waits share the inbox, and
-/// each signal must reach only one of them.
+/// If `sources` includes a stack's signal inbox, returns all `Anneal::Wait` instances of that
+/// stack. They share the inbox, and each signal must reach only one of them.
 pub(super) fn inbox_readers(machine: &StateMachine, sources: &[InstanceId]) -> Vec<InstanceId> {
     let stacks = sources.iter().filter_map(|source| source.inbox_owner());
     stacks

@@ -1,8 +1,9 @@
-//! Prevents a create from adopting an object that a live resource owns, and tells a delete which
-//! objects of other resources may be destroyed with its own.
+//! Prevents a create from adopting an object that a live resource owns. Also determines which
+//! objects of other resources a delete may destroy along with its own object.
 //!
-//! `overwrite`, `adopt` and imports are meant for objects without an owner. The provider knows
-//! which object a create would adopt, and the replica knows which resource owns that object.
+//! `overwrite`, `adopt` and imports are meant for objects without an owner. The check combines two
+//! sources: the provider knows which object a create would adopt, and the replica knows which
+//! resource owns that object.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -163,8 +164,8 @@ fn live_owner(
     let same_stack = resource.stack == own.stack;
     let desired = resource.desired.and_then(|desired| desired.definition);
     if same_stack && desired != Some(owner.row.definition) {
-        // The same change also redefines the owner, so treat the object as released. This lets a
-        // path move from one resource to another.
+        // The owner is in the same stack and its definition is changing too, so treat the object as
+        // released. This lets a single change move a file path from one resource to another.
         return None;
     }
     let stack = machine.stack(resource.stack)?.row;
@@ -189,8 +190,9 @@ impl TaggedObjects {
         }
     }
 
-    /// Returns whether `tag` names a stateless instance of `stack` that is neither protected nor
-    /// retained. An object that has already been retained has no instance.
+    /// Returns whether the object with the ownership tag `tag` may be destroyed along with another
+    /// object. Its instance must belong to `stack`, and must not be stateful, protected or set to
+    /// be retained. An object that was already retained has no instance, so the result is `false`.
     pub(super) fn is_disposable(&self, stack: StackId, tag: &str) -> bool {
         let Some((cluster, instance)) = parse_tag(tag) else {
             return false;

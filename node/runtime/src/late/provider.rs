@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 use super::LATE_KEY;
 use super::relay::{LateValues, Relay};
 
-/// The member of the reserved property that a resource has if the resource has late inputs.
+/// The key inside `TERRAFORM_PROPERTY` that is present if the resource has late inputs.
 const LATE_MEMBER: &str = "late";
 
 pub(super) struct LateProvider {
@@ -27,7 +27,8 @@ pub(super) struct LateProvider {
 struct Configured {
     ctx: CallContext,
     values: LateValues,
-    /// The reason why the call uses the credentials that were stored with the plan.
+    /// Set if evaluating the late arguments failed. The call then falls back on the credentials
+    /// that were stored with the plan.
     fallback: Option<Failure>,
 }
 
@@ -40,7 +41,9 @@ struct Completed {
 }
 
 impl LateProvider {
-    /// Adds the write-only arguments to `properties`. Only a create runs provisioners.
+    /// Evaluates the resource's late inputs, such as write-only arguments, and adds them to
+    /// `properties`. The inputs of provisioners are included only if `is_create`, because only a
+    /// create runs them.
     async fn complete(
         &self,
         ctx: &CallContext,
@@ -89,7 +92,8 @@ impl LateProvider {
             Err(failure) => first.describe(redact(failure, arguments)),
         };
         if failure.verdict != FailureEffect::NothingDone || !ctx.may_act() {
-            // The engine's next call benefits from the renewal, but the report must not wait.
+            // This call cannot be repeated. Renew the credentials for the next call in the
+            // background, so that reporting the failure is not delayed.
             let (relay, ctx) = (self.relay.clone(), ctx.clone());
             tokio::spawn(async move { Configured::new(&relay, &ctx, true).await.map(drop) });
             return Err(failure);
@@ -147,7 +151,8 @@ impl Configured {
         };
         let mut config = Json::clone(&ctx.config);
         insert_all(&mut config, &values);
-        // The plugin host stops the process of earlier credentials that has the same name.
+        // Give the configuration a name that stays the same when its credentials change. The plugin
+        // host uses the name to stop the plugin process that has the old credentials.
         config[LATE_KEY] = format!("{stack} {description}").into();
         let ctx = CallContext {
             config: Arc::new(config),
@@ -185,7 +190,8 @@ fn redact(mut failure: Failure, values: &[(String, Json)]) -> Failure {
     failure
 }
 
-/// Sets each value whose parent exists. `ignore_changes` may have removed a block.
+/// Inserts each value into `target` at its JSON pointer. Skips a value whose parent is missing,
+/// because `ignore_changes` may have removed the enclosing block.
 fn insert_all(target: &mut Json, values: &LateValues) {
     for (pointer, value) in values {
         let (parent, name) = pointer.rsplit_once('/').unwrap_or_default();
@@ -253,7 +259,8 @@ impl Provider for LateProvider {
         ctx: &CallContext,
         request: AcceptRequest<'_>,
     ) -> Result<Option<Accepted>, Failure> {
-        // The accepted properties are stored, so they get no write-only arguments.
+        // Do not add write-only arguments, because the properties that this call returns are
+        // stored.
         let call = |ctx| async move { self.inner.accept_changes(&ctx, request).await };
         self.call(ctx, &[], call).await
     }

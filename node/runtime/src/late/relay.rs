@@ -57,7 +57,8 @@ impl Relay {
         for member in self.planning_member(stack).into_iter().chain(leader) {
             let response = tokio::time::timeout(TIMEOUT, self.send(member, request.clone())).await;
             result = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-            // After a timeout, another member would open a second set of ephemeral resources.
+            // Do not try the next member after a timeout. The first may still be evaluating, so a
+            // second set of ephemeral resources would be opened.
             if (result.as_ref().err()).is_none_or(|it| it.code() == Code::DeadlineExceeded) {
                 break;
             }
@@ -130,7 +131,8 @@ fn find_stack(state: &StateMachine, ctx: &CallContext, origin: InstanceId) -> Op
     if let Some(instance) = state.instance(origin) {
         return Some(state.resource(instance.row.resource)?.stack);
     }
-    // An orphan has the origin of an instance that no longer exists.
+    // The instance `origin` no longer exists, so the call may be for an orphaned object that it
+    // left behind. Search all stacks for an instance with that origin.
     let owns = |stack: &StackId| {
         let resource = state.resource_named(*stack, &ctx.resource);
         let resource = resource.and_then(|id| state.resource(id));

@@ -302,7 +302,7 @@ impl LeaderLink {
             }
             Some(heartbeat_answer::Verdict::Refused(refused)) => match refused.reason() {
                 Reason::Expiring | Reason::NotRegistered => Err(self.end_incarnation()),
-                // A new leader is acknowledged by its quorum shortly after the election.
+                // Retry soon: a newly elected leader needs a moment to be acknowledged by a quorum.
                 Reason::NoQuorum => Ok(FollowUp::RetryHeartbeat),
                 reason => {
                     anneal_telemetry::warn!(?reason, "the leader rejected the lease renewal");

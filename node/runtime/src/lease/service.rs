@@ -55,8 +55,8 @@ impl Engines for EngineService {
             .level()
             .admit(advertised_level(request.metadata()))?;
         let request = request.into_inner();
-        // Reject the engine of a removed member. It would keep its host alive, so the host could
-        // never be forgotten.
+        // Reject the engine of a removed member. Its host would otherwise count as live, so `anneal
+        // engine forget` could never remove the host.
         let membership = self.replica.membership();
         let ids = [request.member_id, hosting_member(request.member_id)];
         if request.member_id != 0 && ids.iter().all(|id| membership.get_node(id).is_none()) {

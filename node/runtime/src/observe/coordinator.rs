@@ -38,9 +38,10 @@ use crate::lease::hub::{EngineHub, ReadResponse};
 /// Maximum number of outstanding reads across all engines. Batched reads count as a fraction of a
 /// read.
 const MAX_PENDING_READS: usize = 256;
-/// Pause after the read budget runs out. A wake-up and a request for each read would cost more than
-/// the reads. At the default rate, a batch has 50 reads, which fit into an engine's request queue
-/// even if each read belongs to a different stack.
+/// Pause after the read budget runs out, so that reads are sent in batches. Waking up and sending a
+/// request for each read would cost more than the reads themselves. At the default rate, a batch
+/// has 50 reads, which fit into an engine's request queue even if each read belongs to a different
+/// stack.
 const THROTTLE_PAUSE_MS: u64 = 125;
 /// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
@@ -88,7 +89,8 @@ enum CheckRequester {
     /// Store the result with the stack. The value is the log index of the entry that started the
     /// check.
     Stack(u64),
-    /// The coordinator itself, which reads the peers of a vanished object.
+    /// The coordinator itself. After finding an object missing, it checks whether similar objects
+    /// in the stack are missing too.
     Peers(vanished::PeerSurvey),
 }
 

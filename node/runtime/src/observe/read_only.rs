@@ -1,4 +1,5 @@
-//! Compares the current result of a read-only resource with the result that the stack uses.
+//! Detects drift of a read-only resource, such as a data source, by comparing a fresh read with the
+//! stored attributes.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +43,8 @@ pub(super) fn changed_results(
         let is_secret = row.is_some_and(|row| row.sensitive)
             || found.secret_attributes.iter().any(|secret| secret == name);
         if is_secret && differences.len() > start {
-            // The keys of a secret map are secret too.
+            // Do not report individual paths within a secret attribute, because they would reveal
+            // the keys of a secret map.
             differences.truncate(start);
             differences.push(PropertyDifference {
                 path,

@@ -30,7 +30,8 @@ pub(super) fn read_scope(value: i32) -> Result<ConsentScope, DecodeError> {
     })
 }
 
-/// Returns the approval and the forced replacements of a plan's consent.
+/// Encodes the approval and the ids of the instances to replace from a `Consent::Plan`. Both are
+/// empty for any other kind of consent.
 pub(super) fn plan_lists(consent: &Consent) -> (Option<proto::Approval>, Vec<u64>) {
     match consent {
         Consent::Plan {

@@ -15,7 +15,8 @@ use bytes::Bytes;
 use super::{DecodeError, required, signal};
 
 pub(super) fn digest(digest: &Digest) -> Bytes {
-    // Encoding clones the field. After `copy_from_slice`, that clone would allocate again.
+    // Use `from_owner`, because protobuf encoding clones this field. Cloning a `Bytes` from
+    // `copy_from_slice` would cause a second allocation.
     Bytes::from_owner(digest.0)
 }
 
@@ -41,7 +42,8 @@ pub(super) fn read_request(bytes: &[u8]) -> Result<RequestId, DecodeError> {
 }
 
 pub(super) fn text(text: &Text) -> String {
-    // `to_string` would go through the formatter, because `Text` is not a `str`.
+    // Avoid `to_string`, which has a fast path for `str` but uses the formatting machinery for
+    // `Text`.
     String::from(&**text)
 }
 

@@ -9,7 +9,7 @@ use anneal_statemachine::{
 
 use super::{DecodeError, parts};
 
-/// Returns the number of a kind in log entries and row keys.
+/// Returns the number that represents a record kind in log entries and row keys.
 pub(super) fn kind(kind: RecordKind) -> u64 {
     match kind {
         RecordKind::Policy => 1,

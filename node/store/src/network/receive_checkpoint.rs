@@ -353,7 +353,7 @@ mod tests {
     }
 
     proptest! {
-        // Each case may open a database.
+        // Run few cases, because each may open a database.
         #![proptest_config(ProptestConfig::with_cases(48))]
 
         #[test]

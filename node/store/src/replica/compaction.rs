@@ -30,8 +30,8 @@ pub struct LogLimits {
 
 impl Default for LogLimits {
     fn default() -> Self {
-        // A restart replays at most the entries since the last row flush. At full load, streaming a
-        // gigabyte of log takes a few seconds.
+        // These limits can be large. A restart replays only the entries since the rows were last
+        // flushed, and even at full load, streaming a gigabyte of log takes only a few seconds.
         Self {
             checkpoint_bytes: 256 << 20,
             checkpoint_entries: 200_000,

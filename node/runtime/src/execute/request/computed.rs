@@ -20,7 +20,8 @@ pub(super) struct ComputedConfig {
     declared: ProviderConfig,
     /// The configuration that was last applied, for an update or its probe.
     applied: Option<ProviderConfig>,
-    /// The attribute that records the address of the call.
+    /// An extra attribute to store with the object, which records the address that the provider was
+    /// configured to call.
     location: Option<Value>,
 }
 
@@ -114,7 +115,8 @@ impl ProviderRequest {
         };
         match resolved {
             Ok((resolved, location)) => {
-                // Data sources and external objects are only read, and follow the current address.
+                // Record the provider's address only for managed objects. Data sources and
+                // `external_id` objects are only read, so they always use the current address.
                 let is_managed = !is_data_source && self.external_id.is_none();
                 if let Some(computed) = self.computed.as_mut().filter(|_| is_managed) {
                     computed.location = location.into_attribute();
@@ -127,7 +129,8 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns `None` if an update would move the object to another location.
+    /// Prepares the provider configuration for this action. Returns `None` for an update whose new
+    /// configuration points to a different location than the object's.
     fn prepare_config(
         &mut self,
         replica: &Replica,
@@ -163,7 +166,8 @@ impl ProviderRequest {
             };
         };
         let now = desired.public(&computed.declared)?;
-        // An expression that has become invalid does not tell where the object is.
+        // If the previously applied configuration can no longer be evaluated, the object's location
+        // is unknown. Assume that it has not changed.
         let before = existing.public(applied);
         if !before.is_ok_and(|before| before.contradicts(&now)) {
             return prepare_update();
@@ -189,10 +193,12 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns a function that adjusts the result of a call with a computed configuration.
+    /// Returns a function to run on the result of a call whose provider configuration was computed.
     ///
-    /// Reported attributes replace the stored ones, so every report of an object must include the
-    /// object's address. After a failure, the retry gets new tokens.
+    /// The function adds the attribute that records the provider's address. Every result must
+    /// include that attribute, because reported attributes replace the stored ones. After a
+    /// failure, the function also discards the stack's cached tokens, so that the retry gets new
+    /// credentials.
     pub(crate) fn after_computed_call<'e>(
         &self,
         env: &'e ProviderEnv,

@@ -23,7 +23,8 @@ impl ProviderRequest {
         action == Action::Update && self.external_id.is_none() && !self.snapshot.ignored.is_empty()
     }
 
-    /// Reverts the template's changes at the ignored paths, for an update or for its probe.
+    /// Resets the paths listed in `ignore_changes` to their last applied values, for an update or
+    /// the probe of a lost update.
     pub(super) fn keep_applied_values(&self, properties: &mut Values) {
         let assignment = &self.snapshot.assignment;
         if self.ignores_changes(assignment.lost_action.unwrap_or(assignment.action))
@@ -65,8 +66,9 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns the pointer to an ignored value that is secret in the applied definition, but is
-    /// outside `sensitive`. Secrets are masked by their position in the newest applied definition.
+    /// Returns the JSON pointer of a secret that the update would expose, if any. `ignore_changes`
+    /// keeps the old value, but masking follows the new definition. An old secret is therefore
+    /// exposed if its path is ignored and missing from the new `sensitive` paths.
     fn exposed_secret(&self, applied_body: &[u8], sensitive: &[String]) -> Option<String> {
         let no_values = ResolvedValues::default();
         let applied = self.evaluator.evaluate_partial(applied_body, &no_values);
@@ -100,7 +102,8 @@ impl ProviderRequest {
         }))
     }
 
-    /// Rebases an update on the values that the object has at the ignored paths now.
+    /// Reads the object's current values at the `ignore_changes` paths and uses them in the update,
+    /// so that external changes to them are preserved.
     ///
     /// # Errors
     ///

@@ -1,7 +1,8 @@
-//! Determines whether drift or an edit of the definition requires a replacement.
+//! Determines whether a replacement is caused by drift or by an edit of the definition.
 //!
-//! An update reverts drift that no check has reported yet. A submission consents to the effects of
-//! its own change only, so the state machine must know if the drift is the cause of a replacement.
+//! An update also reverts any drift that has not been detected yet, which may require replacing the
+//! object. A user who submits a change consents only to the effects of that change, so the state
+//! machine must know when drift is the cause.
 
 use std::panic::AssertUnwindSafe;
 
@@ -17,8 +18,8 @@ use super::ProviderRequest;
 use crate::execute::call::{ProviderResponse, wait_for_abort};
 
 impl ProviderRequest {
-    /// Returns whether `response` demands a replacement that does not follow from the difference
-    /// between the applied and the desired properties.
+    /// Returns whether `response` demands a replacement because of drift, meaning that the change
+    /// from the applied to the desired properties does not explain the replacement.
     pub(crate) async fn is_replaced_for_drift(
         &self,
         ctx: &CallContext,
@@ -30,8 +31,9 @@ impl ProviderRequest {
         if because.is_empty() || !because.iter().all(|path| self.is_unchanged_property(path)) {
             return false;
         }
-        // A provider may blame an unchanged property for the change of another property. If the plan
-        // fails, asking the operator is the safe choice.
+        // Confirm with a plan, because a provider may name an unchanged property even though a
+        // change to another property forces the replacement. If planning fails, assume drift:
+        // asking the operator for approval is the safe choice.
         let declared = self.declared_replacement(ctx).await;
         !because.iter().any(|path| declared.contains(path))
     }
@@ -58,7 +60,8 @@ impl ProviderRequest {
         let Some(applied) = applied else {
             return false;
         };
-        // Compare the expressions, because a drift repair changes the values of references.
+        // Compare the unevaluated expressions to detect an edit. The evaluated values can also
+        // change without an edit, when the drift of a dependency is repaired.
         let expressions = [&applied.body, &self.definition.body].map(|it| body::properties(it));
         let [Some(Value::Object(before)), Some(Value::Object(after))] = expressions else {
             return false;
@@ -90,7 +93,8 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns whether `path` is in a property of the type, and keeps its last applied value.
+    /// Returns whether `path` lies within a property of the resource type, and its desired value
+    /// equals its last applied value.
     fn is_unchanged_property(&self, path: &PropertyPath) -> bool {
         let schema = self.registry.schema(&self.definition.type_name);
         let is_property = (schema.zip(path.top()))

@@ -1,8 +1,10 @@
-//! Finds the full config of a software deployment whose `config` evaluated to only the config's text.
+//! Finds the full software config for a deployment whose `config` property evaluated to only the
+//! config's text.
 //!
-//! The compiler passes the full config if the property is a `get_resource` of the same template. A
-//! config that arrives through a parameter or an output of a nested template is just its reference
-//! id, so the engine looks for the resource with that id among the deployment's dependencies.
+//! If the property is a `get_resource` within the same template, the compiler passes the full
+//! config. If the config arrives through a parameter or an output of a nested template, only its
+//! reference id (the value of `get_resource`) is available. The engine then searches the
+//! deployment's dependencies for the resource with that id.
 
 use std::collections::BTreeSet;
 
@@ -19,12 +21,14 @@ use super::{PreparedAction, ProviderRequest};
 use crate::execute::outcome;
 use crate::execute::preflight::ChunkProgress;
 
-/// A dependency that may be the config, and its instance unless the current chunk creates it.
+/// The name and instance of a dependency that may be the software config. The instance is `None` if
+/// an earlier step of the current chunk creates it.
 type Candidate = (Text, Option<InstanceId>);
 
 impl ProviderRequest {
-    /// Adds the property `PROPERTY.ATTRIBUTE` if a property that takes an attribute of a resource
-    /// holds only that resource's reference id.
+    /// Completes a property that needs an attribute of another resource, but evaluated to only that
+    /// resource's reference id. Looks up the attribute, and passes it to the provider as an extra
+    /// property named `PROPERTY.ATTRIBUTE`.
     pub(crate) fn with_whole_value(
         mut self: Box<Self>,
         replica: &Replica,

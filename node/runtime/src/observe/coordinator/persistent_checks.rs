@@ -35,7 +35,8 @@ impl DriftCoordinator {
         let Some((namespace, name, failed)) = names else {
             return Ok(());
         };
-        // A failed resource may have no object to read, but must not pass the check.
+        // Fail the check if the stack has failed resources. They may have no object to read, so the
+        // reads alone would not report them.
         let found = found.or_else(|| (failed > 0).then(|| format!("failed resources: {failed}")));
         let command = CommandKind::ChangeStack(ChangeStack {
             request: RequestId(*uuid::Uuid::now_v7().as_bytes()),

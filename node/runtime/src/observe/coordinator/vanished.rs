@@ -1,9 +1,12 @@
 //! Commits vanished objects in batches.
 //!
-//! The state machine holds the repair of a mass disappearance, but it can only count the objects
-//! that have been committed. If each object were committed as soon as it is read, the first few
-//! would be recreated. A check therefore collects its vanished objects until it ends, and a
-//! background read that finds an object missing first starts a small check of the object's peers.
+//! If many objects vanish at once, the state machine waits for approval before recreating them.
+//! However, it can only count the disappearances that have been committed. If each were committed
+//! as soon as it is read, the first few objects would be recreated before the threshold is reached.
+//!
+//! A check therefore collects its vanished objects until it ends. A background read that finds an
+//! object missing first starts a *survey*: a small check of the object's *peers*, the objects of
+//! the same type family in its stack.
 
 use std::time::Instant;
 
@@ -18,13 +21,15 @@ use crate::observe::page::ReadPage;
 
 /// Number of vanished objects at which a check commits them early, to bound the size of the entry.
 const MAX_BATCH_ITEMS: usize = 1_000;
-/// Minimum number of peers to read, well above the state machine's threshold of five objects.
+/// Minimum number of peers to read. Well above five, the number of vanished objects at which the
+/// state machine requires approval for their repair.
 const MIN_PEER_READS: usize = 20;
-/// The threshold grows to one in 1,000 resources, so a survey reads one more peer for this many.
+/// A survey reads an additional peer for every this many resources in the stack. In large stacks,
+/// the state machine's threshold grows to 1 in 1,000 resources, so the sample must grow too.
 const RESOURCES_PER_PEER_READ: usize = 500;
 
-/// A check of the objects that would vanish along with a vanished object, if its provider had wrong
-/// credentials.
+/// A check of other objects of the same type family as a vanished object. If the provider merely
+/// has the wrong credentials, these objects appear to have vanished too.
 pub(super) struct PeerSurvey {
     /// The first word of the peers' type names, such as `OS` or `aws`.
     family: Text,
@@ -35,8 +40,9 @@ fn family(type_name: &str) -> &str {
     type_name.split([':', '_', '.']).next().unwrap_or(type_name)
 }
 
-/// Returns the type family of an instance whose disappearance would count towards the brake. Local
-/// files and processes do not count, nor does an object that is already known to be missing.
+/// Returns the instance's type family, or `None` if its disappearance would not count towards the
+/// threshold at which repairs need approval. Stateless local objects such as files and processes do
+/// not count, nor does an object that is already known to be missing.
 fn counted_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> {
     let row = machine.instance(instance)?.row;
     let is_disposable = row.traits.host_bound && !machine.is_stateful(instance);
@@ -77,7 +83,8 @@ impl DriftCoordinator {
             remaining_reads: MIN_PEER_READS + size / RESOURCES_PER_PEER_READ,
         };
         self.begin_check(stack, CheckMode::Commit, CheckRequester::Peers(survey));
-        // A peer without an engine must not delay the repair.
+        // Do not wait for an engine to become available for a peer, because that would delay the
+        // repair of the vanished object.
         if let Some(check) = self.checks.get_mut(&self.last_check) {
             check.engine_deadline = Instant::now();
         }
@@ -101,8 +108,8 @@ impl DriftCoordinator {
         page.targets.truncate(survey.remaining_reads);
         survey.remaining_reads -= page.targets.len();
         page.ended |= survey.remaining_reads == 0;
-        // Share the background reads that are in flight. Waiting for a moment without any could
-        // take forever if reads are slow.
+        // If a peer is already being read in the background, use that read's result for the survey.
+        // Waiting until no reads are in flight could take forever if reads are slow.
         page.targets.retain(|target| {
             let Some(read) = self.pending.get_mut(&target.instance) else {
                 return true;
