@@ -1,4 +1,5 @@
-//! Client methods for reviewing and approving held actions.
+//! Client methods that list and approve held actions, which are destructive actions that wait for
+//! an operator's consent.
 
 use anneal_proto::v1;
 

@@ -34,10 +34,11 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 /// Maximum delay between rounds, so that the client notices promptly when an outage ends.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Maximum number of leader redirects followed in one round.
+/// Maximum number of redirects to the leader that the client follows during a single pass over its
+/// endpoints.
 const MAX_REDIRECTS_PER_ROUND: u32 = 3;
 
-/// Determines whether a timeout applies to the response.
+/// Specifies whether the client limits its wait for a member's response to a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ResponseTimeout<'a> {
     /// The response is expected immediately, so the attempt timeout applies.
@@ -50,10 +51,11 @@ pub(crate) enum ResponseTimeout<'a> {
     Guarded(&'a CrashGuard),
 }
 
-/// The side effect that a request may have had if its response is lost.
+/// Specifies whether a request may have changed the cluster even though the client received no
+/// response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum SideEffect<'a> {
-    /// The request is read-only or idempotent.
+    /// The request is read-only or idempotent, so a lost response needs no special handling.
     None,
     /// The mutation with this request id may have been committed.
     Mutation(&'a RequestId),
@@ -207,8 +209,9 @@ impl Caller {
         response.map_err(|status| classify_status(&status))
     }
 
-    /// Returns the timeout for the next attempt. This is the time left until `deadline`, but is
-    /// capped if there are other endpoints to try.
+    /// Returns the timeout for the next attempt, which never extends past `deadline`. With several
+    /// endpoints, the timeout is also capped to leave time for the others. The cap grows with each
+    /// `round` over all endpoints.
     fn attempt_timeout(&self, round: u32, deadline: Instant) -> Duration {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if self.addresses.len() == 1 {

@@ -15,8 +15,8 @@ use crate::{
 /// submissions or waits.
 const DEFAULT_CALL_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Maximum size of a response, in bytes. A single resource may contain a 16 MiB scalar plus its
-/// digests.
+/// Maximum size of a response, in bytes. Must fit a resource that contains a single value of 16
+/// MiB, plus the digests of that value.
 pub(crate) const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
 /// A client for an Anneal cluster that fails over between members. Cheap to clone; clones share
@@ -142,8 +142,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Attaches a W3C `traceparent` header to every call. Members with tracing enabled continue the
-    /// trace down to their provider calls.
+    /// Attaches a W3C `traceparent` header to every call. Members that have tracing enabled add
+    /// their spans to this trace, including the spans of their calls to providers.
     #[must_use]
     pub fn trace(mut self, traceparent: &str) -> Self {
         self.headers.set_traceparent(traceparent);

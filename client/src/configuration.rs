@@ -9,8 +9,8 @@ use crate::{Client, Error, RequestId, StackName, Text, stacks::stream_error};
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct ConfigurationRequest {
-    /// The stack, its options and the configuration's settings. The client sets the request id, the
-    /// author and the plan id.
+    /// The stack's name and options, and the settings for the Terraform configuration. The request
+    /// id, the author and the plan id are filled in automatically when the request is sent.
     pub header: v1::SubmitHeader,
     /// The files, named by their paths relative to a common top directory.
     pub files: Vec<Text>,

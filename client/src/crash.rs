@@ -27,10 +27,11 @@ use crate::{
 /// gRPC metadata key that a forwarding member sets if it lost its connection to the leader after
 /// the leader had received the whole request.
 const LEADER_LOST: &str = "anneal-leader-lost";
-/// Sentinel value of `base_revision` that marks a submission as an [`inquiry`], which only asks
-/// whether an earlier request was committed.
+/// Sentinel value of `base_revision` that marks a submission as an [`inquiry`]. An inquiry changes
+/// nothing, and only checks whether an earlier request with the same id was committed.
 const INQUIRY_BASE: u64 = u64::MAX;
-/// Number of members that may stop responding during one submission before the client gives up.
+/// The client stops resending a submission after this many attempts in which the member stopped
+/// responding without closing the connection.
 const MAX_SILENT_LOSSES: u32 = 2;
 
 /// Identifies which member compiles a submission.
@@ -38,7 +39,7 @@ const MAX_SILENT_LOSSES: u32 = 2;
 pub(crate) enum CompiledBy {
     /// The leader; other members forward the submission.
     Leader,
-    /// The member that receives the submission.
+    /// The member that receives the submission compiles it, even if that member is not the leader.
     Receiver,
 }
 
@@ -63,7 +64,8 @@ impl CrashGuard {
         }
     }
 
-    /// Wraps the chunk stream of an attempt to detect when the final chunk is sent.
+    /// Passes the chunks of an upload through unchanged, and sets `uploaded` when the final chunk
+    /// is sent.
     pub(crate) fn watch<S>(&self, chunks: S) -> impl Stream<Item = v1::SubmitChunk> + use<S>
     where
         S: Stream<Item = v1::SubmitChunk>,
@@ -97,9 +99,9 @@ impl CrashGuard {
         let has_leader_elsewhere = member.leader != 0 && member.leader != member.answered_by;
         let has_crashed = match reason.as_str() {
             "" if has_leader_elsewhere && self.compiled_by == CompiledBy::Leader => false,
-            // An error without a reason comes from the transport. `Unavailable` means a keep-alive
-            // timeout. Any other code means that the connection was closed, which counts as a
-            // crash.
+            // Members always send a reason code, so this error comes from the transport.
+            // `Unavailable` means a keep-alive timeout, which does not prove a crash. Any other
+            // code means that the connection was closed, which counts as a crash.
             "" => status.code() != Code::Unavailable,
             "leader_unreachable" => status.metadata().contains_key(LEADER_LOST),
             _ => return,
@@ -127,8 +129,9 @@ pub(crate) fn last_attempt(endpoint: &str, reason: &str) -> Attempt {
     }
 }
 
-/// Builds an empty submission that asks whether the request in `header` was committed. If it was,
-/// the member replays the stored response. Otherwise the member rejects the inquiry.
+/// Builds an inquiry: an empty submission that checks whether the request in `header` was
+/// committed. The inquiry reuses the request id, so the member returns the stored response of a
+/// committed request. Otherwise the member rejects the inquiry.
 pub(crate) fn inquiry(
     header: &v1::SubmitHeader,
 ) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
@@ -144,9 +147,11 @@ pub(crate) fn inquiry(
     chunks(header, vec![(Kind::Template, Text::new("inquiry", ""))])
 }
 
-/// Returns whether the lost leader had finished compiling the submission, given the error with
-/// which the cluster rejected an `inquiry`. The reason `stage_incomplete` means that parts of the
-/// compiled change are in the log.
+/// Returns whether the previous leader had finished compiling the submission before that leader
+/// failed.
+///
+/// `rejection` is the cluster's response to an `inquiry` about the submission. The reason
+/// `stage_incomplete` means that parts of the compiled change are already in the Raft log.
 pub(crate) fn had_compiled(rejection: &Error) -> bool {
     let refusal = rejection.refusal();
     refusal.is_some_and(|refusal| refusal.reason == "stage_incomplete")

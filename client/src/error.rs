@@ -62,7 +62,8 @@ impl Attempt {
     }
 }
 
-/// The most recent failed attempt for each endpoint during a call.
+/// The failures seen while a call tries the cluster's endpoints. Holds only the most recent failure
+/// of each endpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Attempts(pub(crate) Vec<Attempt>);
 
@@ -197,8 +198,8 @@ pub(crate) fn classify_status(status: &Status) -> AttemptError {
         Code::ResourceExhausted => Error::TooLarge(refusal()),
         Code::OutOfRange if detail.reason == "history_gone" => Error::HistoryGone(refusal()),
         Code::Unavailable => return retryable(status, &detail),
-        // The transport uses these codes for a broken connection. Errors from a member always carry
-        // a reason.
+        // Errors from a member always carry a reason code. Without a reason, these codes come from
+        // the transport and indicate a broken connection, so retry.
         Code::Unknown | Code::Cancelled | Code::DeadlineExceeded | Code::Internal
             if detail.reason.is_empty() =>
         {

@@ -49,13 +49,16 @@ impl Client {
         Watch::new(self.clone(), stack.clone(), from, snapshots)
     }
 
-    /// Like [`Client::watch`], but for every stack in a namespace and without snapshots.
+    /// Like [`Client::watch`], but streams the events of every stack in a namespace. The stream
+    /// never includes snapshots of a stack's state.
     pub fn watch_namespace(&self, namespace: &str, from: From) -> Watch {
         Watch::new(self.clone(), StackName::within(namespace, ""), from, false)
     }
 
-    /// Follows a stack until it reaches `goal` or fails. Pass the log index of the change, taken
-    /// from its reply, as `index`. Earlier states of the stack are ignored.
+    /// Tracks a stack's progress after a change, until the stack reaches `goal` or fails.
+    ///
+    /// `index` is the log index in the cluster's reply to the change. States of the stack from
+    /// before that index are ignored.
     pub fn follow(&self, stack: &StackName, goal: Goal, index: u64) -> Follow {
         Follow::new(self.clone(), stack.clone(), goal, index)
     }

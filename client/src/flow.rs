@@ -59,7 +59,8 @@ impl Wait {
         self.with("seconds", timeout.as_secs_f64())
     }
 
-    /// Completes with `default`, a template expression, instead of failing on a timeout.
+    /// Sets a fallback for when no signal arrives before the timeout. The wait then succeeds with
+    /// `default` as its result instead of failing. `default` is a template expression.
     pub fn or(self, default: impl Into<Value>) -> Self {
         self.with("optional", true).with("default", default)
     }
@@ -70,9 +71,9 @@ impl Wait {
         self
     }
 
-    /// Makes this wait receive the next signal in a series. `wait` names an earlier wait resource
-    /// for the same signal name. This wait starts after that resource, and receives the signal
-    /// after the one that the resource received.
+    /// Chains this wait after the wait resource named `wait`, which must use the same signal name.
+    /// For example, if `wait` receives the first `approved` signal, this wait starts afterwards and
+    /// receives the second.
     pub fn following(self, wait: &str) -> Self {
         self.with("cursor", json!({"get_attr": [wait, "cursor"]}))
     }
@@ -191,8 +192,9 @@ impl FlowHandle {
         }
     }
 
-    /// Stops the flow, and starts to undo the steps of the unfinished run. Returns `false` if the
-    /// run has already completed or been undone.
+    /// Stops the flow (a stack whose resources are workflow steps), and starts a rollback that
+    /// undoes the steps of the current run. Returns `false` if the run has already completed or
+    /// been undone.
     ///
     /// # Errors
     ///

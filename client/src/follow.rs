@@ -36,8 +36,8 @@ pub enum Ended {
     Reached(Box<v1::Stack>),
     /// The stack cannot make further progress. Its `reason` field explains why.
     Failed(Box<v1::Stack>),
-    /// The stack no longer exists. Also returned for a deletion that finished before the first
-    /// snapshot arrived.
+    /// The stack no longer exists. Also returned when waiting for a deletion, if the stack was
+    /// deleted before the client received any of its state.
     Gone,
     /// The deadline passed. Contains the last snapshot received, if any.
     DeadlinePassed(Option<Box<v1::Stack>>),
@@ -82,8 +82,8 @@ pub struct Follow {
     goal: Goal,
     index: u64,
     last_snapshot: Option<Box<v1::Stack>>,
-    /// The final outcome, if the snapshot that `next` just returned shows that following has ended.
-    /// The following call to `next` returns this outcome.
+    /// The outcome that the next call to `next` will return. When the stack reaches a final state,
+    /// `next` first returns that state, and stores the outcome here.
     pending: Option<Ended>,
     ended: Option<Ended>,
 }
@@ -180,8 +180,8 @@ impl Follow {
     }
 }
 
-/// Returns the outcome for `goal`, or `None` if the stack is still in progress. `stack` must be a
-/// snapshot taken at or after the change.
+/// Checks whether `stack` has reached `goal` or failed. Returns `None` if the change is still in
+/// progress. `stack` must have been read after the awaited change was committed.
 fn evaluate_goal(goal: Goal, stack: &v1::Stack) -> Option<Ended> {
     let running = stack.counts.as_ref().map_or(0, |counts| counts.in_flight);
     match (goal, stack.status.as_str()) {

@@ -27,7 +27,7 @@ fn review_request(
 }
 
 impl Submission {
-    /// Returns the argument of [`Client::create_review`] for this change.
+    /// Builds the request to pass to [`Client::create_review`] to have this submission reviewed.
     pub fn review_request(&self, options: &PlanOptions) -> v1::CreateReviewRequest {
         review_request(self.header(options, ""), self.documents(options))
     }

@@ -69,10 +69,11 @@ pub struct SubmitOptions {
     pub adopt: bool,
     /// Replaces the stack's tags. `None` keeps the current tags.
     pub tags: Option<Vec<String>>,
-    /// On update, keep the current value of every input that the submission omits. An empty
-    /// document counts as omitted.
+    /// Whether an update keeps the stack's current value of every input, such as a parameter, that
+    /// the submission omits. If the submitted template is empty, the current template is kept too.
     pub keep_absent: bool,
-    /// With `keep_absent`, the parameters to reset to their defaults.
+    /// Parameters to reset to their defaults. Used with `keep_absent`, which otherwise keeps the
+    /// current value of every omitted parameter.
     pub clear_parameters: Vec<String>,
     /// Whether the document is a stack export. If so, the new stack adopts the exported objects.
     pub is_export: bool,
@@ -85,13 +86,13 @@ pub struct SubmitOptions {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PlanOptions {
-    /// The options that also apply when a change is submitted directly, without a plan.
+    /// The options that planning shares with `Client::submit_with`, such as imports and tags.
     pub submit: SubmitOptions,
     /// Whether to read every object before planning, instead of only the objects that would change.
     pub refresh: bool,
     /// Resources to replace even if their definitions are unchanged.
     pub replace: Vec<String>,
-    /// The revision that a rollback restores. `None` selects the last settled revision.
+    /// The revision that a rollback restores. `None` selects the last revision that converged.
     pub to_revision: Option<u64>,
 }
 
@@ -195,11 +196,12 @@ impl Submission {
             tags: options.tags.clone().map(|tags| v1::Tags { tags }),
             keep_absent: options.keep_absent,
             clear_parameters: options.clear_parameters.clone(),
-            // The member fills in this field if the caller authenticates with a token from another
-            // service.
+            // Clients leave the delegated credentials empty. The member fills them in if the caller
+            // authenticates with a token from another service, such as Keystone.
             delegated: String::new(),
             in_full: false,
-            // Zero tells the member not to assume a default timeout for a stack that sets none.
+            // The member checks that the pauses in a group's update fit within the stack's timeout.
+            // Zero skips that check for a stack that has no timeout.
             usual_timeout_ms: 0,
             heat_groups: false,
             refresh: plan.refresh,
@@ -267,7 +269,8 @@ fn split_into_parts(kind: Kind, text: Text) -> impl Iterator<Item = v1::TextPart
             name: text.name.clone(),
             data: text.data.slice(from..to),
             offset: from as u64,
-            // Lets the member reject an oversized document before it is fully uploaded.
+            // Every part carries the document's total size, so that the member can reject an
+            // oversized document before the upload finishes.
             size: text.data.len() as u64,
         }
     })

@@ -89,9 +89,10 @@ impl Client {
                 .await
             {
                 Ok(committed) => return Ok(committed.into_inner()),
-                // The log holds parts of the compiled change, so compilation did not crash the
-                // leader and resending is safe. Resend only once: those parts stay in the log, so
-                // the same check cannot show whether a second attempt finished compiling.
+                // The Raft log holds parts of the compiled change, so the leader did not crash
+                // while compiling, and resending is safe. Resend only once: those parts stay in the
+                // log, so `had_compiled` would return `true` again even if compiling crashed the
+                // next leader.
                 Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
                     may_resend = false
                 }

@@ -12,7 +12,8 @@ const ID_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 const SECRET_LENGTH: usize = 44;
 const SECRET_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Length of the shortest token that Keystone issues, in bytes.
+/// Minimum length of a token that Anneal did not issue, in bytes. Equals the length of the shortest
+/// OpenStack Keystone token.
 const MIN_KEYSTONE_TOKEN_BYTES: usize = 32;
 
 /// The error returned for a malformed token.
@@ -106,7 +107,8 @@ fn authorization_header(token: &str) -> Result<MetadataValue<Ascii>, TokenError>
     let token = token.trim();
     let is_token = match token.starts_with("anneal") {
         true => token.starts_with("anneal_") && token.split('_').count() == 3,
-        // This may be a Keystone or OIDC token, which only a member can validate.
+        // A token without the `anneal` prefix may come from OpenStack Keystone or an OIDC provider.
+        // Only a member can validate such a token, so check just its length and characters.
         false => {
             token.len() >= MIN_KEYSTONE_TOKEN_BYTES
                 && token.bytes().all(|byte| byte.is_ascii_graphic())

@@ -78,7 +78,8 @@ pub struct Watch {
     from: From,
     snapshots: bool,
     stream: Option<Streaming<v1::WatchReply>>,
-    /// Log index of the newest snapshot delivered.
+    /// Log index of the most recent stack state (`WatchItem::Stack`) that was returned to the
+    /// caller.
     snapshot_index: u64,
     /// Number of consecutive reconnects without receiving a message.
     failures: u32,
@@ -215,7 +216,8 @@ impl Watch {
             }
             Reply::Progress(index) => {
                 let position = Cursor::through(index);
-                // After a failover, the new member may lag behind the previous member.
+                // Never move the cursor backwards. After a failover, the new member may lag behind
+                // and report a position that was already delivered.
                 if self.is_delivered(position) {
                     return None;
                 }

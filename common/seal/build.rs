@@ -26,7 +26,8 @@ fn main() {
                 "librocksdb-dev",
             ));
         }
-        // Without a prebuilt library, RocksDB is compiled from source.
+        // `ROCKSDB_LIB_DIR` names no prebuilt library, so RocksDB is compiled from source, which
+        // needs a C++ compiler.
         None if !has_compiler("CXX", "c++") => missing.push(("a C++ compiler", "g++")),
         _ => {}
     }

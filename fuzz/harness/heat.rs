@@ -49,8 +49,8 @@ async fn member(request: Request<tonic::body::Body>) -> Result<Response<Frames>,
         return Ok(Response::from_parts(parts, Frames(VecDeque::new())));
     }
     let message: &[u8] = match path.ends_with("/WhoAmI") {
-        // A gRPC frame that encodes a `WhoAmI` reply with one empty grant. A grant without a
-        // namespace covers all projects.
+        // A hand-encoded gRPC frame: a `WhoAmI` reply with a single role grant whose fields are all
+        // empty. The empty namespace makes the grant apply to all OpenStack projects.
         true => &[0, 0, 0, 0, 2, 0x22, 0],
         false => &[0; 5],
     };

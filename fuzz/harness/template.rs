@@ -10,10 +10,12 @@ use serde_json::json;
 
 /// Separates the documents of a template input.
 const SEPARATOR: &str = "\n===\n";
-/// File names given to the documents of an input. The template can include any of these files.
+/// A fuzz input is split into documents at `SEPARATOR`, and the documents get these file names in
+/// order. The template can include any of these files.
 const NAMES: [&str; 4] = ["main.yaml", "environment.yaml", "a.yaml", "lib/b.yaml"];
 
-/// Returns limits low enough that even an input that reaches them finishes in well under a second.
+/// Returns reduced template limits, so that even the most expensive fuzz input finishes in well
+/// under a second.
 fn limits() -> Limits {
     Limits {
         resources: 500,

@@ -25,8 +25,9 @@ pub(super) fn derive_schema<Arguments: DeserializeOwned>() -> Type {
         let _ = Arguments::deserialize(SchemaProbe::Fields(&fields));
         property.kind = kind.get().into();
     }
-    // Find the required fields. Serde reports only the first missing field, so mark that field as
-    // required, supply a placeholder for it, and repeat until no field is missing.
+    // Find the required fields by deserializing repeatedly, starting with no fields. Each attempt
+    // fails with the name of only the first missing field. Mark that field as required, and supply
+    // a dummy value for it in the next attempt.
     loop {
         let required = schema.properties.iter().filter(|field| field.required);
         let fields: Vec<_> = required
@@ -49,11 +50,14 @@ pub(super) fn derive_schema<Arguments: DeserializeOwned>() -> Type {
 enum SchemaProbe<'a> {
     /// Records the struct's field names.
     FieldNames(&'a RefCell<Type>),
-    /// Supplies exactly these fields to the struct.
+    /// Deserializes a struct from input that contains only the listed fields. Each field name is
+    /// paired with the `SchemaProbe` that deserializes its value.
     Fields(&'a [(&'a str, SchemaProbe<'a>)]),
-    /// Records the kind of value that a field expects.
+    /// Records which kind of value, such as a string or a map, a field's `Deserialize`
+    /// implementation requests.
     Kind(&'a Cell<Kind>),
-    /// Supplies a placeholder value of the expected kind.
+    /// Supplies a dummy value of whichever type the field requests, so that deserialization
+    /// continues.
     Placeholder,
 }
 
@@ -92,7 +96,9 @@ impl<'de> IntoDeserializer<'de, ProbeStop> for SchemaProbe<'_> {
 }
 
 impl SchemaProbe<'_> {
-    /// Records the requested `kind`, or produces a value if this probe supplies placeholders.
+    /// Handles serde's request for a value of the given `kind`. `Placeholder` returns the dummy
+    /// `value`. The other variants record any schema information that they need, and abort with
+    /// `ProbeStop::Done`.
     fn record_or_supply<T>(
         self,
         kind: Kind,
@@ -101,7 +107,8 @@ impl SchemaProbe<'_> {
         match self {
             Self::Placeholder => return value(),
             Self::Kind(recorded) => recorded.set(kind),
-            // The arguments are not a struct, so they have no fixed property names.
+            // The arguments type requested a value other than a struct, so the type has no fixed
+            // field names. Accept arbitrary properties if the type is a map or takes any value.
             Self::FieldNames(schema) => {
                 schema.borrow_mut().any_property = matches!(kind, Kind::Any | Kind::Map);
             }
@@ -122,7 +129,8 @@ macro_rules! methods {
     };
 }
 
-/// Defines `Deserializer` methods that record a kind or supply a placeholder value of that kind.
+/// Defines `Deserializer` methods that forward to `record_or_supply`. Each entry gives the method
+/// name, the `Kind` of value that the method requests, and a dummy value of that kind.
 macro_rules! placeholders {
     ($($method:ident: $kind:ident, $sink:ident => $value:expr;)*) => {
         methods! { $($method() = |probe, $sink| probe.record_or_supply(Kind::$kind, || $value);)* }

@@ -1,6 +1,7 @@
-//! Executes a worker's calls, deduplicating them by idempotency key.
+//! Executes the calls that the cluster sends to a worker, deduplicating them by idempotency key.
 //!
-//! This module uses the stream only to send a step's progress messages.
+//! This module does not manage the gRPC stream to the cluster, and writes only a step's progress
+//! messages to that stream.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -43,11 +44,13 @@ pub(super) struct CallExecutor {
     cache: Mutex<CallCache>,
 }
 
-/// Recent mutating calls, by idempotency key.
+/// Recent calls that change an object, indexed by idempotency key. A repeated request reuses the
+/// cached call's result instead of running the step again.
 #[derive(Default)]
 struct CallCache {
     by_key: HashMap<String, CachedCall>,
-    /// Keys in insertion order, for eviction.
+    /// The idempotency keys of `by_key`, oldest first. Determines which call is evicted when the
+    /// cache is full.
     keys: VecDeque<String>,
 }
 
@@ -193,7 +196,8 @@ impl CallExecutor {
         previous: Option<CachedCall>,
     ) -> Answer {
         if let Some(previous) = previous {
-            // The cluster never received the result of the call, but this worker still has it.
+            // This worker ran the earlier call whose result never reached the cluster. Unless that
+            // call failed, return its cached result instead of reading the object.
             let result = previous.wait().await;
             if !matches!(result, Answer::Failure(_)) {
                 return result;
@@ -233,8 +237,8 @@ impl CallExecutor {
         if call.lost() == Action::Update
             && let Some(property) = arguments.as_object().and_then(|all| all.keys().next())
         {
-            // The outcome of the last update is unknown, so report a difference to make the cluster
-            // repeat it.
+            // This read follows an interrupted update, which may not have taken effect. Report the
+            // first property as drifted, so that the cluster runs the update again.
             found.differences.push(proto::Difference {
                 property: property.clone(),
                 ..proto::Difference::default()

@@ -101,7 +101,8 @@ impl Context {
     /// Completes when the call is cancelled. Cancellation is cooperative: a step that ignores it
     /// runs to completion.
     pub async fn cancelled(&self) {
-        // Cannot fail, because `self` owns the sender.
+        // `wait_for` fails only if the channel's sender is dropped. `self` owns the sender, so the
+        // result can be ignored.
         let _ = self
             .inner
             .cancelled

@@ -57,7 +57,8 @@ impl<E: Error + 'static> From<E> for Failed {
         let mut is_transient = is_io_or_timeout(&error);
         let mut cause = error.source();
         while let Some(error) = cause {
-            // Many errors already include their source in their own message.
+            // Append the cause only if the message does not contain it yet. Many errors already
+            // print their source.
             let cause_message = error.to_string();
             if !message.contains(&cause_message) {
                 message = format!("{message}: {cause_message}");

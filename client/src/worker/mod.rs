@@ -149,7 +149,8 @@ impl Serving {
     /// Shuts down gracefully: stops accepting calls and waits for running calls to finish.
     pub async fn leave(mut self) {
         self.is_leaving.send_replace(true);
-        // A rejected worker has already stopped, so the error can be ignored.
+        // Ignore the task's result. An error means that the cluster rejected the worker, which has
+        // then already stopped.
         let _ = (&mut self.running).await;
     }
 
@@ -158,7 +159,8 @@ impl Serving {
     pub async fn refused(&mut self) -> Error {
         match (&mut self.running).await {
             Ok(Err(error)) => error,
-            // The task is expected to stop on its own only when the cluster rejects the worker.
+            // The worker's task ended without a rejection from the cluster, or panicked. Neither is
+            // expected, so fall back to a generic error.
             Ok(Ok(())) | Err(_) => Error::Unavailable(Vec::new()),
         }
     }

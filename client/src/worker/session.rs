@@ -38,7 +38,8 @@ pub(super) struct Session {
     hello: proto::Hello,
     calls: Arc<CallExecutor>,
     leaving: watch::Receiver<bool>,
-    /// Running calls, which continue when a stream breaks.
+    /// The tasks that run the worker's calls. The tasks keep running if the connection to the
+    /// member breaks.
     running: JoinSet<()>,
 }
 
@@ -100,7 +101,8 @@ impl Session {
             let (outbound, receiver) = mpsc::unbounded_channel();
             let hello = Message::Hello(self.hello.clone());
             async move {
-                // Cannot fail, because the receiver is still in scope.
+                // Sending fails only if the channel is closed, and `receiver` has not been dropped
+                // yet.
                 let _ = outbound.send(FromWorker {
                     message: Some(hello),
                 });
@@ -138,8 +140,8 @@ impl Session {
                         return StreamEnd::Disconnected;
                     }
                 },
-                // An error means that the `Serving` handle was dropped, which also ends the
-                // session.
+                // Notify the member when a shutdown is requested. `wait_for` fails if the `Serving`
+                // handle was dropped, which is treated as a shutdown request too.
                 _ = leaving.wait_for(|is_leaving| *is_leaving), if !is_leaving => {
                     is_leaving = true;
                     let leaving = Message::Leaving(proto::Leaving {});

@@ -171,8 +171,11 @@ where
         self
     }
 
-    /// Puts the resource on hold for an operator if the outcome of a create is unknown and the step
-    /// has no `read` function. By default, the create is repeated.
+    /// Prevents an interrupted create from being repeated automatically.
+    ///
+    /// Without a `read` function, Anneal cannot find out whether such a create succeeded, and by
+    /// default runs the create again. With this option, the resource is put on hold until an
+    /// operator states whether the object exists.
     #[must_use]
     pub fn hold_when_lost(mut self) -> Self {
         self.functions.holds_when_lost = true;
@@ -220,7 +223,8 @@ fn deserialize_arguments<T: DeserializeOwned>(arguments: Value) -> Result<T, Fai
         Value::Object(input) => input,
         _ => Map::new(),
     };
-    // In templates, `null` is equivalent to an omitted property.
+    // Drop `null` properties before deserializing, because templates treat `null` as an omitted
+    // property.
     let input = input.into_iter().filter(|(_, value)| !value.is_null());
     serde_json::from_value(Value::Object(input.collect())).map_err(|error| {
         Failed::give_up(format!(

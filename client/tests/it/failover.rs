@@ -40,7 +40,8 @@ async fn client_skips_dead_and_frozen_endpoints_and_remembers_the_healthy_member
         assert_eq!(stack.name, "web");
     })
     .await;
-    // The client now tries the healthy endpoint first.
+    // The client remembers which endpoint responded, so later calls go to that endpoint first and
+    // do not wait for a timeout.
     assert_finishes_within(ATTEMPT_TIMEOUT, async || {
         client.show_stack(&web(), Read::default()).await.unwrap();
     })

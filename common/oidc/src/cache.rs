@@ -61,7 +61,8 @@ impl LoginCache {
         Self { directory }
     }
 
-    /// Saves a login in place of all logins that share an endpoint with its cluster.
+    /// Saves `login`. First deletes every saved login that has an endpoint in common with
+    /// `login.cluster`.
     pub async fn save(&self, login: &SavedLogin) -> Result<(), Error> {
         let _lock = self.lock().await?;
         self.remove_overlapping(&login.cluster)?;

@@ -13,7 +13,8 @@ use crate::{
     rules::{Condition, Rule},
 };
 
-/// Maximum length of an issuer's name, which is part of every audit entry.
+/// Maximum length of the name configured for an OIDC issuer. The name appears in every audit log
+/// entry of that issuer's users.
 const MAX_NAME_BYTES: usize = 32;
 const DEFAULT_SCOPES: &[&str] = &["openid", "profile", "email", "offline_access"];
 const DEFAULT_NAME_CLAIMS: &[&str] = &["email", "preferred_username", "name"];
@@ -46,7 +47,8 @@ pub(crate) struct IssuerConfig {
     pub(crate) provider: Provider,
     /// The accepted values of a token's `aud` claim. Never empty. Includes the client id.
     pub(crate) audiences: Vec<String>,
-    /// `None` for an issuer without an interactive login, such as a CI system.
+    /// The OAuth client settings with which users sign in. `None` for an issuer without an
+    /// interactive login, such as a CI system.
     pub(crate) registration: Option<Registration>,
     pub(crate) name_claims: Vec<String>,
     pub(crate) rules: Vec<Rule>,
@@ -174,8 +176,8 @@ fn parse_registration(
 
 fn parse_rule(table: &Table, check_role: RoleCheck) -> Result<Rule, Problem> {
     let section = Section::new(table, &["claims", "roles"])?;
-    // Every rule needs a condition on the claims. Checking the audience is not enough, because
-    // anyone can obtain a token for any audience from a public CI service.
+    // Reject a rule without conditions, which would grant its roles to every token with the right
+    // audience (`aud`). Anyone can obtain a token for any audience from a public CI service.
     let claims = table.get("claims").and_then(Item::as_table_like);
     let claims = claims.filter(|claims| !claims.is_empty()).ok_or_else(|| {
         section.problem(

@@ -23,7 +23,8 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Selects `ring` for signatures and TLS, unless the embedding program has made its own choice.
+/// Installs `ring` as the process-wide crypto backend of `jsonwebtoken` and `rustls`. Keeps any
+/// backend that the application has already installed.
 pub(crate) fn install() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {

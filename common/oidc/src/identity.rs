@@ -1,15 +1,16 @@
-//! The verified owner of a token.
+//! The identity of the user or workload that a verified OIDC token was issued to.
 
 use std::fmt;
 
 use crate::crypto::sha256;
 
-/// Maximum displayed lengths of the name and the subject. A displayed identity is recorded as the
-/// author of a change, and authors are limited to 255 characters.
+/// Maximum lengths of the user's name and the token's `sub` claim when an `Identity` is displayed.
+/// The displayed string is recorded as the author of a change, so the string must fit the limit of
+/// 255 characters for authors.
 const MAX_NAME_CHARACTERS: usize = 60;
 const MAX_SUBJECT_CHARACTERS: usize = 100;
-/// Length of the hash that is appended to a truncated or sanitized subject, so that different
-/// subjects still display differently.
+/// Length of the hash that is appended when a token's `sub` claim is truncated or sanitized for
+/// display. Without the hash, two different subjects could look the same.
 const DIGEST_CHARACTERS: usize = 16;
 
 /// A user or workload whose token was verified. Displays as `NAME [ISSUER_NAME:SUBJECT]`.
@@ -19,7 +20,8 @@ pub struct Identity {
     pub(crate) issuer_url: String,
     pub(crate) subject: String,
     pub(crate) name: Option<String>,
-    /// The roles of all matching rules, sorted and without duplicates.
+    /// The roles granted by all configured rules that match the token's claims, sorted and without
+    /// duplicates.
     pub roles: Vec<String>,
     /// Expiry time of the token, in milliseconds since the Unix epoch.
     pub expires_ms: u64,
@@ -31,15 +33,17 @@ impl Identity {
         format!("{}#{}", self.issuer_url, self.subject)
     }
 
-    /// Returns whether this identity comes from a renewal of the token of `older`: the issuer and
-    /// subject are the same, no role was lost, and the expiry time is later.
+    /// Returns whether this identity's token counts as a renewal of the token of `older`. The new
+    /// token must have the same issuer and subject, grant at least the same roles, and expire
+    /// later.
     pub fn renews(&self, older: &Self) -> bool {
         self.expires_ms > older.expires_ms
             && self.id() == older.id()
             && older.roles.iter().all(|role| self.roles.contains(role))
     }
 
-    /// Returns the display name. Users can often choose this name, so never compare names.
+    /// Returns the display name. Users can often choose this name freely, so use `id` instead to
+    /// compare identities.
     pub fn name(&self) -> String {
         sanitize(
             self.name.as_ref().unwrap_or(&self.subject),

@@ -17,18 +17,21 @@ use crate::{
     provider::{Metadata, Provider},
 };
 
-/// Interval between downloads, which bounds how long a withdrawn key remains trusted.
+/// Interval between downloads of the issuer's signing keys. A key that the issuer has withdrawn
+/// remains trusted until the next download.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Interval between downloads while the provider is unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// Minimum pause between downloads. This rate limit is needed because unauthenticated callers can
-/// trigger a download, by sending a token that matches no cached key.
+/// Minimum time between downloads of an issuer's signing keys. A token that matches no cached key
+/// triggers a download, so without this limit an unauthenticated caller could flood the issuer with
+/// requests.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a caller waits for a download.
+/// How long `refresh` waits for the background task to download the signing keys.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long cached keys remain trusted during an outage of the provider.
+/// How long cached signing keys remain trusted while the identity provider is unavailable.
 const MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
-/// Maximum number of keys per issuer. A token without a key id is checked against every key.
+/// Maximum number of signing keys per issuer. Bounds the cost of verifying a token without a key
+/// id, which must be checked against every key.
 const MAX_KEYS: usize = 100;
 
 pub(crate) struct SigningKey {
@@ -38,7 +41,8 @@ pub(crate) struct SigningKey {
 }
 
 impl SigningKey {
-    /// Returns `None` for a JWK that is malformed, symmetric, unsupported or meant for encryption.
+    /// Parses a JSON Web Key (JWK) for verifying signatures. Returns `None` if the key is
+    /// malformed, symmetric, unsupported or meant for encryption.
     fn parse(jwk: &Value) -> Option<Self> {
         let key = DecodingKey::from_jwk(&serde_json::from_value(jwk.clone()).ok()?).ok()?;
         let is_for_signatures = jwk.get("use").is_none_or(|usage| usage == "sig");
@@ -58,7 +62,7 @@ impl SigningKey {
     }
 }
 
-/// The result of a successful download.
+/// An issuer's signing keys and OIDC discovery document, as last downloaded.
 pub(crate) struct KeySet {
     pub(crate) metadata: Metadata,
     pub(crate) keys: Vec<SigningKey>,
@@ -68,7 +72,8 @@ pub(crate) struct KeySet {
 #[derive(Default)]
 struct State {
     keys: Option<Arc<KeySet>>,
-    /// Start time of the last completed attempt.
+    /// Start time of the most recently finished download of the signing keys, whether or not the
+    /// download succeeded.
     attempted_at: Option<Instant>,
     error: Option<Error>,
 }
@@ -93,7 +98,8 @@ impl KeyCache {
         keys.filter(|keys| keys.downloaded_at.elapsed() < MAX_AGE)
     }
 
-    /// Waits for a download that starts after this call.
+    /// Requests a new download of the signing keys, and waits for the result. A download that was
+    /// already in progress does not count.
     pub(crate) async fn refresh(&self) -> Result<Arc<KeySet>, Error> {
         let (requested_at, mut states) = (Some(Instant::now()), self.state.subscribe());
         self.requested.notify_one();
@@ -109,7 +115,8 @@ impl KeyCache {
         })
     }
 
-    /// Downloads the keys periodically and on request. Never returns.
+    /// Downloads the issuer's signing keys periodically, and whenever `refresh` requests a
+    /// download. Never returns.
     pub(crate) async fn maintain(&self) {
         loop {
             let attempted_at = Instant::now();

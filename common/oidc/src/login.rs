@@ -24,13 +24,15 @@ pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 const POLL_STEP: Duration = Duration::from_secs(5);
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
-/// The public settings with which a client signs in at an issuer.
+/// The OAuth client settings, such as the issuer URL and the client id, that are needed to sign in
+/// at an identity provider. None of the settings is confidential.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Registration {
     pub name: String,
     pub url: String,
     pub client_id: String,
-    /// Empty unless the provider requires a secret even from native applications.
+    /// The OAuth client secret. Usually empty, but some identity providers require a secret even
+    /// from native applications, which cannot keep it confidential.
     pub public_client_secret: String,
     pub scopes: Vec<String>,
     /// Port of the loopback redirect URI, or 0 for any free port.
@@ -39,7 +41,8 @@ pub struct Registration {
     pub ca_pem: String,
 }
 
-/// An authorization request in progress. Only the party that started the login holds these values.
+/// The state of an OAuth authorization code login, kept until the identity provider redirects back.
+/// Only the party that started the login holds this state.
 #[derive(Serialize, Deserialize)]
 pub struct PendingLogin {
     /// The page at which the user signs in.
@@ -159,7 +162,8 @@ impl LoginClient {
         })
     }
 
-    /// Polls the provider until the user has approved or denied the device.
+    /// Completes the OAuth device flow. Polls the identity provider until the user has approved or
+    /// denied the login.
     pub async fn finish_device(&self, login: &DeviceLogin) -> Result<Tokens, Error> {
         let mut interval = login.interval.map_or(POLL_STEP, |seconds| {
             Duration::from_secs(seconds.max(1).into())

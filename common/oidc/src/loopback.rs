@@ -20,10 +20,12 @@ use crate::{
 };
 
 const CALLBACK_PATH: &str = "/callback";
-/// How long the browser's open connections may delay the login after the redirect.
+/// How long the local HTTP server waits for the browser to close its connections after the login
+/// redirect has arrived.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A login that waits for a browser on the same machine.
+/// A browser login in progress. Listens on a loopback port, to which the identity provider
+/// redirects the browser after the user signs in.
 pub struct Loopback<'a> {
     client: &'a LoginClient,
     listener: TcpListener,
@@ -31,7 +33,8 @@ pub struct Loopback<'a> {
 }
 
 impl<'a> Loopback<'a> {
-    /// Binds the redirect port.
+    /// Starts a login, and listens on the loopback port to which the identity provider will
+    /// redirect the browser.
     ///
     /// # Errors
     ///
@@ -56,7 +59,9 @@ impl<'a> Loopback<'a> {
         &self.pending.url
     }
 
-    /// Waits for the redirect and redeems its code. Requests with another `state` are ignored.
+    /// Waits for the identity provider to redirect the browser to the local listener, then
+    /// exchanges the authorization code for tokens. Ignores requests whose OAuth `state` parameter
+    /// does not match this login.
     ///
     /// # Errors
     ///

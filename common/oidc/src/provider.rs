@@ -14,8 +14,8 @@ use crate::{
     error::{Error, quoted},
 };
 
-/// Timeout for a whole request. A call from the web UI may have to wait for a token renewal, so
-/// this timeout is shorter than the web UI's own call timeout.
+/// Total timeout for an HTTP request to the identity provider. A web UI call may have to wait for
+/// such a request to renew its token, so this timeout is shorter than the web UI's call timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum size of a response, in bytes. Key sets with certificate chains reach tens of kilobytes.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
@@ -31,14 +31,14 @@ fn is_loopback(url: &Url) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
-/// The HTTP client for an issuer. Clones share connections.
+/// The HTTP client for an OIDC identity provider. Clones share connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Provider {
     pub(crate) issuer: String,
     http: Client,
 }
 
-/// A provider's discovery document.
+/// An identity provider's OIDC discovery document, which lists the provider's endpoints.
 #[derive(Clone, Debug)]
 pub(crate) struct Metadata(Value);
 

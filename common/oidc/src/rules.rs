@@ -2,14 +2,15 @@
 
 use serde_json::Value;
 
-/// Grants `roles` to the tokens that satisfy every condition.
+/// An authorization rule. A token receives `roles` if its claims satisfy all `conditions`.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub(crate) conditions: Vec<Condition>,
     pub(crate) roles: Vec<String>,
 }
 
-/// Requires that a claim, or an element of a list claim, matches any of the patterns.
+/// A condition on a token: the value of `claim` must match at least one of `patterns`. If the value
+/// is a list, a single matching element is enough.
 #[derive(Clone, Debug)]
 pub(crate) struct Condition {
     pub(crate) claim: String,

@@ -1,4 +1,5 @@
-//! Renews the tokens of a browser session, which never leave the member's memory.
+//! Holds and renews the OIDC tokens of a web UI session. The tokens stay in the member's memory,
+//! and are never sent to the browser.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -9,10 +10,11 @@ use tokio::{
 
 use crate::{error::Error, login::LoginClient, token::Tokens};
 
-/// Pause after a renewal that failed because the provider was unavailable.
+/// Delay before retrying a token renewal that failed because the identity provider was unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A login that is renewed on use.
+/// The OIDC tokens of a signed-in web UI user. `id_token` renews the tokens when they approach
+/// expiry.
 pub struct Session {
     client: LoginClient,
     tokens: watch::Sender<Tokens>,
@@ -30,8 +32,11 @@ impl Session {
         })
     }
 
-    /// Returns the newest ID token, and starts a renewal if one is due. Waits for the renewal only
-    /// if the token has expired. After a failed renewal, the result is the expired token.
+    /// Returns the current ID token, and starts renewing the token in the background if a renewal
+    /// is due.
+    ///
+    /// If the token has already expired, waits for the renewal first. If that renewal fails,
+    /// returns the expired token.
     pub async fn id_token(self: &Arc<Self>) -> String {
         if let Ok(mut next_attempt) = Arc::clone(&self.next_attempt).try_lock_owned()
             && *next_attempt <= Instant::now()

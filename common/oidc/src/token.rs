@@ -62,7 +62,8 @@ impl Tokens {
         })
     }
 
-    /// Whether half of the ID token's lifetime has passed. The other half leaves time for retries.
+    /// Returns `true` once half of the ID token's lifetime has passed. Renewing this early leaves
+    /// time to retry a failed renewal before the token expires.
     pub fn needs_renewal(&self) -> bool {
         now_ms() >= self.received_ms.midpoint(self.expires_ms)
     }

@@ -16,9 +16,11 @@ use crate::{
     rules, token,
 };
 
-/// How far the provider's clock may be ahead, in seconds. Applies to `nbf`, but not to `exp`.
+/// How far the identity provider's clock may be ahead of the local clock, in seconds. The tolerance
+/// applies to a token's not-before time (`nbf`), but not to its expiry (`exp`).
 const CLOCK_SKEW_SECONDS: u64 = 60;
-/// Maximum size of a subject, in bytes. The standard allows 255, but CI subjects include branch names.
+/// Maximum size of a token's `sub` claim, in bytes. OIDC limits the claim to 255, but CI systems
+/// include branch names in the claim and can exceed that limit.
 const MAX_SUBJECT_BYTES: usize = 1024;
 
 /// Verifies tokens, and keeps the issuers' keys up to date until dropped.
@@ -113,7 +115,8 @@ impl Verifier {
         })
     }
 
-    /// The unverified `iss` claim only selects a configured issuer, and is never used as a URL.
+    /// Finds the configured issuer that matches the token's `iss` claim. The claim is not verified
+    /// yet, so it is only compared with the configuration and never fetched as a URL.
     fn issuer_of(&self, token: &str) -> Result<&Arc<Issuer>, Error> {
         let claims = token::unverified_claims(token).unwrap_or_default();
         let url = claims["iss"]
@@ -169,8 +172,8 @@ impl Issuer {
         validation.set_audience(&self.config.audiences);
         validation.leeway = CLOCK_SKEW_SECONDS;
         validation.validate_nbf = true;
-        // Skip the library's expiry check, which would apply the leeway. `identify` checks the
-        // exact expiry time instead.
+        // Disable the expiry check of `jsonwebtoken`, which would accept an expired token for
+        // another `leeway` seconds. `identify` checks the exact expiry time instead.
         validation.validate_exp = false;
         validation
     }

@@ -1,4 +1,4 @@
-//! The key file, which stores the wrapped data keys.
+//! Reads and writes the key file, which stores the data keys encrypted with the master key.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -11,7 +11,8 @@ use prost::Message;
 
 use crate::KeyError;
 
-/// Contents of a key file: the wrapped data keys, newest last.
+/// Contents of a key file: the data keys, each encrypted with the master key. The newest key is
+/// last.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct KeyFile {
     /// Format version. Incremented when earlier releases can no longer read the file.

@@ -18,7 +18,7 @@ use crate::{
 /// Encrypts and decrypts data with the data keys of a key file. Clones share the same keys.
 #[derive(Clone, Default)]
 pub struct Seals {
-    /// `None` if encryption is disabled.
+    /// The encryption keys, shared by all clones. `None` if encryption is disabled.
     shared: Option<Arc<SharedKeyRing>>,
 }
 
@@ -34,7 +34,8 @@ struct SharedKeyRing {
 struct KeyRing {
     master: Master,
     current: Arc<DataKey>,
-    /// Data keys by id, including keys loaded on demand from sibling key files.
+    /// Data keys by id. Includes keys that were loaded on demand from other processes' key files in
+    /// the same directory.
     all: HashMap<u32, Arc<DataKey>>,
     /// Key ids in the order of the key file.
     order: Vec<u32>,
@@ -69,9 +70,9 @@ impl Seals {
                 (keys, master_changed)
             }
         };
-        // Copy the data keys from the key files of other processes in this directory. A process
-        // that has exited never re-encrypts its key file, so its keys would otherwise become
-        // unreadable after the master key is rotated.
+        // Processes that share this directory each have their own key file. Copy their data keys
+        // into this process's file. The file of a process that has exited is never re-encrypted, so
+        // its keys would otherwise be lost when the master key is rotated.
         for file in sibling_key_files(path) {
             let sibling_keys = masters
                 .iter()
@@ -216,8 +217,8 @@ impl Seals {
         key.ok_or(KeyError::Unreadable("the data key is missing"))
     }
 
-    /// Derives a key for use by another process that only needs to encrypt data. Returns `None` if
-    /// encryption is disabled.
+    /// Derives a separate key from the current data key, so that another process can encrypt data
+    /// without learning the data key. Returns `None` if encryption is disabled.
     pub fn write_key(&self) -> Option<WriteKey> {
         let shared = self.shared.as_ref()?;
         let current = Arc::clone(&shared.read().current);
@@ -234,8 +235,9 @@ impl Seals {
         WriteKey::unseal(context, sealed, |sealed| self.data_key_for(sealed))
     }
 
-    /// Exports all data keys in plaintext, so that a recipient of the encrypted data can decrypt
-    /// it. Send the keys only over a secure channel.
+    /// Exports all data encryption keys as `(id, plaintext key)` pairs. A process that receives a
+    /// copy of the encrypted data needs these keys to decrypt the copy. Send the keys only over a
+    /// secure channel.
     pub fn give(&self) -> Vec<(u32, Vec<u8>)> {
         let Some(shared) = &self.shared else {
             return Vec::new();
@@ -296,8 +298,8 @@ impl SharedKeyRing {
     }
 }
 
-/// Reads the other key files in the directory. A key file is recognized by its name, which has the
-/// same prefix as `path` up to the first dash.
+/// Reads the other key files in the directory of `path`. Key files share a name prefix that ends at
+/// the first dash: if `path` is `KEYS-1`, all other `KEYS-*` files are read.
 fn sibling_key_files(path: &Path) -> Vec<KeyFile> {
     let own = path.file_name().and_then(|name| name.to_str());
     let kind = own.and_then(|name| name.split_once('-'));
@@ -325,7 +327,8 @@ impl KeyRing {
         for (id, key) in other.all {
             if let Entry::Vacant(entry) = self.all.entry(id) {
                 entry.insert(key);
-                // Insert at the front, because the last key is the current key.
+                // The last id in `order` identifies the key for new writes. Insert at the front, so
+                // that a merged key does not take that role.
                 self.order.insert(0, id);
             }
         }
@@ -342,8 +345,8 @@ impl KeyRing {
         }
     }
 
-    /// Unwraps the data keys in `file`. Returns `None` if they were wrapped with a different master
-    /// key.
+    /// Decrypts the data keys in `file` with `master`. Returns `None` if the keys were encrypted
+    /// with a different master key.
     fn unwrap_file(file: &KeyFile, master: &Master) -> Option<Self> {
         let wrapping = DataKey::new(0, master.0);
         let mut all = HashMap::new();

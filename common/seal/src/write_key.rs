@@ -1,4 +1,5 @@
-//! Derived keys for processes that only encrypt.
+//! Keys that let another process encrypt data without access to the data key from which they are
+//! derived.
 
 use std::{fmt, sync::Arc};
 

@@ -67,7 +67,8 @@ fn unlisted(error: &Error) -> usize {
     if let Some(last) = error.problems().last().filter(|last| !last.code.is_empty()) {
         return usize::try_from(last.omitted).unwrap_or(usize::MAX);
     }
-    // FROZEN: members before 0.2.0 send no problem codes, and give the count only in the message.
+    // FROZEN: this fallback supports members before 0.2.0, which send no problem codes. Such
+    // members report the number of omitted problems only in the message text.
     if error.problems().len() < MAX_LISTED_PROBLEMS {
         return 0;
     }
@@ -116,9 +117,9 @@ fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
 }
 
 fn unavailable(attempts: &[Attempt]) -> Failure {
-    // Never suggest `anneal serve`, which would bootstrap a separate cluster. Even if no member
-    // responded, the members may be running: without a quorum, they can respond so slowly that they
-    // appear to be stopped.
+    // The hint must never suggest `anneal serve`, which would bootstrap a second cluster. The
+    // existing members may be running even if none responded: without a quorum, they can respond so
+    // slowly that they appear to be stopped.
     let hint = match lacks_quorum(attempts) {
         true => NO_QUORUM_HINT,
         false => {

@@ -32,15 +32,17 @@ pub(crate) enum WatchStep {
 /// The scripted responses of a fake member, and the requests that it has received.
 #[derive(Debug, Default)]
 pub(crate) struct Script {
-    /// Error for the health check. `None` means healthy.
+    /// The error that the fake member returns to the client's health check. `None` means healthy.
     pub(crate) status: Option<Status>,
-    /// Error for `show`. `None` returns a stack.
+    /// The error that the fake member returns for `show` requests. With `None`, the requests
+    /// succeed.
     pub(crate) show: Option<Status>,
     /// Errors for the next `pause` calls, in order. Later calls succeed.
     pub(crate) pause: Vec<Status>,
     /// Errors for the next submissions, in order. Later submissions succeed.
     pub(crate) submit: std::collections::VecDeque<Status>,
-    /// The steps of each successive watch stream.
+    /// A script for each watch stream that the client opens: the first list drives the first
+    /// stream, and so on.
     pub(crate) watches: Vec<Vec<WatchStep>>,
     pub(crate) seen_pauses: Vec<v1::StackVerbRequest>,
     pub(crate) seen_watches: Vec<v1::WatchRequest>,

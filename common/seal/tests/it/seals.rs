@@ -118,7 +118,8 @@ fn processes_sharing_a_directory_decrypt_each_others_data() {
     );
     assert!(stranger.unseal(b"row", sealed.clone()).is_err());
 
-    // Each process has its own key file, so a rotation by another process loses no keys.
+    // Each process has its own key file. After `other` rotates its master key, the first process
+    // must still be able to decrypt its data with the old master key.
     assert!(
         other
             .renew(&master('c'))

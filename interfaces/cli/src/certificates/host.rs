@@ -81,7 +81,8 @@ impl fmt::Display for Host {
 fn without_port(text: &str) -> Option<&str> {
     let (host, port) = text.rsplit_once(':')?;
     let is_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    // In an IPv6 address without brackets, the last colon is part of the address.
+    // Do not mistake the end of an IPv6 address such as `::1` for a port. An IPv6 address can have
+    // a port only if the address is in brackets.
     let is_host = !host.contains(':') || host.ends_with(']');
     (is_port && is_host && !host.is_empty()).then_some(host)
 }

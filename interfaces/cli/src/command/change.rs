@@ -154,7 +154,7 @@ fn parse_import(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Pins a submission to a previewed plan.
+/// The `--plan` flag, which applies a change only if it still matches an earlier preview.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Plan {
     /// Apply exactly the previewed plan with this ID, or fail if the plan is out of date

@@ -416,7 +416,8 @@ async fn wait_for_members(
     loop {
         match client.members(false).await {
             Ok(reply) if condition(&reply.members) => return Ok(()),
-            // The cluster is briefly unavailable during a leader change.
+            // Keep polling even if the cluster is unavailable, which happens briefly during a
+            // leader change.
             Ok(_) | Err(Error::Unavailable(_)) => {}
             Err(error) => return Err(failure(error)),
         }

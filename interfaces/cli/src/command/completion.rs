@@ -31,7 +31,8 @@ _anneal_or_names() {
 complete -F _anneal_or_names -o bashdefault -o default anneal
 "#;
 
-/// Zsh function that completes stack and resource names. [`ZSH_SUBSTITUTION`] inserts the calls.
+/// Zsh function that completes stack and resource names. [`ZSH_SUBSTITUTION`] edits the script that
+/// clap generates, so that the script calls this function.
 const ZSH: &str = r#"
 _anneal_names() {
     local -a typed names
@@ -95,7 +96,8 @@ impl Completion {
 }
 
 fn generate_script(shell: Shell) -> String {
-    // The generator panics on write errors, so write to an in-memory buffer.
+    // `clap_complete::generate` panics on write errors, so write to an in-memory buffer instead of
+    // standard output.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "anneal", &mut script);
     String::from_utf8_lossy(&script).into_owned()
@@ -170,15 +172,15 @@ fn is_plain(name: &str) -> bool {
 /// Determines whether the argument after `words` is a stack name or a resource name.
 fn next(words: &[String]) -> Option<ExpectedName> {
     let mut tree = Cli::command();
-    // Building the command propagates global flags to all subcommands.
+    // `build` copies the global flags into every subcommand, so that the lookups below find them.
     tree.build();
     let mut command = &tree;
     let mut positionals: Vec<&String> = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
         if let Some(flag) = flag(command, word) {
-            // These flags select another cluster or namespace, so names fetched from the current
-            // one would be wrong.
+            // Offer no names if the command line has `--endpoints` or `--namespace`. The name
+            // lookup does not use these flags, so it would query the wrong cluster or namespace.
             if matches!(flag.get_id().as_str(), "endpoints" | "namespace") {
                 return None;
             }
@@ -189,7 +191,8 @@ fn next(words: &[String]) -> Option<ExpectedName> {
                 words.next()?;
             }
         } else if word == "=" {
-            // Bash splits `--wait=30s` into three words.
+            // Bash splits `--wait=30s` into `--wait`, `=` and `30s`. Skip the value, so that it is
+            // not counted as a positional argument.
             words.next()?;
         } else if let Some(inner) = command.find_subcommand(word) {
             command = inner;

@@ -105,7 +105,8 @@ async fn check_startup(settings: &Settings) -> Outcome {
     );
     let checked = serve.check(&ctx).await;
     checked.map_err(|failure| match failure {
-        // An invalid configuration is not a usage error of `config check` itself.
+        // `anneal serve` reports invalid settings as usage errors. Convert them to ordinary
+        // failures, because `anneal config check` itself was invoked correctly.
         Failure::Usage(reason) => Failure::new(reason),
         other => other,
     })

@@ -88,8 +88,8 @@ impl List {
 
 impl Forget {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        // `--wait` has no effect: the operation is complete once committed, and each stack
-        // recreates its own resources.
+        // `--wait` is accepted but ignored. The host is forgotten as soon as the request is
+        // committed. Each affected stack then recreates its resources independently.
         let _ = self.wait;
         ctx.with_session(Purpose::RequestOnly, async |client| {
             let reply = client

@@ -22,7 +22,7 @@ use crate::output::{self, text};
 /// `up` of a larger template.
 const MAX_COMPARED_TEMPLATE_BYTES: usize = 8 << 20;
 
-/// A sign that a template was not meant for the stack to which it is submitted.
+/// The reason to suspect that a template was submitted to the wrong stack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mismatch {
     /// The template declares no resources, but the stack has some.
@@ -73,8 +73,8 @@ pub(super) async fn confirm_template(
     else {
         return Ok(());
     };
-    // Request a plan to check whether any resource would really be deleted. Comparing names cannot
-    // distinguish a renamed resource from a removed resource.
+    // The resource names in the template and the stack differ, but the resources may only have been
+    // renamed. Request a plan to check whether any resource would really be deleted.
     let fetched = session.unless_interrupted(request.fetch(&session.client));
     let plan = match fetched.await? {
         Ok(plan) if plan.summary.delete > 0 => plan,
@@ -114,7 +114,8 @@ pub(super) async fn warn_about_template(
     }
 }
 
-/// Formats the warning, with advice for the subcommand `verb`.
+/// Formats the warning that a template may be meant for another stack. `verb` is the subcommand
+/// being run, such as `up`, and determines which flags the warning suggests.
 fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) -> String {
     let (file, stack) = (&request.submission.document.name, request.stack());
     let deleted = text::pluralize(deleted, "resource");
@@ -135,8 +136,9 @@ fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) 
     }
 }
 
-/// Compares the top-level resource names of the template and the stack. Errors yield `None`,
-/// because the submission reports them.
+/// Detects a template that may be meant for another stack, by comparing its top-level resource
+/// names with those of the existing stack. Returns `None` on errors, which are reported later when
+/// the template is submitted.
 async fn find_mismatch(
     client: &Client,
     request: &PlanRequest,
@@ -146,7 +148,8 @@ async fn find_mismatch(
     if template.len() > MAX_COMPARED_TEMPLATE_BYTES {
         return None;
     }
-    // Compare only the first page of the stack's resources, which is a large enough sample.
+    // Fetch only the first page of the stack's resources. That sample is large enough to judge
+    // whether the template belongs to this stack.
     let mut pages = client.list_resources(request.stack(), Read::default(), true);
     let page = pages.next().await.ok()??;
     let names = page.iter().filter(|resource| resource.phase != "unwanted");
@@ -162,7 +165,8 @@ async fn find_mismatch(
     let kept = existing.iter().filter(|name| declared.contains_key(**name));
     let kept = kept.count();
     let is_unrelated = kept * 2 < existing.len() && kept * 2 < declared.len();
-    // Report an unrelated template only if the stack name was derived from the file name. An
-    // operator who named the stack chose it deliberately.
+    // If most resource names differ, the template may be meant for another stack. Report this only
+    // if the stack name was derived from the file name, because an operator who typed the name
+    // chose the stack deliberately.
     (is_unrelated && request.named_after.is_some()).then_some(Mismatch::Unrelated)
 }

@@ -52,7 +52,7 @@ impl Login {
         let anonymous = ctx.client_with_token(&endpoints, None)?;
         let issuer = self.select(anonymous.login_issuers().await.map_err(failure)?)?;
         let tokens = self.sign_in(&issuer).await.map_err(oidc_failure)?;
-        // Save only a login that the cluster accepts.
+        // Check that the cluster accepts the new token before saving the login.
         let client = ctx.client_with_token(&endpoints, Some(&tokens.id_token))?;
         let identity = client.who_am_i().await.map_err(failure)?;
         if tokens.refresh_token.is_none() {

@@ -6,7 +6,8 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 
-/// ID of the global `--namespace` argument. Reusing the ID overrides the global definition.
+/// The clap ID of the global `--namespace` argument. `Namespaces` defines a repeatable flag with
+/// the same ID, so that clap uses that flag instead of the global flag.
 const NAME: &str = "namespace";
 
 /// The namespaces given on the command line, not yet validated.
@@ -31,8 +32,9 @@ impl Args for Namespaces {
 
 impl FromArgMatches for Namespaces {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        // Ignore the global default and `ANNEAL_NAMESPACE`: they select where stacks are looked up
-        // and must not affect a grant.
+        // Use only namespaces that were typed on the command line. The default namespace and
+        // `ANNEAL_NAMESPACE` select where stacks are looked up, and must not decide in which
+        // namespaces a role is granted.
         let typed = matches.value_source(NAME) == Some(ValueSource::CommandLine);
         let given = matches.get_many::<String>(NAME).filter(|_| typed);
         Ok(Self(given.into_iter().flatten().cloned().collect()))

@@ -115,8 +115,8 @@ fn first_sentence(text: &str) -> &str {
 }
 
 impl Schema {
-    /// Fetches the types to display. If the requested type exists, the result includes it, but may
-    /// also include other types.
+    /// Fetches resource type schemas. The result is not always filtered: even if the user named a
+    /// single type, the list may contain other types besides that type.
     async fn types(&self, ctx: &CliContext) -> Outcome<Vec<v1::ProviderType>> {
         match (&self.provider, &self.kind) {
             (Some(requirement), None) => LocalProvider::resolve(requirement).await?.types().await,

@@ -298,7 +298,8 @@ impl Restart {
             let mut out = Out::new();
             match ctx.format() {
                 OutputFormat::Table => out.line(&format!("restarted {}", self.target.resource))?,
-                // Print the stack, for consistency with `resource retry`.
+                // JSON output describes the whole stack, to match the output of `anneal resource
+                // retry`.
                 OutputFormat::Json => {
                     let stack = client.show_stack(&resource.stack, Read::default()).await;
                     out.stack(stack.map_err(failure)?, false)?;

@@ -400,7 +400,8 @@ fn listen_address(text: &str) -> Result<String, String> {
     }
 }
 
-/// Validates an advertised address, rejecting wildcard addresses such as `0.0.0.0`.
+/// Validates the address that this member tells peers and clients to connect to. Rejects wildcard
+/// addresses such as `0.0.0.0`.
 fn advertised_address(text: &str) -> Result<String, String> {
     let address = crate::cli::parse_endpoint(text)?;
     match address.parse::<SocketAddr>() {

@@ -172,8 +172,9 @@ impl Backup {
         temp_path.push(".unfinished");
         let temp_path = PathBuf::from(temp_path);
         let saved = async {
-            // A file left by an interrupted run may be readable by others, or may be a symbolic
-            // link. If the file cannot be removed, `create_new` reports the error.
+            // Remove any temporary file left by an interrupted backup. Reusing that file is unsafe,
+            // because it may be readable by others or be a symbolic link. If the removal fails,
+            // `create_new` below reports the error.
             let _ = std::fs::remove_file(&temp_path);
             let mut options = tokio::fs::OpenOptions::new();
             options.write(true).create_new(true).mode(0o600);
@@ -201,8 +202,9 @@ impl Inspect {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let in_environment = self.key.is_absent();
         let mut contents = read_summary(&self.file, self.key.source()).await;
-        // The key in the environment is the current key, which cannot decrypt a backup taken before
-        // a key rotation. Such a backup is still valid, so retry without a key.
+        // No key flag was given, so any key came from the environment. That key cannot decrypt a
+        // backup taken before a key rotation. Such a backup is still valid, so retry without a key
+        // and show the unencrypted part of the summary.
         if in_environment && contents.is_err() {
             contents = self::read_summary(&self.file, None).await;
         }
@@ -236,7 +238,8 @@ impl Restore {
 impl Recover {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let mut config = self.key.config(&self.data_dir);
-        // Recovery contacts the other members to check whether they are still running.
+        // Recovery needs the TLS files, because it contacts the other members to check whether they
+        // are still running.
         config.tls = serve::tls_files(ctx)?;
         let cluster = member::recover(&config, &author()).await;
         print_new_cluster(
@@ -251,7 +254,8 @@ impl Recover {
 impl EncryptionKeyArgs {
     fn config(self, data_dir: &Path) -> Config {
         let mut config = Config::new(data_dir);
-        // Placeholder: the member announces its real address when it starts.
+        // This listen address is only a placeholder. The restored or recovered member announces its
+        // real address when it starts.
         config.listen = Some(LISTEN.to_owned());
         config.encryption = self.source();
         config

@@ -167,7 +167,8 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
     warnings
 }
 
-/// Refreshes every stack and returns the actions that resuming would start.
+/// Checks every stack for drift, and returns the actions that would start if the paused cluster
+/// were resumed.
 async fn pending_actions(client: &Client, restored: bool) -> Outcome<Vec<PendingAction>> {
     let stacks = client.list_stacks(None, false).all().await;
     let stacks = stacks.map_err(failure)?.into_iter();
@@ -197,7 +198,8 @@ async fn pending_actions_in_stack(
     let mut add = |resource: String, action, because: String| {
         let risk = risks.get(&resource);
         let because = match risk {
-            // The warning comes first, because the table shortens long cells.
+            // Put the warning about duplicates first, so that it stays visible if the table
+            // truncates the cell.
             Some(reason) => format!("may duplicate an object: {reason}; {because}"),
             None => because,
         };
@@ -235,8 +237,8 @@ async fn pending_actions_in_stack(
             add(resource.name, action, because);
         }
     }
-    // Also list the remaining resources whose refresh failed. No action is predicted for them,
-    // because they were up to date when last read.
+    // The resources left in `read_failures` could not be checked for drift, but were up to date
+    // when last read. List them with their error and the action `none`.
     for (resource, reason) in read_failures {
         add(resource, "none", reason);
     }
@@ -262,7 +264,8 @@ fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str
         "unwanted" => ("delete", "no longer declared in the template".to_owned()),
         "on_hold" => ("none", resource.reason.clone()),
         _ if resource.observed == "unknown" => ("look", resource.reason.clone()),
-        // A failed resource is retried when the cluster resumes.
+        // Resuming the cluster retries failed resources. Predict a create if the object is absent,
+        // and an update otherwise.
         "failed" if resource.observed == "absent" => ("create", resource.reason.clone()),
         "failed" => ("update", resource.reason.clone()),
         _ if resource.observed == "absent" || resource.physical_id.is_empty() => {

@@ -116,13 +116,14 @@ impl Replace {
 
 /// Infers which member joined to replace `old`.
 ///
-/// A learner that is about to become a voter is preferred. Otherwise, an even number of voters
-/// suggests that the replacement has already been promoted, so the newest voter is selected,
-/// provided that it joined after `old`.
+/// Prefers the newest learner that is about to become a voter. If no such learner exists, the
+/// replacement may already have been promoted. Clusters normally have an odd number of voters, so
+/// an even number suggests this case. The newest voter is then selected, provided that it joined
+/// after `old`.
 fn infer_replacement(members: &[v1::Member], old: &v1::Member) -> Option<u64> {
     let others = members.iter().filter(|member| member.id != old.id);
     let (learners, voters): (Vec<_>, Vec<_>) = others.partition(|member| member.role == "learner");
-    // Member IDs increase monotonically.
+    // Member IDs only increase, so the member with the highest ID joined last.
     let newest = |members: &[&v1::Member]| members.iter().map(|member| member.id).max();
     let promotable = learners.iter().filter(|learner| learner.becomes_voter);
     let promotable = promotable.map(|learner| learner.id).max();
@@ -142,7 +143,8 @@ async fn promote_when_caught_up(client: &Client, member: u64, deadline: Instant)
         match client.promote(target).await {
             Ok(_) => return Ok(()),
             Err(error) if Instant::now() > deadline => return Err(failure(error)),
-            // The member is still receiving its copy of the state.
+            // The member cannot be promoted while it is still receiving its copy of the cluster
+            // state. Wait and retry.
             Err(Error::Unavailable(_)) => sleep(POLL_INTERVAL).await,
             Err(error) => return Err(failure(error)),
         }

@@ -11,8 +11,9 @@ use crate::output::is_interactive;
 
 const HEADING: &str = "Terraform configurations";
 
-/// Flags that pipelines pass to Terraform. Except for `--no-color`, they have no effect, because
-/// Anneal never prompts for variables and takes no state lock.
+/// Terraform flags that CI pipelines commonly pass, accepted for compatibility. Except for
+/// `--no-color`, the flags have no effect, because Anneal never prompts for variables and takes no
+/// state lock.
 #[derive(Debug, Args)]
 pub(crate) struct PipelineFlags {
     #[arg(long, hide = true)]
@@ -45,8 +46,9 @@ struct VariableFlags {
 pub(crate) struct Variables(pub(super) Vec<VariableOption>);
 
 impl Variables {
-    /// Adds the values of the variables named in `ephemeral` to `saved`, the variables of a saved
-    /// plan. Plan files omit ephemeral values, so the operator must supply them again.
+    /// Completes the variables of a saved plan. Plan files omit the values of ephemeral Terraform
+    /// variables, so the operator must supply them again. `ephemeral` names those variables, and
+    /// their values are added to `saved`.
     pub(crate) fn add_ephemeral(
         &self,
         saved: &mut Vec<v1::VariableSource>,

@@ -119,7 +119,8 @@ fn reject_json(ctx: &CliContext) -> Outcome {
     }
 }
 
-/// Runs `task` on the configuration in `directory`.
+/// Runs `task` in this process on the Terraform configuration in `directory`, and blocks until the
+/// task finishes.
 pub(super) fn execute(
     ctx: &CliContext,
     directory: &Path,

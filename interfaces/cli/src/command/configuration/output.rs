@@ -60,7 +60,8 @@ impl Output {
         self.print(ctx.format(), &found?)
     }
 
-    /// Returns the stack's name, and the configuration from which the name was derived.
+    /// Returns the name of the stack whose outputs to print. If the name was derived from a
+    /// directory of `.tf` files, also returns that directory and its Terraform workspace.
     fn select(&self, ctx: &CliContext) -> Outcome<(StackName, Option<Identity>)> {
         let template = Path::new(DEFAULT_TEMPLATE);
         match (&self.stack, implicit_directory()) {
@@ -92,7 +93,8 @@ impl Output {
         let mut read = Read::default();
         let found = session.client.outputs(&stack, names, read).await;
         let found = found.map_err(failure)?;
-        // Secrets are requested only if they are needed, because they require a higher role.
+        // Reading secret outputs requires a more privileged role. Repeat the request with
+        // `show_secrets` only if a secret value will actually be printed.
         let prints_secrets = self.name.is_some() || ctx.format() == OutputFormat::Json;
         read.show_secrets = prints_secrets && found.iter().any(|output| output.hidden);
         match read.show_secrets {

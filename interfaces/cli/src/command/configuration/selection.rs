@@ -19,7 +19,9 @@ pub(crate) fn implicit_directory() -> Option<PathBuf> {
     (!Path::new(DEFAULT_TEMPLATE).exists() && is_configuration(directory)).then(|| directory.into())
 }
 
-/// Returns the directory of `.tf` files that the positional `argument` or `--file` selects.
+/// Returns the directory of `.tf` files named by `--file` or the positional `argument`. With
+/// neither, tries the current directory. Returns `None` if the arguments do not select a Terraform
+/// configuration.
 pub(crate) async fn select(
     ctx: &CliContext,
     argument: Option<&str>,
@@ -90,7 +92,8 @@ pub(crate) fn could_be_stack_name(argument: &str) -> bool {
     check_name("stack name", argument).is_ok()
 }
 
-/// Fails if `anneal up` has selected a directory of `.tf` files.
+/// Returns a usage error if `directory` is set, which means that the arguments of `anneal up` refer
+/// to `.tf` files. That command accepts only templates.
 pub(crate) fn reject(directory: Option<PathBuf>) -> Outcome {
     directory.map_or(Ok(()), |directory| {
         Err(Failure::Usage(format!(

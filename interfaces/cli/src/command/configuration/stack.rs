@@ -10,8 +10,9 @@ use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 
-/// Returns the identity of the Terraform configuration in `directory`. If no cluster endpoints are
-/// set, also makes `directory` the working directory, because the local state is stored there.
+/// Returns the canonical path of `directory` and its selected Terraform workspace. If no cluster
+/// endpoints are set, also changes the working directory to `directory`, which holds the local
+/// state.
 pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome<Identity> {
     let entered = Identity::of(directory).and_then(|identity| match ctx.has_endpoints() {
         true => Ok(identity),

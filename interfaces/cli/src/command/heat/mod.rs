@@ -194,7 +194,8 @@ impl Heat {
     }
 }
 
-/// Prints the JSON result, and fails unless every stack was moved or can be moved.
+/// Prints `reports` if JSON output is selected. Returns an error if the migration of any stack is
+/// blocked or has failed.
 fn conclude(ctx: &CliContext, reports: &[Report]) -> Outcome {
     if ctx.format() == OutputFormat::Json {
         let mut out = Out::new();

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::output::{self, Out, plan, text};
 
-/// The state of a stack's move when the command ends.
+/// The status of a stack's migration to or from Heat when the command ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum MoveResult {
@@ -19,7 +19,8 @@ pub(super) enum MoveResult {
     Failed,
 }
 
-/// The result for a stack, which is also its JSON output.
+/// The outcome of migrating a stack to or from Heat. Serialized as part of the command's JSON
+/// output.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     pub(super) name: String,
@@ -28,8 +29,8 @@ pub(super) struct Report {
     blockers: Vec<String>,
     warnings: Vec<String>,
     error: Option<String>,
-    /// The backup of the stack's export. If the move failed, running the command again resumes from
-    /// this file.
+    /// Path of the file in which the exported stack was saved before being moved to or from Heat.
+    /// If the move failed, running the command again resumes from this file.
     backup_file: Option<String>,
 }
 
@@ -72,7 +73,8 @@ impl Report {
         };
     }
 
-    /// Prints the result of the move. A closed standard output must not stop the remaining moves.
+    /// Prints whether the stack was migrated to `target`. Ignores write errors, so that a closed
+    /// standard output does not stop the migration of the remaining stacks.
     pub(super) fn print(&self, target: &str) {
         let Some(error) = &self.error else {
             let mut out = Out::new();
@@ -88,7 +90,8 @@ impl Report {
     }
 }
 
-/// Formats the plans for the operator. Resources are listed only if they need attention.
+/// Formats the plans for migrating stacks to `target` (Anneal or Heat). Lists only the resources
+/// that need the operator's attention.
 pub(super) fn describe(plans: &[Plan], target: &str) -> String {
     if plans.is_empty() {
         return "Heat has no stacks in this project.\n".to_owned();

@@ -25,7 +25,8 @@ use crate::output::Out;
 const MISSING_PLAN_HINT: &str =
     "to save a plan, run: anneal plan --out FILE\n  to name a stack, pass --stack NAME";
 
-/// Flags that control how a plan is confirmed and awaited.
+/// Flags that control the confirmation prompt for a plan, and how long the command waits for the
+/// plan to be applied.
 #[derive(Debug, Args)]
 pub(super) struct Execution {
     #[command(flatten)]
@@ -111,8 +112,9 @@ impl Apply {
         let (change, flags) = (&self.change, &self.configuration);
         let saved = file::read(path)?;
         let request = saved.template_request();
-        // Allow `--var` and `--var-file` if the plan is for a Terraform configuration (`request` is
-        // `None`). Ephemeral variables are not saved, so they must be passed again.
+        // A saved plan already contains its inputs, so reject flags that set inputs. The exceptions
+        // are `--var` and `--var-file` for a Terraform configuration (`request` is `None`):
+        // ephemeral variables are not saved, so they must be passed again.
         let has_flags = !flags.targets.is_empty() || (request.is_some() && flags.has_inputs());
         if change.has_inputs() || has_flags {
             return Err(Failure::Usage(
@@ -139,7 +141,8 @@ impl Apply {
     }
 }
 
-/// Fails if the flags select another stack than the saved plan at `path`.
+/// Fails if `--stack` or the selected namespace does not match `stack`, the stack for which the
+/// plan at `path` was saved.
 pub(super) fn check_stack(
     ctx: &CliContext,
     args: &ChangeArgs,
@@ -170,7 +173,8 @@ pub(super) async fn check_cluster(session: &Session, expected_id: &str, path: &P
     ))
 }
 
-/// Computes a saved plan again, and fails unless the result is the same plan.
+/// Plans again from the inputs of a saved plan. Fails if the new plan's id differs from `id`, which
+/// means that the saved plan is stale.
 async fn recompute(session: &Session, request: &PlanRequest, id: &str) -> Outcome<ComputedPlan> {
     let fetched = session.unless_interrupted(request.fetch(&session.client));
     match fetched.await? {
@@ -269,8 +273,10 @@ impl Execution {
         outcome
     }
 
-    /// Shows `plan`, and applies the plan if the operator confirms. With local state, the member
-    /// that runs inside this process starts no action before the confirmation.
+    /// Shows `plan`, and applies the plan if the operator confirms.
+    ///
+    /// With local state, this process runs its own embedded cluster member. That member starts no
+    /// action until the operator has confirmed.
     async fn review(
         &self,
         ctx: &CliContext,

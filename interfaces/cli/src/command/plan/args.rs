@@ -80,7 +80,8 @@ pub(crate) struct ChangeArgs {
 }
 
 impl Selection {
-    /// Returns the selected directory of `.tf` files, or `None` for a template or a stack.
+    /// Returns the directory of `.tf` files that the command's arguments refer to. Returns `None`
+    /// if the arguments refer to a template file or a stack name instead.
     pub(super) async fn directory(
         &self,
         ctx: &CliContext,
@@ -99,17 +100,18 @@ impl Selection {
         if directory.is_none() || argument.is_some() || file.is_some() {
             return Ok(directory);
         }
-        // The current directory has `.tf` files, but the command may still refer to a stack that
-        // was created from a template. Either `--stack` names that stack, or the command is a
-        // deletion, which defaults to the only stack in local state.
+        // The current directory has `.tf` files. Ignore them if the command targets a stack that
+        // was created from a template. This can happen in two ways: `--stack` names such a stack,
+        // or a deletion defaults to the only stack in local state.
         let may_select_stack =
             stack.is_some() || (is_deletion && !ctx.has_endpoints() && Embedded::exists());
         let is_template = may_select_stack && configuration::selects_template(ctx, stack).await?;
         Ok(directory.filter(|_| !is_template))
     }
 
-    /// Combines the positional argument with `--stack`, and returns the stack name or template path
-    /// that remains to be resolved.
+    /// Reconciles the positional argument with `--stack`, and returns whichever was given. If both
+    /// were given, the argument must be a template: its path is stored in `self.file`, and the
+    /// stack name is returned.
     fn merge_argument(&mut self, argument: Option<String>) -> Outcome<Option<String>> {
         match (argument, &self.stack) {
             (argument, None) => Ok(argument),
@@ -177,8 +179,9 @@ impl Selection {
                 Ok((name, file))
             }
             (None, Some(file)) => Ok((target::default_stack_name(file)?, Some(file.into()))),
-            // Default to the only stack in local state, which belongs to this directory. The same
-            // cannot be assumed for the only stack in a remote cluster.
+            // No stack was named. The local state in `.anneal` belongs to this directory, so its
+            // only stack is a safe default. A remote cluster gets no such default, because its only
+            // stack may be unrelated to this directory.
             (None, None) if session.is_embedded() => {
                 Ok((target::only_stack_name(ctx, client).await?, None))
             }

@@ -41,7 +41,7 @@ pub(super) struct SavedPlan {
     terraform_state: Option<Document>,
     #[prost(message, optional, tag = "7")]
     summary: Option<v1::PreviewSummary>,
-    /// The text that `apply` shows.
+    /// The rendered plan, which `anneal apply FILE` prints before asking for confirmation.
     #[prost(bytes = "bytes", tag = "8")]
     pub(super) text: Bytes,
     #[prost(bytes = "bytes", tag = "9")]
@@ -50,7 +50,8 @@ pub(super) struct SavedPlan {
     /// the plan would create duplicates of the objects in that state.
     #[prost(string, optional, tag = "10")]
     pub(super) unused_state: Option<String>,
-    /// The variables whose values are not saved.
+    /// Names of the ephemeral Terraform variables. Their values are omitted from the plan file, and
+    /// must be supplied again to apply the plan.
     #[prost(string, repeated, tag = "11")]
     pub(super) ephemeral_variables: Vec<String>,
 }
@@ -105,7 +106,8 @@ pub(super) fn write(path: &Path, plan: &SavedPlan) -> Outcome {
     let head = format!("{MAGIC}{FORMAT}\n{}\n", blake3::hash(&body).to_hex());
     let write_atomically = || -> io::Result<()> {
         let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
-        // A temporary file is created with mode 0600.
+        // `NamedTempFile` creates the file with mode 0600, so only the owner can read the saved
+        // plan.
         let mut file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")))?;
         file.write_all(head.as_bytes())?;
         file.write_all(&body)?;

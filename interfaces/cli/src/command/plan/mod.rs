@@ -135,8 +135,9 @@ async fn save_and_print(
     warn_about_template(ctx, session, request, deleted).await;
     warn_about_other_stacks(session, request.stack()).await;
     match printed {
-        // A closed output pipe is a failure with exit code 0. Ignore that failure, so that
-        // `--detailed-exitcode` still exits with 2 if the plan has changes.
+        // If the reader closed standard output, as `head` does, printing returns a `Failure` whose
+        // exit code is 0. Ignore that failure, so that `--detailed-exitcode` still exits with 2 if
+        // the plan has changes.
         Err(failure) if failure.code() != 0 => Err(failure),
         _ => Ok(has_changes),
     }

@@ -12,7 +12,7 @@ use crate::exit::{Failure, Outcome};
 use crate::output::text;
 use crate::submission::read_document;
 
-/// The top-level resources that a template file protects.
+/// The top-level resources that have `protect: true` in a local template file.
 #[derive(Debug)]
 pub(super) struct ProtectedResources {
     file: String,
@@ -40,7 +40,8 @@ impl ProtectedResources {
         Ok(Self { file, names })
     }
 
-    /// Fails if the plan of a deletion lists a protected resource, or a resource nested in one.
+    /// Checks the plan for deleting a stack. Fails if `planned` includes a resource that has
+    /// `protect: true`, or a resource nested inside such a resource.
     pub(super) fn check(&self, planned: &[v1::PreviewResource]) -> Outcome {
         let mut top_level = planned.iter().filter_map(|it| it.name.split('/').next());
         let Some(name) = top_level.find(|name| self.names.contains(*name)) else {

@@ -21,7 +21,8 @@ pub(crate) struct PlanRequest {
     pub(crate) options: PlanOptions,
     /// The template from whose path the stack name was derived, if any.
     pub(crate) named_after: Option<PathBuf>,
-    /// For a deletion, the resources that the template file protects.
+    /// When planning to delete the stack, the resources that have `protect: true` in the local
+    /// template file.
     pub(super) protected: Option<ProtectedResources>,
 }
 
@@ -29,7 +30,8 @@ pub(crate) struct PlanRequest {
 #[derive(Debug)]
 pub(crate) struct ComputedPlan {
     pub(crate) stack: StackName,
-    /// If the stack name was derived from a template's path, text that tells the user so.
+    /// A note for the user that the stack name was derived from the template's path. `None` if the
+    /// name was not derived.
     name_origin: Option<String>,
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
@@ -131,8 +133,8 @@ impl PlanRequest {
         }
     }
 
-    /// Submits the change, which the cluster rejects unless the change still results in the plan
-    /// `plan_id`. Then waits as `wait_mode` specifies.
+    /// Applies the plan `plan_id` by submitting its inputs again, then waits as `wait_mode`
+    /// specifies. The cluster rejects the submission if the inputs now produce a different plan.
     pub(crate) async fn apply(
         mut self,
         ctx: &CliContext,
@@ -159,7 +161,8 @@ impl PlanRequest {
             },
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // Do not refresh external objects: that could start repairs that the plan did not list.
+        // Skip the final drift check of external objects, which the stack reads but does not
+        // manage. The check could start repairs that the plan did not list.
         change.refresh_external = false;
         finish_with_goal(ctx, session, change, goal, wait_mode).await
     }
@@ -176,7 +179,8 @@ impl ComputedPlan {
     }
 }
 
-/// Returns the failure for a plan that no longer describes the effect of its change.
+/// Builds the error for a stale plan: the stack or its objects have changed since the plan was
+/// computed.
 pub(super) fn stale_plan(stack: &StackName) -> Failure {
     Failure::with_hint(
         format!("the plan is stale: stack {stack} or its objects have changed since"),

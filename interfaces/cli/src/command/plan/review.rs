@@ -27,7 +27,8 @@ use crate::output::{self, Out, review};
 pub(crate) enum Review {
     /// Request a review of a saved plan, like `anneal plan --request-review`
     Request {
-        /// File written by `anneal plan --out`. The cluster plans its inputs again
+        /// File written by `anneal plan --out`. The cluster recomputes the plan from the saved
+        /// inputs
         plan: PathBuf,
         #[command(flatten)]
         expiry: Expiry,
@@ -38,7 +39,7 @@ pub(crate) enum Review {
     Rollback {
         /// Name of the stack
         stack: String,
-        /// Revision to restore [default: the last settled revision]
+        /// Revision to restore [default: the last revision that converged]
         #[arg(long, value_name = "REVISION")]
         to: Option<u64>,
         #[command(flatten)]
@@ -171,8 +172,9 @@ impl Review {
                 confirmation,
             } => {
                 let details = decision.target.fetch(ctx, session, false).await?;
-                // If the review has no plan to show, skip the prompt and send the request anyway.
-                // The member's rejection explains why the plan cannot be approved.
+                // Ask for confirmation only if the review includes a plan to show. Without a plan,
+                // send the approval anyway: the cluster rejects the request with an error that
+                // explains why.
                 if details.plan.is_some() {
                     if !details.cannot_approve.is_empty() {
                         return Err(Failure::new(details.cannot_approve));
@@ -298,7 +300,8 @@ async fn apply(
         (false, revision) => Goal::Converged { revision },
     };
     let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-    // Do not refresh external objects: that could start repairs that the plan did not list.
+    // Skip the final drift check of external objects, which the stack reads but does not manage.
+    // The check could start repairs that the plan did not list.
     change.refresh_external = false;
     finish_with_goal(ctx, session, change, goal, wait.mode()).await?;
     let summary = details.plan.and_then(|it| it.summary);

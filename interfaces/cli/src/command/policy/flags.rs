@@ -139,8 +139,8 @@ impl PolicyFlags {
         denied: &[String],
     ) -> Option<AllowList> {
         let mut patterns = match current {
-            // With `--preset`, start from an empty list. The member that receives the request adds
-            // the preset's patterns.
+            // `--preset` replaces the current allow-list, so start from an empty list. The preset's
+            // own patterns are added on the server.
             _ if self.preset.is_some() => Vec::new(),
             Some(list) => list.patterns,
             None if !allowed.is_empty() => Vec::new(),

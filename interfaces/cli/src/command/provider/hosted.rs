@@ -88,7 +88,8 @@ impl LocalProvider {
         self.describe_types(&names).await
     }
 
-    /// Returns only the type `kind`, or an error that suggests a similar name.
+    /// Returns a list that contains only the schema of the resource type `kind`. If the provider
+    /// has no such type, the error suggests a similar name.
     pub(super) async fn single_type(&self, kind: &str) -> Outcome<Vec<v1::ProviderType>> {
         if self.has_type(kind) {
             return self.describe_types(&[kind]).await;

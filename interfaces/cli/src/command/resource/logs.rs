@@ -19,8 +19,8 @@ use crate::output::{self, Out, text};
 
 /// Polling interval with `--follow`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A response of at least this many bytes suggests a backlog, so the next request is sent
-/// immediately.
+/// If a response contains at least this many bytes of log output, more output is probably waiting.
+/// The next request is then sent without the usual polling delay.
 const BACKLOG_BYTES: usize = 64 * 1024;
 
 /// Arguments of `anneal resource logs`.

@@ -11,7 +11,7 @@ use super::COMMAND;
 use crate::cli::TlsArgs;
 use crate::command::serve::Serve;
 
-/// Prefix of the environment variable for each key.
+/// Prefix of the environment variables that set configuration keys, as in `ANNEAL_DATA_DIR`.
 const PREFIX: &str = "ANNEAL_";
 /// The flag that selects the configuration file, which is not a valid key inside the file.
 const CONFIG_FLAG: &str = "config";
@@ -44,7 +44,7 @@ impl ConfigKeys {
         Self(command)
     }
 
-    /// Iterates over the keys in help order.
+    /// Iterates over the configuration keys, in the order in which `--help` lists their flags.
     pub(super) fn all(&self) -> impl Iterator<Item = ConfigKey<'_>> {
         let arguments = self.0.get_arguments();
         let keys = arguments.filter_map(|argument| ConfigKey::of(argument, &self.0));
@@ -55,7 +55,8 @@ impl ConfigKeys {
         self.all().find(|key| key.name == name)
     }
 
-    /// Returns the names of the keys whose clap argument ID satisfies `predicate`.
+    /// Calls `predicate` with the clap argument ID of each configuration key, and returns the flag
+    /// names of the keys that match.
     pub(super) fn names_of(&self, predicate: impl Fn(&str) -> bool) -> Vec<String> {
         let keys = self
             .all()
@@ -118,7 +119,8 @@ impl<'a> ConfigKey<'a> {
         }
     }
 
-    /// Returns the name of the key's environment variable.
+    /// Returns the environment variable that sets this configuration key, such as `ANNEAL_DATA_DIR`
+    /// for `data-dir`.
     pub(super) fn variable(&self) -> String {
         match self.argument.get_env() {
             Some(explicit) => explicit.to_string_lossy().into_owned(),
@@ -144,7 +146,8 @@ impl<'a> ConfigKey<'a> {
 
     /// Validates `value` with the flag's parser, and returns the error message if it is invalid.
     pub(super) fn validation_error(&self, value: &str) -> Option<String> {
-        // Ignore environment variables, so that only this value is validated.
+        // Stop clap from reading environment variables. Otherwise, an invalid variable for another
+        // flag would be reported as an error in `value`.
         let isolated = self
             .command
             .clone()

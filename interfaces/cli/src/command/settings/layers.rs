@@ -22,7 +22,8 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
-    /// Returns the source's precedence. All lines of the file rank equally.
+    /// Returns the precedence of this source of settings, where a higher number wins. The line
+    /// number in `File` does not affect the precedence.
     fn rank(&self) -> u8 {
         match self {
             Self::Default => 0,
@@ -33,13 +34,14 @@ impl Origin {
     }
 }
 
-/// The effective value of a key.
+/// The value of a configuration key after merging flags, environment variables and the
+/// configuration file.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     /// The flag's long name, without the leading dashes.
     pub(crate) name: String,
-    /// The key's values. Empty if the key is unset or is set by a flag, because flag values stay on
-    /// the command line.
+    /// The values of this configuration key. Empty if the key is unset. Also empty if a flag sets
+    /// the key, because clap reads that value directly from the command line.
     pub(crate) values: Vec<String>,
     pub(crate) origin: Origin,
     pub(crate) is_list: bool,
@@ -107,7 +109,9 @@ impl Settings {
         Ok(Self(settings.collect()))
     }
 
-    /// Converts the settings that clap does not read by itself into command-line flags.
+    /// Converts settings into command-line flags, so that clap can parse them. Covers only the
+    /// values that clap would otherwise miss: those from the configuration file, and those from
+    /// environment variables that clap does not read.
     pub(crate) fn to_flags(&self) -> Vec<OsString> {
         let missing = self.0.iter().filter(|setting| match &setting.origin {
             Origin::Default | Origin::Flag => false,

@@ -87,12 +87,14 @@ impl Approve {
             output::note("note: the actions are no longer held, so nothing was approved");
         }
         let mut change = CommittedChange::from_reply(&stack, reply, "approved");
-        // Do not refresh external objects: that could start repairs that the operator has not seen.
+        // Skip the final drift check of external objects, which the stack reads but does not
+        // manage. The check could start repairs that the operator has not seen.
         change.refresh_external = false;
         finish_resource_change(ctx, session, change, deletion, wait_mode).await
     }
 
-    /// Returns the actions of the named resources. Fails if a name selects no action.
+    /// Filters `actions` to the resources named on the command line, including their nested
+    /// resources. Fails if a name matches no action that awaits approval.
     fn select(
         &self,
         stack: &StackName,
@@ -117,7 +119,8 @@ impl Approve {
         Ok(actions)
     }
 
-    /// Prints the result of a command that approves nothing.
+    /// Prints the output of `anneal stack approve` when no approval is sent, for example with
+    /// `--preview` or if `actions` is empty.
     async fn print_only(
         &self,
         ctx: &CliContext,

@@ -138,8 +138,8 @@ impl Watch {
             };
             let mut watch = client.watch(&stack, from, false);
             let mut out = Out::new();
-            // Table output skips older revisions by default, because the full history is rarely of
-            // interest.
+            // By default, table output omits the events of earlier revisions of the stack, because
+            // the full history is rarely of interest.
             let show_all = ctx.format() == OutputFormat::Json || from != From::Oldest;
             let mut backlog = (!show_all).then(EventBacklog::default);
             let mut established = false;

@@ -109,7 +109,7 @@ impl Resources {
         let phase = self.phase.and_then(|phase| phase.to_possible_value());
         let stack = ctx.stack(&self.target.stack);
         inspect_stack(ctx, &stack, async |client| {
-            // Tables omit the details, so request the brief form.
+            // The table shows neither attributes nor dependencies, so ask the cluster to omit them.
             let brief = ctx.format() == OutputFormat::Table;
             let mut pages = client.list_resources(&stack, self.read.options(), brief);
             let mut listing = Listing::open(ctx.format(), table::RESOURCE_COLUMNS);

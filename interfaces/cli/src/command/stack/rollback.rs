@@ -24,7 +24,7 @@ pub(crate) struct Rollback {
     #[command(flatten)]
     target: StackArgs,
 
-    /// Revision to roll back to [default: the last settled revision]
+    /// Revision to roll back to [default: the last revision that converged]
     #[arg(long, value_name = "N")]
     to: Option<u64>,
 
@@ -102,7 +102,8 @@ impl Rollback {
     }
 }
 
-/// Explains why a rollback without `--to` has no effect on a stack that settled at `revision`.
+/// Prints a note that a rollback without `--to` has nothing to undo, because `revision` has already
+/// converged. Suggests `--to` with the previous revision, if any.
 fn suggest_revision(result: &str, stack: &StackName, revision: u64) {
     let name = &stack.name;
     let hint = match revision {

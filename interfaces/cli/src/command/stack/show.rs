@@ -173,7 +173,8 @@ impl Outputs {
             OutputFormat::Table if output::is_interactive() => {
                 out.line(&table::output_value(&output, secrets))?;
             }
-            // Output is piped, so print the value without sanitizing.
+            // The output is not a terminal, so write the exact bytes of the value, including any
+            // control characters.
             OutputFormat::Table => {
                 out.bytes(table::output_value(&output, secrets).as_bytes())?;
                 out.line("")?;

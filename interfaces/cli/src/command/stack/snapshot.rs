@@ -148,7 +148,7 @@ impl Delete {
     async fn run(self, ctx: &CliContext) -> Outcome {
         StackOperation {
             target: &self.target,
-            // The request starts no actions, so the command does not wait.
+            // Deleting a snapshot changes no resources, so the command has nothing to wait for.
             wait: &WaitArgs::default(),
             verb: "snapshot deleted",
             goal: converged,

@@ -25,7 +25,8 @@ use crate::output::problems::Sources;
 use crate::output::{self, Out, plan, text};
 use crate::submission::{TemplateBundle, read_document};
 
-/// Maximum number of previews used to refine the template. Two are enough in nearly all cases.
+/// Maximum number of times that the generated template is previewed while being edited to match the
+/// imported objects. Two previews are enough in nearly all cases.
 const MAX_PREVIEW_ROUNDS: usize = 8;
 
 /// The command-line options of a state file import.
@@ -40,7 +41,8 @@ pub(super) struct TfstateImport<'a> {
     pub(super) wait: &'a WaitArgs,
 }
 
-/// The preview of a generated template.
+/// The changes that the cluster plans for a template that was generated from a Terraform state
+/// file.
 struct ImportPreview {
     summary: v1::PreviewSummary,
     resources: Vec<v1::PreviewResource>,
@@ -77,7 +79,8 @@ impl TfstateImport<'_> {
             let reply = match submitted {
                 Ok(reply) => reply,
                 Err(error) => {
-                    // Remove the generated files, unless the submission may have been committed.
+                    // The import failed, so remove the generated files. Keep the files if the
+                    // outcome is unknown, because the cluster may have committed the import.
                     if !matches!(error, Error::OutcomeUnknown { .. }) {
                         files
                             .iter()
@@ -90,9 +93,9 @@ impl TfstateImport<'_> {
                 output::note(&format!("wrote {}", file.display()));
             }
             output::note(match has_deposed(&state) {
-                // Warn about deposed objects, which Terraform has replaced but not yet deleted.
-                // `terraform state rm` would drop them from the state too, so they would never be
-                // deleted.
+                // The state has deposed objects, which Terraform has replaced but not yet deleted.
+                // Do not suggest `terraform state rm` yet: Terraform would forget those objects and
+                // never delete them.
                 true => {
                     "note: Terraform still manages these objects, and has deposed objects to \
                      delete. Run `terraform apply` before you remove the objects from its \
@@ -172,7 +175,9 @@ impl TfstateImport<'_> {
         }
     }
 
-    /// Corrects the template until its preview shows no changes or no correction is left.
+    /// Generates a template that should leave the imported objects unchanged. Repeatedly previews
+    /// the template and edits it to avoid the planned changes. Stops when no further edit applies,
+    /// or after `MAX_PREVIEW_ROUNDS` previews.
     async fn refine(
         &self,
         ctx: &CliContext,
@@ -194,9 +199,9 @@ impl TfstateImport<'_> {
                     return Ok((generated, previewed));
                 }
                 Err(error) if may_retry && conversion.correct_problems(error.problems()) => {}
-                // The last correction may have made the template invalid. In that case, return the
-                // previous template and its preview, which shows the change that could not be
-                // corrected.
+                // The previous round's automatic edit may have made the template invalid. In that
+                // case, fall back to the last valid template and its preview. That preview still
+                // lists the change that the edit was meant to avoid.
                 Err(error) => {
                     return last
                         .filter(|_| !error.problems().is_empty())

@@ -107,8 +107,10 @@ pub(in crate::command::plan) async fn apply_saved(
     outcome
 }
 
-/// Fails if `unused_state` is set. The value describes an existing Terraform state or local state
-/// that was not imported, so a new stack would create duplicates of its objects.
+/// Refuses to create a stack whose objects may already be managed elsewhere.
+///
+/// Fails if `unused_state` is set. The string describes a Terraform state or local Anneal state
+/// that was not imported. A new stack would create the objects of that state a second time.
 pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
     let Some(state) = unused_state else {
         return Ok(());
@@ -169,7 +171,9 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Returns the plan that was applied.
+    /// Plans `change`, asks for confirmation, and applies the plan. With `--yes`, plans again if
+    /// the plan has become stale, for at most `MAX_ATTEMPTS` attempts. Returns the plan that was
+    /// applied.
     async fn plan_and_apply(&self, change: &mut Change) -> Outcome<ConfigurationPlan> {
         let attempts = match self.execution.confirmation.yes {
             true => MAX_ATTEMPTS,
@@ -193,7 +197,8 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Plans and applies the blocks that `applied` deferred, until none remains.
+    /// Plans and applies the deferred blocks, which could not be planned until the plan `applied`
+    /// had been applied. Repeats until a plan defers no more blocks.
     async fn apply_deferred(
         &self,
         mut request: ConfigurationRequest,
@@ -202,7 +207,8 @@ impl<'a> Applier<'a> {
         if destroys_stack(&request) {
             return Ok(());
         }
-        // The first plan has performed the imports and the forced replacements.
+        // The plan that was just applied has already imported the Terraform state and performed the
+        // `--replace` replacements. Do not repeat either in the follow-up plans.
         request.terraform_state = None;
         request.header.replace.clear();
         if let Some(settings) = &mut request.header.configuration {
@@ -236,8 +242,11 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Like [`Self::review`], for the follow-up plan of deferred blocks. With `--yes`, fails if the
-    /// plan updates, replaces or deletes an object, because the operator has not seen this plan.
+    /// Like [`Self::review`], for a follow-up plan. A follow-up plan covers the blocks that could
+    /// not be planned until an earlier plan was applied.
+    ///
+    /// With `--yes`, fails if the plan updates, replaces or deletes an object, because the operator
+    /// has not seen this plan.
     async fn review_deferred(
         &self,
         request: &ConfigurationRequest,
@@ -314,7 +323,8 @@ impl<'a> Applier<'a> {
             }
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // Do not refresh external objects: that could start repairs that the plan did not list.
+        // Skip the final drift check of external objects, which the stack reads but does not
+        // manage. The check could start repairs that the plan did not list.
         change.refresh_external = false;
         let goal = match destroys_stack(request) {
             true => Goal::Deleted,
@@ -326,8 +336,8 @@ impl<'a> Applier<'a> {
         if is_last || ctx.format() == OutputFormat::Table {
             finish_with_goal(ctx, session, change, goal, wait_mode).await?;
         } else {
-            // Another plan follows, so wait without printing a result. Scripts expect the command
-            // to print a single JSON object.
+            // Some blocks were deferred to a follow-up plan, so wait without printing a result yet.
+            // Scripts expect the whole command to print a single JSON object.
             session.start_executing();
             wait_quietly(ctx, session, change, goal, wait_mode).await?;
         }
@@ -335,7 +345,8 @@ impl<'a> Applier<'a> {
     }
 }
 
-/// Returns the failure of a command that has applied only the first part of a configuration.
+/// Builds the error for a partially applied Terraform configuration: an earlier plan succeeded, but
+/// the blocks that were deferred to a follow-up plan were not applied.
 fn incomplete(reason: &str) -> Failure {
     let hint = "the earlier changes remain applied; to review and apply the rest, run `anneal \
                 apply` again";

@@ -1,4 +1,5 @@
-//! Builds the request for a directory, and selects its stack.
+//! Builds the request to plan or apply a directory of `.tf` files, and finds the stack that belongs
+//! to the directory.
 
 use std::path::Path;
 
@@ -17,7 +18,8 @@ use crate::embedded::Embedded;
 use crate::exit::{Failure, Outcome};
 use crate::submission::read_document;
 
-/// A requested change to the stack of a configuration.
+/// A request to plan or apply a directory of `.tf` files, with the data needed to find the
+/// directory's stack.
 pub(super) struct Change {
     pub(super) request: ConfigurationRequest,
     storable_variables: Option<StorableVariables>,
@@ -25,8 +27,8 @@ pub(super) struct Change {
     is_name_derived: bool,
     /// The arguments of `--tag`, if any.
     tags: Option<Vec<String>>,
-    /// Description of an existing Terraform state or local state in the directory, for messages. A
-    /// new stack would create duplicates of the objects in that state.
+    /// Describes a Terraform state or local Anneal state that already exists in the directory. Used
+    /// in messages that warn that a new stack would create the objects of that state a second time.
     other_state: Option<String>,
     pub(super) stack_exists: bool,
 }
@@ -68,8 +70,9 @@ impl Change {
         request.terraform_state = state;
         request.header.options = Some(args.options.clone().into());
         request.header.replace.clone_from(&args.replace);
-        // Refresh by default when using local state, because no member runs between commands to
-        // check for drift.
+        // Without cluster endpoints, the command uses the local state in `.anneal`, and no server
+        // checks for drift between commands. In that case, read every object before planning by
+        // default.
         request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
         let has_local_state = ctx.has_endpoints() && Embedded::exists_in(directory);
         let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
@@ -87,7 +90,8 @@ impl Change {
         })
     }
 
-    /// Looks up the stack, and tags a new stack with the directory from which it is created.
+    /// Looks up the target stack and records whether it exists. For a new stack, or if `--tag`
+    /// replaces the tags, adds a tag to the request that identifies the configuration's directory.
     pub(super) async fn select_stack(&mut self, session: &Session) -> Outcome {
         let (name, identity) = (self.request.stack(), &self.identity);
         let stack = match self.is_name_derived {
@@ -118,8 +122,8 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state().map(str::to_owned);
-        // `apply` prints the saved text, but a plan in Terraform's JSON format contains secrets.
-        // Save a one-line summary instead.
+        // `anneal apply FILE` prints `saved.text`. If the plan was rendered in Terraform's JSON
+        // format, that text contains secrets, so replace the text with a one-line summary.
         if has_setting(&self.request, |it| it.terraform_json) {
             let (counts, replaced) = (&plan.summary, plan.summary.replace);
             let (added, deleted) = (counts.create + replaced, counts.delete + replaced);
@@ -160,7 +164,8 @@ fn check_flags(args: &ChangeArgs) -> Outcome {
     Err(Failure::Usage(problem.into()))
 }
 
-/// Returns whether `request` has configuration settings and they satisfy `is_set`.
+/// Reads a boolean from the Terraform settings of `request`, using the accessor `is_set`. Returns
+/// `false` if the request has no such settings.
 pub(super) fn has_setting(
     request: &ConfigurationRequest,
     is_set: impl FnOnce(&v1::Configuration) -> bool,

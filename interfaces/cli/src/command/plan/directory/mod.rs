@@ -116,8 +116,9 @@ impl Plan {
             _ => Ok(()),
         });
         match printed {
-            // A closed output pipe is a failure with exit code 0. Ignore that failure, so that
-            // `--detailed-exitcode` still exits with 2 if the plan has changes.
+            // If the reader closed standard output, as `head` does, printing returns a `Failure`
+            // whose exit code is 0. Ignore that failure, so that `--detailed-exitcode` still exits
+            // with 2 if the plan has changes.
             Err(failure) if failure.code() != 0 => Err(failure),
             _ => Ok(plan.summary.has_changes),
         }
@@ -162,7 +163,8 @@ fn plan_without_stack(ctx: &CliContext, change: &Change) -> Outcome<Configuratio
     Ok(plan)
 }
 
-/// Resolves a path before the command changes to the configuration's directory.
+/// Converts `path` to an absolute path, so that it stays valid after the command changes its
+/// working directory to the directory of the `.tf` files.
 fn absolute(path: &Path) -> Outcome<PathBuf> {
     let failed = |error| Failure::new(format!("cannot resolve {}: {error}", path.display()));
     path::absolute(path).map_err(failed)

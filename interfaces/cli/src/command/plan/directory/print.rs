@@ -28,8 +28,8 @@ pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {
     } else {
         let has_color = has_setting(&change.request, |it| it.color);
         write_text(&mut out, &plan.document, has_color)?;
-        // Print the note with the plan instead of on standard error, because CI pipelines publish
-        // only standard output.
+        // Print the note about unimported state on standard output, after the plan. CI pipelines
+        // publish only standard output, so readers would miss the note on standard error.
         note.map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
     }
     out.finish()?;
